@@ -180,6 +180,12 @@ class Delta:
         """
         return DeltaId(Header.id_of(self.header_bytes)) == self.id
 
+    @property
+    def blinded_id(self) -> DeltaId:
+        """What names it outside its admissible set (P7). The salt is its commitment: random, kept
+        wherever the header is, also after a forget, and nowhere else."""
+        return DeltaId(digest("hive/blinded-id", self.header.commitment + self.id))
+
     def to_bytes(self) -> bytes:
         """The canonical envelope."""
         return encode((self.header_bytes, self.proof.to_plain(), self.body, self.receipt))

@@ -147,7 +147,8 @@ class Api:
         async with self._turns.of(log):
             await self.node.driver.settled()
             store, expiry = self.node.store, self.node.peer.stores.expiry
-            said = await trio.to_thread.run_sync(said_before, store, expiry, log, draft)
+            signed = self.node.peer.authorship.citing(draft, where)
+            said = await trio.to_thread.run_sync(said_before, store, expiry, log, signed)
             return written(said.delta) if said else await self._remember(agent, where, draft)
 
     async def _remember(self, agent: str | None, namespace: str, draft: Draft) -> View:

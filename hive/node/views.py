@@ -224,6 +224,7 @@ def held_view(core: Core, held: Held) -> View:
         "parents": [parent.hex() for parent in header.parents],
         "epochs": list(header.epochs),
         "residency": list(header.residency),
+        **({} if core.is_free(header.namespace) else {"blinded_id": delta.blinded_id.hex()}),
         "body": body_view(body),
         "forgotten_by": forgotten_by(core.reader, held),
         **provenance(core, delta),

@@ -8,7 +8,7 @@ the disk: `Stored` releases it, `StoreFailed` turns it into a refusal.
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from hive.errors import ConfigError
 from hive.memory.authoring import Draft, Pen, Unsigned, compose, sign_off
@@ -129,11 +129,25 @@ class Authorship:
         head = self._head(job)
         if head is not None and _is_ahead(head.hlc, now):
             return self._fail(job, Refusal(refusals.LOG_AHEAD))
+        drafts = [self.citing(draft, job.namespace) for draft in drafts]
         job.unsigned = compose(self._pen(job, leaf), drafts, head, newest, wall_us)
         token = self._core.tokens.fresh()
         self._signing[token] = job
         outer = self._core.tokens.route("draft", token)
         return [SignAs(outer, leaf.key.digest, job.unsigned.label, job.unsigned.subject)]
+
+    def citing(self, draft: Draft, namespace: str) -> Draft:
+        """A draft as it is signed there: parents that may not go as far are blinded (P7)."""
+        if not draft.parents:
+            return draft
+        regions = self._core.law.regions(namespace)
+        return replace(draft, parents=tuple(self._cited(id, regions) for id in draft.parents))
+
+    def _cited(self, parent: DeltaId, regions: tuple[str, ...]) -> DeltaId:
+        held = self._core.pending.delta(parent)
+        if held is None or self._core.may_be_in(regions, held.header.namespace):
+            return parent
+        return held.blinded_id
 
     def _pen(self, job: _Job, leaf: Chain) -> Pen:
         return Pen(

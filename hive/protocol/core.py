@@ -149,6 +149,16 @@ class Core:
         """Whether everybody may hold the namespace, and hear its name (P7)."""
         return not self.law.regions(namespace) and namespace not in self.signed_regions
 
+    def admissible_set(self, namespace: str) -> tuple[str, ...]:
+        """The regions that may hold a namespace, by law and by what authors signed; empty: all."""
+        lawful, signed = self.law.regions(namespace), self.signed_regions.get(namespace)
+        return _in_both(lawful, signed) if signed else lawful
+
+    def may_be_in(self, regions: tuple[str, ...], namespace: str) -> bool:
+        """Whether all of these regions may hold a namespace; without any, whether everybody may."""
+        bound = self.admissible_set(namespace)
+        return not bound or (bool(regions) and all(region in bound for region in regions))
+
     def may_hold(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
         """Whether a peer lies in the admissible set: by law, and by what an author signed (P7).
 
