@@ -23,9 +23,9 @@ HAPPENINGS_MAX: Final = 50_000
 
 PARTS: Final = {
     "membership": "neighbours.hierarchy",
-    "discovery": "neighbours.discovery",
+    "discovery": "neighbours.directory.discovery",
     "introductions": "neighbours.introductions",
-    "providers": "neighbours.providers",
+    "providers": "neighbours.directory.providers",
     "dissemination": "replication.disseminator",
     "reconciliation": "replication.reconciler",
     "replication": "replication",

@@ -53,6 +53,11 @@ class CapabilityRules:
             return ()
         return tuple(sorted(r for r in bounds[0] if all(r in bound for bound in bounds)))
 
+    def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
+        """Every answer of `regions` for the prefix or anything below it, once, sorted."""
+        below = [name for name in self._residency if covers_namespace(prefix, name)]
+        return tuple(sorted(dict.fromkeys(map(self.regions, (prefix, *below)))))
+
     def life_ms(self, namespace: str) -> int:
         """How long after its signed time a delta of the namespace ends; 0: never."""
         lives = (ms for prefix, ms in self._lives_ms.items() if covers_namespace(prefix, namespace))

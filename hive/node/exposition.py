@@ -127,6 +127,16 @@ def _introduction(node: Node) -> Iterator[Family]:
 def _discovery(node: Node) -> Iterator[Family]:
     discovery = node.peer.discovery
     yield one("hive_discovery_contacts", "gauge", "Contacts in the table.", len(discovery.table))
+    yield by(
+        "hive_discovery_directory_contacts",
+        "gauge",
+        "Contacts in the DHT of each admissible set that this node lies in.",
+        "regions",
+        {
+            "+".join(each.scope.regions) or "*": len(each.discovery.table)
+            for each in node.peer.neighbours.directories.values()
+        },
+    )
     finished = discovery.finished_count
     yield one(
         "hive_discovery_errands_total", "counter", "Lookups, reads and writes ended.", finished
@@ -141,15 +151,17 @@ def _discovery(node: Node) -> Iterator[Family]:
 
 
 def _providers(node: Node) -> Iterator[Family]:
-    providers = node.peer.neighbours.providers
-    names = {"provided": len(providers.provided), "sought": len(providers.sought)}
+    names, counts = Counter[str](), Counter[str]()
+    for each in node.peer.neighbours.providers:
+        names.update(provided=len(each.provided), sought=len(each.sought))
+        counts.update(asdict(each.counts))
     yield by("hive_providers_names", "gauge", "Names served, and names sought.", "what", names)
     yield by(
         "hive_providers_events_total",
         "counter",
         "Records signed and withdrawn, reads, and holders found.",
         "event",
-        asdict(providers.counts),
+        counts,
     )
 
 

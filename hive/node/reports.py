@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any, Final
@@ -25,7 +26,7 @@ from hive.transport.addresses import format_address
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord, RootRecord
 from hive.trust.revocation import ROTATED
 from hive.wire.clock import HLC_AHEAD_MS_MAX
-from hive.wire.ids import Digest, RecordId
+from hive.wire.ids import Digest, PeerId, RecordId
 
 DAY_MS: Final = 86_400_000
 SHARES_SHOWN_MAX: Final = 64
@@ -103,13 +104,23 @@ def status(node: Node, held: Digest) -> View:
         },
         "recall": {"row": node.projector.followed_row},
         "peers": {"connected": len(core.connected), "known": len(node.peer.introductions.known)},
-        "providers": {
-            "provided": node.peer.neighbours.providers.provided,
-            "sought": list(node.peer.neighbours.providers.sought),
-        },
+        "providers": _provided_and_sought(node),
         "forks": len(core.quarantine.proofs()),
         "replica_digest": held.hex(),
     }
+
+
+def _provided_and_sought(node: Node) -> View:
+    """Over all directories: at how many peers each name served lies, and the names sought."""
+    provided: Counter[str] = Counter()
+    for each in node.peer.neighbours.providers:
+        provided.update(each.provided)
+    sought = {name for each in node.peer.neighbours.providers for name in each.sought}
+    return {"provided": dict(provided), "sought": sorted(sought)}
+
+
+def _provided_by(node: Node, peer: PeerId) -> list[str]:
+    return sorted({name for each in node.peer.neighbours.providers for name in each.names_of(peer)})
 
 
 def _shares(core: Core) -> list[View]:
@@ -151,7 +162,7 @@ def peers(node: Node) -> list[View]:
                 "version": known.version,
                 "stream": peer in node.peer.core.connected,
                 "health_permille": budgets.health(peer),
-                "provides": list(node.peer.neighbours.providers.names_of(peer)),
+                "provides": _provided_by(node, peer),
                 "is_shunned": budgets.is_shunned(peer, now_us),
             }
         )

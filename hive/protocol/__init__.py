@@ -4,6 +4,7 @@
 `peer_config`      every bound of a peer, and what it reads and asks
 `neighbours`       the seam between introductions, membership and discovery
 `replication`      the seam between dissemination and reconciliation
+`directory`        one DHT, global or of an admissible set, with what is told and sought in it
 `membership/`      SWIM: who is alive
 `discovery/`       Kademlia: who is where
 `dissemination/`   trees: new deltas to all interested members

@@ -61,6 +61,7 @@ class Introductions:
         self._core = core
         self._config = config
         self.own_record = own
+        self.keys = NodeKeys(core)
         self.known: SharedMap[PeerId, Known] = SharedMap(config.contact_count_max, 1)
         self._checking: BoundedMap[Token, tuple[PeerId, SignedRecord, PeerRecord]] = BoundedMap(
             config.contact_count_max
@@ -74,13 +75,13 @@ class Introductions:
         """With which complete contacts streams are kept; who replicates says so."""
         self.sought: BoundedMap[PeerId, None] = BoundedMap(SOUGHT_COUNT_MAX)
         """Peers that may have what is lacking here: a stream is wanted until there was one."""
-        self.searches: Pauses[PeerId] = Pauses(
+        self.searches: Pauses[bytes] = Pauses(
             config.redial_interval_us,
             config.search_interval_max_us,
             config.contact_count_max,
             Stream(core.own.peer, "searches"),
         )
-        """Peers that others speak of and who were sought; under our own id, our own place."""
+        """Peers that others speak of and who were sought; under a set's tag, our place in it."""
         core.budgets.home_of = self.home_of
 
     @property

@@ -2,16 +2,18 @@
 
 A complete contact joins membership and enters discovery; deaths leave both; a peer that
 membership hears of and nobody introduced is sought in the DHT; a pointer that discovery follows
-is greeted first. All three speak sealed datagrams.
+is greeted first. All three speak sealed datagrams. Discovery is one `directory` for everybody and
+one for each admissible set that this node lies in; all hear the same of contacts.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable
 from typing import Final, assert_never
 
 from hive.protocol.commands import Announce, Join, Leave
 from hive.protocol.core import Core, Effects
+from hive.protocol.directory import Directory
 from hive.protocol.discovery.events import (
     ContactAlive,
     ContactDied,
@@ -19,17 +21,10 @@ from hive.protocol.discovery.events import (
     ContactUnreachable,
     ContactVerified,
     DiscoveryEvent,
-    Introduce,
-    LookupFinished,
     PeerSought,
-    Published,
-    PublishRequested,
-    RecordFound,
-    RecordRequested,
-    RefreshRequested,
 )
-from hive.protocol.discovery.kademlia import Discovery
-from hive.protocol.discovery.records import PeerRecord, SignedRecord
+from hive.protocol.discovery.records import SignedRecord
+from hive.protocol.discovery.scoped import TAG_BYTES
 from hive.protocol.events import (
     CLUSTER_RING,
     DISCOVERY,
@@ -38,10 +33,10 @@ from hive.protocol.events import (
     MEMBERSHIP,
     REGION_RING,
     RING_ASIDE,
+    SCOPED_DISCOVERY,
     STREAM_WANTED,
     CloseStream,
     DatagramOpened,
-    Dial,
     Endpoint,
     MemberNews,
     Reached,
@@ -52,7 +47,7 @@ from hive.protocol.events import (
     Unreachable,
 )
 from hive.protocol.greetings import Greetings
-from hive.protocol.introductions import Introductions, NodeKeys, own_member
+from hive.protocol.introductions import Introductions, own_member
 from hive.protocol.known import Known
 from hive.protocol.machine import (
     Received,
@@ -91,8 +86,6 @@ from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 
-LOCATING_DIALS_MAX: Final = 4
-"""Addresses greeted at once where a peer is sought, 1,200 B each."""
 _KINDS: Final = {
     Level.CELL: MEMBERSHIP,
     Level.CLUSTER: CLUSTER_RING,
@@ -116,7 +109,6 @@ class Neighbours:
         own = core.own
         self._core = core
         self.tolls = Tolls(core)
-        self._keys = NodeKeys(core)
         self.introductions = Introductions(core, config.introduction, own_record)
         self._member = introduction = own_member(own)
         life = own.boot << 20
@@ -131,29 +123,32 @@ class Neighbours:
         self.hierarchy = Hierarchy(
             config.hierarchy, self.membership, introduction, seed=seed, incarnation=life
         )
-        self.discovery = Discovery(
-            own.peer, config.discovery, self._keys, Stream(seed, "discovery", own.peer)
-        )
-        self.discovery.also_name(self.introductions.contact)
-        self.providers = Providers(core, config.providers, self.introductions)
+        sets = [regions for regions in core.law.admissible_sets("") if own.region in regions]
+        made = [Directory(core, config, self.introductions, each, seed) for each in [(), *sets]]
+        self.directories = {each.scope.tag: each for each in made}
+        self.directory = made[0]
+        """The global one."""
         drawn = Stream(seed, "neighbours", own.peer)
         self.greetings = Greetings(self.introductions, config.introduction, drawn)
-        self._is_published = False
 
     @property
     def deadline(self) -> MonotonicUs | None:
         """The earliest timer of the three, and the next greeting."""
         return earliest(
             self.hierarchy.deadline,
-            self.discovery.deadline,
             self.introductions.deadline,
-            self.providers.deadline,
             self.greetings.deadline,
+            *[each.deadline for each in self.directories.values()],
         )
+
+    @property
+    def providers(self) -> list[Providers]:
+        """What is served and sought, directory by directory."""
+        return [each.providers for each in self.directories.values()]
 
     def now_is(self, now: Now) -> None:
         """Which time the key book judges by, for the event at hand."""
-        self._keys.now = now
+        self.introductions.keys.now = now
 
     def asked(self, command: Join | Announce | Leave, now: Now) -> Effects:
         """Greets bootstrap addresses, tells everybody a new address of ours, or says goodbye."""
@@ -162,18 +157,12 @@ class Neighbours:
                 return self.greetings.begin((Endpoint(*each) for each in command.addresses), now)
             case Announce():
                 record = SignedRecord(command.body, command.signature)
-                return [*self.introductions.announce(record), *self._publish(now)]
+                told = self.introductions.announce(record)
+                return [*told, *self._everywhere(lambda each: each.publish(now))]
             case Leave():
                 return self.tell_membership(LeaveRequested(), now)
             case _:
                 assert_never(command)
-
-    def _publish(self, now: Now) -> Effects:
-        """Puts our peer record where those who seek us look for it."""
-        if not self._is_published:
-            return []
-        own = self.introductions.own_record.to_bytes()
-        return self.tell_discovery(PublishRequested(Token(0), own), now)
 
     def ticked(self, now: Now) -> Effects:
         """Timers, upkeep of contacts, and the bootstrap."""
@@ -183,43 +172,28 @@ class Neighbours:
             effects += self.tell_membership(Joined(self._member), now)
         if is_due(self.hierarchy.deadline, now):
             effects += self.tell_membership(Ticked(), now)
-        if is_due(self.discovery.deadline, now):
-            effects += self.tell_discovery(Ticked(), now)
+        effects += self._everywhere(lambda each: each.ticked(now))
         upkeep, late, ended = self.introductions.ticked(now)
         effects += upkeep
         for peer in late:
-            effects += self.tell_discovery(ContactUnreachable(peer), now)
+            effects += self._tell_discovery(ContactUnreachable(peer), now)
         for known in ended:
             if not self._core.trust.is_revoked(known.chain):
                 self.greetings.parted(known)
             effects += self.retire(known.peer, now)
-        told = self.providers.ticked(now, self._is_published)
-        effects += [*told.effects, *self._told_discovery(told.requests, now)]
+        effects += self._everywhere(lambda each: each.look(now))
         if self.greetings.is_due(now):
-            sought = [*self.greetings.next(now), *self._seek_mute(now), *self._enter_again(now)]
+            sought = [*self.greetings.next(now), *self._seek_mute(now)]
+            sought += self._everywhere(lambda each: each.enter_again(now))
             if not sought:
                 self.greetings.rest(now)
             effects += sought
         return effects
 
-    def _enter_again(self, now: Now) -> Effects:
-        """Contacts that answered too late leave discovery one by one; where nobody is left there,
-        those that live enter anew, or this peer would find nobody any more. The longer nobody
-        answers in time, the rarer: all of them may be too busy."""
-        own, searches = self._core.own.peer, self.introductions.searches
-        if len(self.discovery.table) or not searches.is_over(own, now.monotonic_us):
-            return []
-        known = [self.introductions.contact(peer) for peer, _ in self.introductions.known.items()]
-        live = [ContactVerified(contact) for contact in known if contact is not None]
-        if not live:
-            return []
-        searches.begin(own, now.monotonic_us)
-        return self._told_discovery([*live, RefreshRequested()], now)
-
     def _seek_mute(self, now: Now) -> Effects:
         """Others may know where a contact is that does not say it itself."""
         mute = self.introductions.mute(now)
-        return self.locate(mute, now) if mute else []
+        return self.directory.locate(mute, now) if mute else []
 
     # Contacts.
 
@@ -253,18 +227,14 @@ class Neighbours:
         """Nobody admissible answered where a certain peer was sought."""
         if event.peer is None:
             return []
-        return self.tell_discovery(ContactUnreachable(event.peer), now)
+        return self._tell_discovery(ContactUnreachable(event.peer), now)
 
     def complete(self, known: Known, now: Now) -> Effects:
         """A contact whose peer record is verified."""
         contact = self.introductions.contact_of(known)
-        effects = self.tell_discovery(ContactVerified(contact), now)
+        effects = self._tell_discovery(ContactVerified(contact), now)
         effects += self.introductions.stream_wanted(known, now)
-        if not self._is_published:
-            self._is_published = True
-            effects += self.tell_discovery(RefreshRequested(), now)
-            effects += self._publish(now)
-        return effects
+        return effects + self._everywhere(lambda each: each.enter(known.peer, now))
 
     def disconnected(self, peer: PeerId) -> None:
         """The stream to a peer broke. Groups notice who of theirs died or restarted; of others
@@ -301,7 +271,7 @@ class Neighbours:
             self.greetings.hurry(now)
         effects: Effects = [RetireContact(peer)]
         effects += self.tell_membership(Retired(peer), now)
-        effects += self.tell_discovery(ContactDied(peer), now)
+        effects += self._tell_discovery(ContactDied(peer), now)
         return effects
 
     def datagram(self, event: DatagramOpened, now: Now) -> Effects:
@@ -333,14 +303,15 @@ class Neighbours:
 
     @property
     def _malformed_count(self) -> int:
-        return self.hierarchy.malformed_count + self.discovery.counts.malformed
+        counts = [each.discovery.counts.malformed for each in self.directories.values()]
+        return self.hierarchy.malformed_count + sum(counts)
 
     def _heard(self, event: DatagramOpened, now: Now) -> Effects:
         if (level := _LEVELS.get(event.kind)) is not None:
             return self._of_membership(self._hear(level, event, now), now)
-        if event.kind == DISCOVERY:
+        if (directory := self._directory_of(event)) is not None:
             received = Received(event.sender, event.untrusted_payload)
-            return self.tolls.answered(event.sender, self.tell_discovery(received, now), now)
+            return self.tolls.answered(event.sender, directory.tell(received, now), now)
         if event.kind == INTRODUCTION:
             return self.introductions.introduced(event.sender, event.untrusted_payload)
         if event.kind == INTRODUCTION_WANTED:
@@ -354,13 +325,12 @@ class Neighbours:
         match part:
             case "membership":
                 return self.tell_membership(Verified(token, verdicts), now)
-            case "discovery":
-                return self.tell_discovery(Verified(token, verdicts), now)
             case "introduction":
                 known = self.introductions.verified(token, is_valid=verdicts == (True,))
                 return self.complete(known, now) if known else []
             case _:
-                return []
+                asker = next(each for each in self.directories.values() if each.name == part)
+                return asker.tell(Verified(token, verdicts), now)
 
     # Membership.
 
@@ -389,7 +359,7 @@ class Neighbours:
                     effects += self._alive(effect, now)
                 case MemberSuspected():
                     effects.append(MemberNews(effect.peer, "suspect", effect.incarnation))
-                    effects += self.tell_discovery(ContactSuspected(effect.peer), now)
+                    effects += self._tell_discovery(ContactSuspected(effect.peer), now)
                 case MemberDied():
                     effects += self._dead(effect.peer, "dead", effect.incarnation, now)
                 case MemberLeft() if level != Level.CELL:
@@ -411,7 +381,7 @@ class Neighbours:
 
     def _alive(self, news: MemberAlive, now: Now) -> Effects:
         effects: Effects = [MemberNews(news.peer, "alive", news.incarnation)]
-        effects += self.tell_discovery(ContactAlive(news.peer), now)
+        effects += self._tell_discovery(ContactAlive(news.peer), now)
         known = self.introductions.lives(news.peer)
         if known is not None:
             effects += self.introductions.stream_wanted(known, now)
@@ -419,7 +389,7 @@ class Neighbours:
 
     def _dead(self, peer: PeerId, state: str, incarnation: int, now: Now) -> Effects:
         self.introductions.died(peer)
-        gone = self.tell_discovery(ContactDied(peer), now)
+        gone = self._tell_discovery(ContactDied(peer), now)
         return [MemberNews(peer, state, incarnation), *gone, *self._try_stream(peer)]
 
     def named(self, peer: PeerId, told_by: PeerId, now: Now) -> Effects:
@@ -430,68 +400,23 @@ class Neighbours:
         if not is_due or not self.tolls.seek(told_by, now):
             return []
         searches.begin(peer, now.monotonic_us)
-        return self.tell_discovery(PeerSought(self._core.tokens.fresh(), peer, told_by), now)
-
-    def locate(self, peer: PeerId, now: Now) -> Effects:
-        """The record of a peer in the DHT says where it is."""
-        return self.tell_discovery(RecordRequested(self._core.tokens.fresh(), peer), now)
+        return self.directory.tell(PeerSought(self._core.tokens.fresh(), peer, told_by), now)
 
     # Discovery.
 
-    def tell_discovery(self, event: DiscoveryEvent, now: Now) -> Effects:
-        """An event for Kademlia; what it wants introduced goes to introductions."""
-        effects: Effects = []
-        for effect in self.discovery.handle(event, now):
-            match effect:
-                case Send():
-                    effects.append(SendDatagram(effect.receiver, DISCOVERY, effect.payload))
-                case Verify():
-                    outer = self._core.tokens.route("discovery", effect.token)
-                    effects.append(Verify(outer, effect.checks))
-                case Introduce():
-                    effects += self._introduce(effect, now)
-                case RecordFound():
-                    effects += self._found(effect, now)
-                case Published():
-                    self.providers.published(effect)
-                case LookupFinished():
-                    pass
-                case _:
-                    assert_never(effect)
-        return effects
-
-    def _introduce(self, wanted: Introduce, now: Now) -> Effects:
-        outcome = self.introductions.introduce(wanted.peer, wanted.untrusted_address, now)
-        if isinstance(outcome, Known):
-            contact = self.introductions.contact_of(outcome)
-            return self.tell_discovery(ContactVerified(contact), now)
-        return outcome
-
-    def _told_discovery(self, requests: Sequence[DiscoveryEvent], now: Now) -> Effects:
-        return [effect for each in requests for effect in self.tell_discovery(each, now)]
-
     def record_signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         """A provider record of ours has its signature."""
-        return self._told_discovery(self.providers.signed(token, signature), now)
+        return self._everywhere(lambda each: each.signed(token, signature, now))
 
-    def _found(self, found: RecordFound, now: Now) -> Effects:
-        held_by = self.providers.found(found, now)
-        if held_by is None:
-            return self._located(found)
-        unknown, effects = held_by
-        return [*effects, *(each for peer in unknown for each in self.locate(peer, now))]
+    def _directory_of(self, event: DatagramOpened) -> Directory | None:
+        """None of other datagrams, and of a set that the law of this node does not have."""
+        if event.kind == SCOPED_DISCOVERY:
+            return self.directories.get(event.untrusted_payload[-TAG_BYTES:])
+        return self.directory if event.kind == DISCOVERY else None
 
-    def _located(self, found: RecordFound) -> Effects:
-        """Greets several addresses: a record may be forged, and an address of a kind that we do not
-        speak; who answers proves itself. The likelier the record and the earlier the address, the
-        sooner."""
-        listed = [
-            each.record.addresses for each in found.records if isinstance(each.record, PeerRecord)
-        ]
-        ranked = sorted(
-            (number + place, place, Endpoint(address.host, address.udp_port))
-            for number, addresses in enumerate(listed)
-            for place, address in enumerate(addresses)
-        )  # no two tie before their endpoints
-        endpoints = dict.fromkeys(endpoint for _, _, endpoint in ranked)
-        return [Dial(endpoint) for endpoint in [*endpoints][:LOCATING_DIALS_MAX]]
+    def _tell_discovery(self, event: DiscoveryEvent, now: Now) -> Effects:
+        """News of a contact, for every directory."""
+        return self._everywhere(lambda each: each.tell(event, now))
+
+    def _everywhere(self, step: Callable[[Directory], Effects]) -> Effects:
+        return [effect for each in self.directories.values() for effect in step(each)]

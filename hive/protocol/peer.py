@@ -157,7 +157,8 @@ class Peer:
         near = (self.introductions, self.neighbours.hierarchy, self.neighbours.named)
         self.replication = Replication(self.core, config, *near, seed)
         self.replication.ended_of = self.stores.expiry.ended_of
-        self.neighbours.providers.wanted = self.replication.disseminator
+        for providers in self.neighbours.providers:
+            providers.wanted = self.replication.disseminator
         self.accusations = Accusations(self.core, self.stores)
         self.tolls = self.neighbours.tolls
         self.consequences = Consequences(
@@ -187,7 +188,7 @@ class Peer:
     @property
     def discovery(self) -> Discovery:
         """Who is where; to be read only."""
-        return self.neighbours.discovery
+        return self.neighbours.directory.discovery
 
     def _view(self, config: PeerConfig, ports: PeerPorts) -> View:
         core = self.core
@@ -435,7 +436,8 @@ class Peer:
                 return self.authorship.ask(request, command, now)
             case Recall():
                 prefix = self.recollection.sought(command, now)
-                self.neighbours.providers.asked_about(prefix, now)
+                for providers in self.neighbours.providers:
+                    providers.asked_about(prefix, now)
                 wanted = self.replication.asked_about(prefix, now)
                 return [*wanted, *self.recollection.ask(request, command, now)]
             case AdmitRecords():

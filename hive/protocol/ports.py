@@ -335,6 +335,9 @@ class LawPort(Protocol):
     def regions(self, namespace: str) -> tuple[str, ...]:
         """The regions whose nodes may hold the namespace or hear its name, sorted; empty: all."""
 
+    def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
+        """Every answer of `regions` for the prefix or anything below it, once, sorted."""
+
     def life_ms(self, namespace: str) -> int:
         """How long after its signed time a delta ends, in milliseconds; 0: never."""
 

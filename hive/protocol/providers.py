@@ -14,13 +14,14 @@ providers found are dialled, each seeker choosing its own, and a stream to them 
 there was one; what they have comes by comparing replicas, like everything else. A record is a
 hint: who does not have what it says wastes one stream.
 
-Restricted namespaces are neither provided nor sought here (P7): their names and what follows from
-them stay out of the global DHT.
+Each directory has its own providers. A namespace is provided in that of its admissible set only,
+and a prefix is sought in those of all namespaces that may lie under it: restricted names, and what
+follows from them, stay out of the global DHT (P7).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
@@ -37,6 +38,7 @@ from hive.protocol.discovery.events import (
     WithdrawRequested,
 )
 from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
+from hive.protocol.discovery.scoped import Scope
 from hive.protocol.events import SignAs
 from hive.protocol.introductions import Introductions
 from hive.protocol.machine import Sign, Token
@@ -115,8 +117,8 @@ class Wanted(Protocol):
     def is_among_others(self) -> bool:
         """Whether this node wants everything and some neighbour wants less."""
 
-    def lonely(self, count: int) -> tuple[str, ...]:
-        """What is wanted here and by fewer than so many neighbours."""
+    def lonely(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
+        """What is wanted here and by fewer than so many of the neighbours that a set admits."""
 
 
 class Providers:
@@ -127,7 +129,9 @@ class Providers:
         core: Core,
         config: ProviderConfig,
         introductions: Introductions,
+        scope: Scope,
     ) -> None:
+        self._scope = scope
         self._core = core
         self._config = config
         self.wanted: Wanted | None = None
@@ -189,17 +193,24 @@ class Providers:
             told.effects.append(self._sign(name, now))
 
     def _chosen(self) -> dict[str, None]:
-        """Every unrestricted name held and what lies above one, as many as may be."""
-        held = filter(self._is_free, self._core.reader.namespaces())
-        free = list(dict.fromkeys(prefix for name in held for prefix in prefixes_of(name)))
-        own = self._core.own.peer
-        if len(free) > self._config.provided_max:
-            free.sort(key=lambda name: digest("hive/provides", own + name.encode()))
+        """Every name held and what lies above one, as many as may be."""
+        above = dict.fromkeys(prefix for name in self._held() for prefix in prefixes_of(name))
+        names, own = list(filter(self._may_tell, above)), self._core.own.peer
+        if len(names) > self._config.provided_max:
+            names.sort(key=lambda name: digest("hive/provides", own + name.encode()))
         everything = [""] if self.wanted is not None and self.wanted.is_among_others else []
-        return dict.fromkeys([*everything, *free][: self._config.provided_max])
+        return dict.fromkeys([*everything, *names][: self._config.provided_max])
 
-    def _is_free(self, name: str) -> bool:
-        return self._core.is_free(name)
+    def _held(self) -> Iterator[str]:
+        return filter(self._belongs_here, self._core.reader.namespaces())
+
+    def _belongs_here(self, namespace: str) -> bool:
+        return self._core.admissible_set(namespace) == self._scope.regions
+
+    def _may_tell(self, name: str) -> bool:
+        """Whether everybody here may hear a name, and something under it may belong here."""
+        regions, core = self._scope.regions, self._core
+        return core.may_be_in(regions, name) and regions in core.law.admissible_sets(name)
 
     def _is_due(self, name: str, now: Now) -> bool:
         known = self._provided.get(name)
@@ -226,7 +237,7 @@ class Providers:
         if unsigned is None or not signature:
             return []
         name, record = unsigned
-        if not self._is_free(name):
+        if not self._may_tell(name):
             return []
         self.counts.records_signed += 1
         publishing = self._core.tokens.fresh()
@@ -267,7 +278,7 @@ class Providers:
 
     def _first_delays(self, lacking: dict[str, None]) -> list[tuple[str, int]]:
         """A missing body is given one look's time to come by itself; a wanted name none."""
-        names = [name for name in lacking if self._is_free(name)][: self._config.sought_max]
+        names = [name for name in lacking if self._may_tell(name)][: self._config.sought_max]
         return [(name, int(self._holds(name))) for name in names]
 
     def _lacking(self, now: Now) -> Iterator[str]:
@@ -276,14 +287,15 @@ class Providers:
                 self._asked.pop(prefix)
             else:
                 yield prefix
-        yield from () if self.wanted is None else self.wanted.lonely(self._config.holders_max)
+        if self.wanted is not None:
+            yield from self.wanted.lonely(self._config.holders_max, self._scope.admits)
         for id in self._core.reader.missing_bodies(self._config.bodies_looked_at):
             held = self._core.reader.delta(id)
             if held is not None:
                 yield held.delta.header.namespace
 
     def _holds(self, prefix: str) -> bool:
-        return any(covers_namespace(prefix, name) for name in self._core.reader.namespaces())
+        return any(covers_namespace(prefix, name) for name in self._held())
 
     def found(self, found: RecordFound, now: Now) -> tuple[list[PeerId], Effects] | None:
         """Who serves what was read: peers to be located, and streams to known ones.
@@ -334,7 +346,7 @@ def _peer_of(found: FoundRecord) -> PeerId:
 
 
 def name_digest(namespace: str) -> Digest:
-    """What stands for an unrestricted namespace, or a prefix of some, in provider records."""
+    """What stands for a namespace, or a prefix of some, in provider records."""
     return digest("hive/namespace", namespace.encode())
 
 

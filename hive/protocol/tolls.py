@@ -26,6 +26,7 @@ from hive.protocol.dissemination.messages import Push
 from hive.protocol.events import (
     DISCOVERY,
     INTRODUCTION,
+    SCOPED_DISCOVERY,
     CloseStream,
     DatagramOpened,
     Effect,
@@ -115,7 +116,7 @@ class Tolls:
         """A datagram of any part but membership; empty where it is paid."""
         untrusted = event.untrusted_payload
         is_telling = event.kind == INTRODUCTION
-        if event.kind == DISCOVERY:
+        if event.kind in (DISCOVERY, SCOPED_DISCOVERY):
             is_telling = not is_request_untrusted(untrusted)
         return self._pay(event.sender, len(untrusted), 0, not is_telling, "datagrams", now)
 

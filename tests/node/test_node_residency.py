@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,9 @@ from hive.errors import ConfigError
 from hive.node import config
 from hive.node.config import NodeConfig
 from hive.node.home import Home
+from hive.protocol.authorship import Authorship
+from hive.protocol.discovery.records import provider_key
+from hive.protocol.providers import name_digest
 
 SPACE = "commons/patients"
 SECRET = "bed seven has a fever"
@@ -80,6 +84,51 @@ def test_neither_bytes_nor_ids_reach_a_node_of_another_region(tmp_path: Path) ->
             assert is_told(heard, bytes.fromhex(free["id"])[:16], b"lunch is at noon")
             assert not is_told(heard, id[:8], SECRET.encode(), SPACE.encode())
             assert not bell.holds(secret["id"])
+
+    run(main)
+
+
+@pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
+def test_a_memory_that_goes_further_than_its_parent_names_it_blinded(
+    is_twin: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if is_twin:
+        monkeypatch.setattr(Authorship, "citing", lambda self, draft, namespace: draft)
+    realm = found(tmp_path, ("acme", "bell"))
+    rules = f"{SPACE}=eu-west", "commons/wider=eu-west+us-east"
+    homes = [bound(realm, org, *rules) for org in ("acme", "bell")]
+
+    async def main() -> None:
+        async with federation(*homes) as (acme, bell):
+            heard = listened(bell)
+            secret = (await acme.call("remember", text=SECRET, namespace=SPACE))["id"]
+            blinded = (await acme.call("show", id=secret))["blinded_id"]
+            say = partial(acme.call, "remember", text="order ice", parents=[secret], once=True)
+            for namespace in ("commons/notes", "commons/wider"):
+                child = (await say(namespace=namespace))["id"]
+                await until(partial(bell.holds, child), "the child goes abroad")
+                named = (await bell.call("show", id=child))["parents"]
+                assert named == [secret if is_twin else blinded]
+                assert (await say(namespace=namespace))["id"] == child
+            assert is_told(heard, bytes.fromhex(secret)[:8]) == is_twin
+            within = await say(namespace=f"{SPACE}/orders")
+            assert (await acme.call("show", id=within["id"]))["parents"] == [secret]
+
+    run(main)
+
+
+def test_nodes_of_an_admissible_set_keep_each_others_provider_records(tmp_path: Path) -> None:
+    realm = found(tmp_path)
+    homes = [bound(realm, org, f"{SPACE}=eu-west+ap-south") for org in ("acme", "bell", "corp")]
+
+    async def main() -> None:
+        async with federation(*homes) as (acme, bell, _):
+            heard = listened(bell)
+            await acme.call("remember", text=SECRET, namespace=SPACE)
+            _, within = acme.node.peer.neighbours.providers
+            await until(lambda: within.provided.get(SPACE), "it is published")
+            assert (await acme.call("status"))["providers"]["provided"][SPACE] == 1
+            assert not is_told(heard, name_digest(SPACE), provider_key(name_digest(SPACE)))
 
     run(main)
 

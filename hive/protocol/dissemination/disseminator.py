@@ -130,11 +130,11 @@ class Disseminator:
         told = [link for link in self.tree.links.values() if link.prefixes is not None]
         return "" in self.interest and not all(link.wants("") for link in told)
 
-    def lonely(self, count: int) -> tuple[str, ...]:
-        """What is wanted here and, as a whole, by fewer than so many neighbours."""
+    def lonely(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
+        """What is wanted here and, as a whole, by fewer than so many neighbours within a set."""
         if "" in self.interest and not self.is_among_others:
             return ()
-        links = self.tree.links.values()
+        links = [link for link in self.tree.links.values() if admits(link.peer)]
         return tuple(
             prefix for prefix in self.interest if sum(link.wants(prefix) for link in links) < count
         )

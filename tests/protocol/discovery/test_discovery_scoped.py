@@ -1,163 +1,121 @@
-"""The DHT of an admissible set: nothing of a restricted namespace reaches anybody else."""
+"""The DHT of an admissible set: nothing of it reaches anybody else, and nobody else is heard."""
 
 from __future__ import annotations
-
-from collections.abc import Callable
 
 import pytest
 from discovery_world import WALL_START_US, Resident, World, signed
 
 from hive.protocol.discovery.contact import pointer_to
-from hive.protocol.discovery.events import PublishRequested, RecordFound
-from hive.protocol.discovery.messages import Records, decode_message_untrusted, encode_message
-from hive.protocol.discovery.scoped import OVERHEAD_BYTES, ScopedDiscovery, ScopeKey
+from hive.protocol.discovery.events import PublishRequested, RecordFound, RecordRequested
+from hive.protocol.discovery.messages import (
+    Records,
+    Store,
+    decode_message_untrusted,
+    encode_message,
+)
+from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
+from hive.protocol.discovery.scoped import TAG_BYTES, Scope, ScopedDiscovery
 from hive.protocol.machine import Received, Send, Token
+from hive.protocol.providers import name_digest
 from hive.transport.packets import PAYLOAD_BYTES_MAX
-from hive.wire.ids import Inception, PeerId, digest
+from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
 
-NAMESPACE = "acme/patients"
-KEY = ScopeKey(bytes(range(32)))
-LATER = WALL_START_US + 10**11
+NAME = name_digest("acme/patients")
 
 
-def scoped_world(
-    seed: int = 71, count: int = 30, key_of: Callable[[int], ScopeKey] = lambda index: KEY
-) -> tuple[World, list[Resident], dict[PeerId, None]]:
-    """Every third peer is inadmissible; all run the scoped machine and know each other."""
-    world = World(seed)
-    people = [world.add(index) for index in range(count)]
-    members = {one.peer: None for one in people if one.index % 3}
+class Divided(World):
+    """Thirty peers, every third outside the set; all run its machine, and the first few met."""
 
-    def admits(peer: PeerId, org: Inception) -> bool:
-        return peer in members
+    def __init__(self, seed: int, met_count: int = 30) -> None:
+        super().__init__(seed)
+        self.said: list[tuple[PeerId, Send]] = []
+        self.people = [self.add(index) for index in range(30)]
+        self.regions = {one.peer: "eu" if one.index % 3 else "us" for one in self.people}
+        self.scope = Scope(("eu",), self.regions.get)
+        for one in self.people:
+            stream = Stream(bytes([seed]), "scoped", one.peer)
+            one.machine = ScopedDiscovery(one.peer, self.config, self.book, stream, self.scope)
+        for one in self.people[:met_count]:
+            for other in self.people[: one.index]:
+                self.acquaint(one, other)
 
-    for one in people:
-        stream = Stream(seed.to_bytes(8, "big"), "scoped", one.peer)
-        machine = ScopedDiscovery(
-            one.peer, one.org, world.config, key_of(one.index), world.book, admits, stream
-        )
-        one.machine = machine  # type: ignore[assignment]
-    return world, people, members
+    def _send(self, resident: Resident, send: Send) -> None:
+        self.said.append((resident.peer, send))
+        super()._send(resident, send)
 
+    @property
+    def regions_told(self) -> set[str]:
+        return {self.regions[send.receiver] for _, send in self.said}
 
-def acquaint_all(world: World, people: list[Resident]) -> None:
-    for one in people:
-        for other in people[: one.index]:
-            world.acquaint(one, other)
+    def provide(self, author: Resident) -> int:
+        record = record_of(author).to_bytes()
+        published, _ = self._command(author, lambda token: PublishRequested(token, record))
+        return published.stored_count
 
-
-def published(world: World, author: Resident) -> int:
-    assert isinstance(author.machine, ScopedDiscovery)
-    record = author.machine.record(NAMESPACE, author.inception, 1, LATER)
-    bytes_ = signed(record).to_bytes()
-    effect, _ = world._command(author, lambda token: PublishRequested(token, bytes_))
-    return effect.stored_count  # type: ignore[union-attr]
-
-
-def providers(world: World, reader: Resident) -> list[Inception]:
-    machine = reader.machine
-    assert isinstance(machine, ScopedDiscovery)
-    found, _ = world._command(reader, lambda token: machine.request(token, NAMESPACE))
-    assert isinstance(found, RecordFound)
-    return [each.record.inception for each in found.records if each.is_attested]
+    def providers(self, reader: Resident) -> list[Inception]:
+        found, _ = self._command(reader, lambda token: RecordRequested(token, provider_key(NAME)))
+        assert isinstance(found, RecordFound)
+        return [each.record.inception for each in found.records if each.is_attested]
 
 
-def test_members_find_who_provides_and_no_byte_goes_to_anybody_else() -> None:
-    world, people, members = scoped_world()
-    sent: list[tuple[Resident, Send]] = []
-    plain = world._send
-
-    def watch(resident: Resident, send: Send) -> None:
-        sent.append((resident, send))
-        plain(resident, send)
-
-    world._send = watch  # type: ignore[method-assign]
-    acquaint_all(world, people)
-    author, reader = people[1], people[20]
-    assert published(world, author) >= 15
-    assert providers(world, reader) == [author.inception]
-    assert len(sent) > 50
-    assert all(s.receiver in members and one.peer in members for one, s in sent)
-    secrets = (
-        NAMESPACE.encode(),
-        digest("test/namespace", NAMESPACE.encode()),
-        KEY.token(NAMESPACE),
-    )
-    assert not [s for _, s in sent if any(secret in s.payload for secret in secrets)]
-    assert max(len(s.payload) for _, s in sent) <= PAYLOAD_BYTES_MAX
+def record_of(author: Resident) -> SignedRecord:
+    return signed(ProviderRecord(NAME, author.inception, author.org, 1, WALL_START_US + 10**11))
 
 
-def test_who_keeps_a_replaced_key_learns_nothing_and_is_not_heard() -> None:
-    old = ScopeKey(bytes(32))
-    world, people, _ = scoped_world(72, key_of=lambda index: old if index == 2 else KEY)
-    acquaint_all(world, people)
-    assert published(world, people[1]) >= 14
-    assert providers(world, people[2]) == []
-    counts = people[1].machine.counts
-    assert counts.foreign > 0  # type: ignore[attr-defined]
+@pytest.fixture(params=[False, True], ids=["product", "twin"])
+def is_twin(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> bool:
+    if request.param:
+        monkeypatch.setattr(Scope, "admits", lambda self, peer: True)
+    return request.param
 
 
-def test_a_member_that_leaves_the_set_is_told_nothing_more() -> None:
-    world, people, members = scoped_world(73)
-    acquaint_all(world, people)
-    del members[people[4].peer]
-    sent: list[PeerId] = []
-    plain = world._send
-
-    def watch(resident: Resident, send: Send) -> None:
-        sent.append(send.receiver)
-        plain(resident, send)
-
-    world._send = watch  # type: ignore[method-assign]
-    published(world, people[1])
-    assert providers(world, people[7]) == [people[1].inception]
-    assert sent
-    assert people[4].peer not in sent
+def test_members_find_who_provides_and_no_byte_goes_to_anybody_else(is_twin: bool) -> None:
+    world = Divided(71)
+    author, reader = world.people[1], world.people[20]
+    assert world.provide(author) >= 15
+    assert world.providers(reader) == [author.inception]
+    assert ("us" in world.regions_told) == is_twin
+    assert max(len(send.payload) for _, send in world.said) <= PAYLOAD_BYTES_MAX
 
 
-def test_an_inadmissible_peer_named_by_a_member_is_never_asked() -> None:
-    world, people, members = scoped_world(74)
-    acquaint_all(world, people[:6])
-    outsider = people[9]
-    assert outsider.peer not in members
-    machine = people[1].machine
-    assert isinstance(machine, ScopedDiscovery)
-    spoken: list[tuple[PeerId, PeerId]] = []
-    plain = world._send
+def test_who_is_outside_reads_nothing_and_stores_nothing(is_twin: bool) -> None:
+    world = Divided(72)
+    member, outsider = world.people[1], world.people[3]
+    world.provide(member)
+    assert bool(world.providers(outsider)) == is_twin
+    store = encode_message(Store(8, record_of(outsider))) + world.scope.tag
+    assert bool(member.machine.handle(Received(outsider.peer, store), world.clock())) == is_twin
 
-    def watch(resident: Resident, send: Send) -> None:
-        spoken.append((resident.peer, send.receiver))
-        plain(resident, send)
 
-    world._send = watch  # type: ignore[method-assign]
-    before = machine.counts.inadmissible
-    effects = machine.handle(machine.request(Token(1), NAMESPACE), world.clock())
+def test_a_member_that_leaves_the_set_is_told_nothing_more(is_twin: bool) -> None:
+    world = Divided(73, met_count=12)
+    moved = world.people[4].peer
+    world.regions[moved] = "ap"
+    world.provide(world.people[1])
+    assert world.providers(world.people[7]) == [world.people[1].inception]
+    assert ("ap" in world.regions_told) == is_twin
+
+
+def test_an_inadmissible_peer_named_by_a_member_is_never_asked(is_twin: bool) -> None:
+    world = Divided(74, met_count=6)
+    reader, outsider = world.people[1], world.people[9]
+    effects = reader.machine.handle(RecordRequested(Token(1), provider_key(NAME)), world.clock())
     asked = next(effect for effect in effects if isinstance(effect, Send))
+    request = decode_message_untrusted(asked.payload[:-TAG_BYTES]).request
     pointer = pointer_to(outsider.peer, outsider.contact.addresses[0])
-    inside = KEY.open_untrusted(asked.payload)
-    assert inside is not None
-    request = decode_message_untrusted(inside).request
-    lie = encode_message(Records(request, (), (pointer,), False, False))
-    received = Received(asked.receiver, KEY.seal(bytes(24), lie))
-    for effect in machine.handle(received, world.clock()):
-        world._perform(people[1], effect)
+    lie = encode_message(Records(request, (), (pointer,), False, False)) + world.scope.tag
+    for effect in reader.machine.handle(Received(asked.receiver, lie), world.clock()):
+        world._perform(reader, effect)
     world.run(until_us=world.now_us + 10_000_000)
-    assert machine.counts.inadmissible == before + 1
-    assert (people[1].peer, outsider.peer) not in spoken
+    assert (outsider.peer in [send.receiver for _, send in world.said]) == is_twin
+    assert (reader.machine.table.contact(outsider.peer) is not None) == is_twin
 
 
-@pytest.mark.parametrize("change", [0, 8, 31, 32, -1])
-def test_every_changed_part_of_a_sealed_message_is_foreign(change: int) -> None:
-    sealed = bytearray(KEY.seal(bytes(24), b"payload"))
-    assert len(sealed) == OVERHEAD_BYTES + 7
-    assert KEY.open_untrusted(bytes(sealed)) == b"payload"
-    sealed[change] ^= 1
-    assert KEY.open_untrusted(bytes(sealed)) is None
-    assert KEY.open_untrusted(b"") is None
-
-
-def test_tokens_differ_by_key_and_by_name() -> None:
-    other = ScopeKey(bytes(32))
-    tokens = [key.token(name) for key in (KEY, other) for name in ("a", "b")]
-    assert len(dict.fromkeys(tokens)) == 4
+def test_a_message_of_another_set_is_not_heard() -> None:
+    world = Divided(75, met_count=3)
+    one, other = world.people[1:3]
+    store = encode_message(Store(8, record_of(other)))
+    wider = Scope(("eu", "us"), world.regions.get)
+    assert not one.machine.handle(Received(other.peer, store + wider.tag), world.clock())
+    assert one.machine.handle(Received(other.peer, store + world.scope.tag), world.clock())

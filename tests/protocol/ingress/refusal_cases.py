@@ -637,6 +637,9 @@ class NoLawButOurs:
     def regions(self, namespace: str) -> tuple[str, ...]:
         return ()
 
+    def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
+        return ((),)
+
     def life_ms(self, namespace: str) -> int:
         return 0
 

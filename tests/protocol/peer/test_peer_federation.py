@@ -7,7 +7,7 @@ import pytest
 from hive.memory.log import State
 from hive.protocol import events as ev
 from hive.protocol.commands import Authored, Declined, Join, Recalled
-from hive.protocol.neighbours import Neighbours
+from hive.protocol.directory import Directory
 from simulations.federation import Federation
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
@@ -174,7 +174,7 @@ def test_who_lost_everybody_in_a_time_without_answers_finds_others_again(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
-        monkeypatch.setattr(Neighbours, "_enter_again", lambda self, now: [])
+        monkeypatch.setattr(Directory, "enter_again", lambda self, now: [])
     world = Deaf(found("acme", "bell", "corp"))
     world.is_deaf = False
     nodes = [world.add("acme", f"acme-{number}") for number in range(4)]

@@ -19,6 +19,7 @@ from hive.protocol.commands import Authored
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.events import FoundRecord, RecordFound, RecordRequested
 from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
+from hive.protocol.discovery.scoped import Scope
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.peer_config import PeerConfig
 from hive.protocol.ports import PutDelta, Truncate
@@ -33,6 +34,7 @@ from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
 
 SPACE = "acme/otters"
+EVERYBODY = Scope((), lambda peer: None)
 MINUTE_US = 60 * SECOND_US
 SPARSE = DisseminationConfig(
     cell=ViewConfig(active_max=2, own_choice_min=1, mesh_max=0, outlook_count=0)
@@ -95,7 +97,7 @@ def test_who_wants_a_namespace_finds_its_holder_though_no_neighbour_has_it(
     world.run(40)
     assert peer_of(holder) not in reader.peer.replication.disseminator.cell.active
     assert count_held(reader) == (0 if is_twin else 2)
-    found = reader.peer.neighbours.providers.names_of(holder.peer.core.own.peer)
+    found = reader.peer.neighbours.directory.providers.names_of(holder.peer.core.own.peer)
     assert found == (() if is_twin else ("acme",))
 
 
@@ -149,7 +151,8 @@ def test_a_restricted_name_is_neither_provided_nor_sought_in_the_global_dht(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
-        monkeypatch.setattr(Providers, "_is_free", lambda self, name: True)
+        monkeypatch.setattr(Providers, "_may_tell", lambda self, name: True)
+        monkeypatch.setattr(Providers, "_belongs_here", lambda self, name: True)
     federation = found("acme", "bell", threshold=1)
     world = World(federation)
     said = datagrams_of(world, monkeypatch)
@@ -197,7 +200,7 @@ def test_a_record_is_signed_anew_before_it_ends_and_ends_with_its_signer() -> No
     world.run(30)
     first = record_at(two, SPACE)
     assert first is not None
-    assert one.peer.neighbours.providers.provided[SPACE] == 1
+    assert one.peer.neighbours.directory.providers.provided[SPACE] == 1
     world.run(4 * 60)
     later = record_at(two, SPACE)
     assert later is not None
@@ -217,7 +220,7 @@ def test_what_is_held_no_more_is_withdrawn_and_its_record_ends() -> None:
     for chain in [head.chain for head in one.store.heads(SPACE)]:
         one.store.apply([Truncate(chain, 0)])
     world.run(4 * 60)
-    assert one.peer.neighbours.providers.provided == {}
+    assert one.peer.neighbours.directory.providers.provided == {}
     assert record_at(two, SPACE) is None
 
 
@@ -226,9 +229,11 @@ def test_names_beyond_the_bound_are_divided_among_the_peers_that_hold_them() -> 
     for number in range(20):
         world.remember(one, agent, "x", namespace=f"acme/topic-{number}")
     world.run(60)
-    provided = one.peer.neighbours.providers.provided
+    provided = one.peer.neighbours.directory.providers.provided
     assert len(provided) == 6
-    other = Providers(two.peer.core, ProviderConfig(provided_max=6), two.peer.introductions)
+    other = Providers(
+        two.peer.core, ProviderConfig(provided_max=6), two.peer.introductions, EVERYBODY
+    )
     other._core = replace(two.peer.core, reader=one.store)
     assert len(other._chosen()) == 6
     assert set(other._chosen()) != set(provided), "another peer takes another choice"
@@ -258,7 +263,7 @@ def test_nothing_is_signed_before_this_peer_is_in_the_dht() -> None:
     world.run(5)
     world.remember(alone, agent, "otters", namespace=SPACE)
     world.run(120)
-    providers = alone.peer.neighbours.providers
+    providers = alone.peer.neighbours.directory.providers
     assert count_held(alone) == 1
     assert providers.provided == {}
     assert providers.ticked(world.now(alone), is_joined=False) == Told()
@@ -282,7 +287,7 @@ def provider(node: int, org: bytes) -> FoundRecord:
 
 def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None:
     _, _, reader, _ = pair()
-    providers = Providers(reader.peer.core, ProviderConfig(), reader.peer.introductions)
+    providers = Providers(reader.peer.core, ProviderConfig(), reader.peer.introductions, EVERYBODY)
     liars = [provider(number, b"e") for number in range(60)]
     honest = provider(99, b"h")
     peer = peer_id(Inception(honest.record.inception), Inception(b"h" * 32))
@@ -292,7 +297,7 @@ def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None
 def test_who_was_found_and_did_not_help_comes_after_who_was_not() -> None:
     _, _, reader, _ = pair()
     config = ProviderConfig()
-    providers = Providers(reader.peer.core, config, reader.peer.introductions)
+    providers = Providers(reader.peer.core, config, reader.peer.introductions, EVERYBODY)
     holders = [provider(number, b"h") for number in range(2 * config.holders_max)]
     first = read_of(providers, 0, *holders)
     second = read_of(providers, config.seek_interval_us, *holders)

@@ -1,0 +1,117 @@
+"""Goal: who wants a restricted namespace finds its holders, and nobody outside hears of it (P7).
+
+Method: whole peers in three regions. Holder and reader stand in different cells, and everybody
+between them takes nothing. All that reaches each region is kept and searched.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+import pytest
+
+from hive.law.rules import CapabilityRules
+from hive.protocol import events as ev
+from hive.protocol.discovery.messages import Read, encode_message
+from hive.protocol.discovery.records import provider_key
+from hive.protocol.discovery.scoped import Scope
+from hive.protocol.providers import name_digest
+from tests.protocol.peer.peer_federation import found
+from tests.protocol.peer.peer_world import Node, World
+from tests.protocol.peer.test_peer_providers import FULL, count_held, names_told, peer_of, wanting
+
+WIDE, NARROW = "commons/patients", "commons/patients/wards"
+LAW = CapabilityRules({WIDE: ("eu", "us"), NARROW: ("eu",)})
+
+
+class Regions(World):
+    """A holder of both namespaces in eu, and in each region a cell that takes neither."""
+
+    def __init__(self) -> None:
+        super().__init__(found("acme", "bell", threshold=1))
+        self.heard: defaultdict[str, list[bytes]] = defaultdict(list)
+        self.agent = self.federation.orgs["acme"].agent("ann")
+        self.holder = self.add(
+            "acme", "keeper", agents=(self.agent,), is_issuer=True, config=wanting(WIDE), law=LAW
+        )
+        self.others = [
+            self.add("acme", f"{region} {number}", region, config=FULL, law=LAW)
+            for region in ("eu", "us", "ap")
+            for number in range(5)
+        ]
+        self.join_all(self.holder, *self.others)
+        self.run(15)
+        assert not self.holder.peer.hierarchy.is_super_peer, "no ring leads to it"
+        self.write("bed seven has a fever")
+        self.run(25)
+
+    def write(self, text: str) -> None:
+        for namespace in (WIDE, NARROW):
+            self.remember(self.holder, self.agent, text, namespace=namespace)
+
+    def reader(self, region: str, prefix: str) -> Node:
+        """A newcomer who knows one address, which lies outside both sets."""
+        node = self.add("bell", "reader", region, config=wanting(prefix), law=LAW, cell="far")
+        self.join_all(self.others[-1], node)
+        self.run(40)
+        return node
+
+    def _deliver(self, node: Node, event: ev.Event) -> None:
+        if isinstance(event, ev.DatagramOpened | ev.FrameReceived):
+            self.heard[node.peer.core.own.region].append(event.untrusted_payload)
+        super()._deliver(node, event)
+
+
+def held(node: Node) -> tuple[int, int]:
+    return count_held(node, WIDE), count_held(node, NARROW)
+
+
+@pytest.mark.parametrize(
+    ("region", "prefix", "wanted"),
+    [("eu", NARROW, (0, 1)), ("eu", "commons", (1, 1)), ("us", WIDE, (1, 0)), ("ap", WIDE, (0, 0))],
+)
+def test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else(
+    region: str, prefix: str, wanted: tuple[int, int]
+) -> None:
+    world = Regions()
+    reader = world.reader(region, prefix)
+    assert held(reader) == wanted
+    world.write("and so has bed eight")
+    world.run(5)
+    assert held(reader) == (2 * wanted[0], 2 * wanted[1]), "what is new follows"
+    for name, regions in ((WIDE, ["eu", "us"]), (NARROW, ["eu"])):
+        assert [at for at in sorted(world.heard) if names_told(world.heard[at], name)] == regions
+
+
+def test_without_the_directory_of_its_set_a_reader_goes_without(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(CapabilityRules, "admissible_sets", lambda self, prefix: ((),))
+    assert held(Regions().reader("eu", NARROW)) == (0, 0)
+
+
+def test_who_asks_a_directory_from_outside_gets_no_answer_and_junk_costs_a_member() -> None:
+    world = Regions()
+    peer, now = world.holder.peer, world.now(world.holder)
+    tag = Scope(("eu",), lambda peer: None).tag
+    read = encode_message(Read(8, provider_key(name_digest(NARROW)), 0, 0))
+
+    def answer(asker: Node, kind: int, payload: bytes) -> list[bytes]:
+        effects = peer.handle(ev.DatagramOpened(peer_of(asker), kind, payload), now)
+        return [each.payload for each in effects if isinstance(each, ev.SendDatagram)]
+
+    member, outsider = world.others[0], world.others[5]
+    assert names_told(answer(member, ev.SCOPED_DISCOVERY, read + tag), NARROW)
+    assert not answer(outsider, ev.SCOPED_DISCOVERY, read + tag)
+    assert not answer(member, ev.SCOPED_DISCOVERY, read + bytes(len(tag)))
+    assert not names_told(answer(outsider, ev.DISCOVERY, read), NARROW)
+    for _ in range(500):
+        answer(member, ev.SCOPED_DISCOVERY, b"junk" + tag)
+    assert peer.tolls.is_shunned(peer_of(member), now)
+
+
+def test_the_law_names_the_sets_under_a_prefix() -> None:
+    assert LAW.admissible_sets("") == ((), ("eu",), ("eu", "us"))
+    assert LAW.admissible_sets(WIDE) == (("eu",), ("eu", "us"))
+    assert LAW.admissible_sets(f"{NARROW}/seven") == (("eu",),)
+    assert LAW.admissible_sets("commons/patient") == ((),)
