@@ -15,6 +15,7 @@ from hive.protocol.commands import Answer, Command
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, Verify
 from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal
+from hive.wire.brisk import brisk
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 from hive.wire.version import OWN
 
@@ -42,6 +43,7 @@ class Endpoint:
     port: int
 
 
+@brisk
 @dataclass(frozen=True, slots=True)
 class DatagramOpened:
     """A sealed datagram from an attested peer was opened."""
@@ -101,6 +103,7 @@ class StreamMissed:
     is_ours: bool
 
 
+@brisk
 @dataclass(frozen=True, slots=True)
 class FrameReceived:
     """One frame from a stream."""
@@ -169,6 +172,7 @@ class Store:
     writes: tuple[Write, ...]
 
 
+@brisk
 @dataclass(frozen=True, slots=True)
 class SendDatagram:
     """A sealed datagram to an attested peer."""
@@ -178,6 +182,7 @@ class SendDatagram:
     payload: bytes
 
 
+@brisk
 @dataclass(frozen=True, slots=True)
 class SendFrame:
     """One frame on the link to a peer; dropped where there is none."""

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, NewType, Protocol, TypeVar
 
+from hive.wire.brisk import brisk
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import Digest, PeerId
 
@@ -23,6 +24,7 @@ class Ticked:
     """The deadline may have passed."""
 
 
+@brisk
 @dataclass(frozen=True, slots=True)
 class Received:
     """A message from an attested peer; its payload is still untrusted."""
@@ -57,6 +59,7 @@ class SignatureMade:
     signature: bytes
 
 
+@brisk
 @dataclass(frozen=True, slots=True)
 class Send:
     """Says a message to an attested peer, best effort; never awaited."""

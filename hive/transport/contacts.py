@@ -6,6 +6,7 @@ that no org can push out the others by numbers.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from hive.transport.addresses import Address
@@ -67,7 +68,15 @@ class Contact:
 class ContactTable:
     """At most `count_max` contacts, found by peer id, by tag and by address."""
 
-    __slots__ = ("_by_address", "_by_peer", "_by_tag", "_count_max", "_org_counts")
+    __slots__ = (
+        "_by_address",
+        "_by_peer",
+        "_by_tag",
+        "_count_max",
+        "_org_counts",
+        "get",
+        "with_tag",
+    )
 
     def __init__(self, count_max: int) -> None:
         self._count_max = count_max
@@ -75,17 +84,12 @@ class ContactTable:
         self._by_tag: dict[bytes, Contact] = {}
         self._by_address: dict[Address, PeerId] = {}
         self._org_counts: dict[Inception, int] = {}
+        self.get: Callable[[PeerId], Contact | None] = self._by_peer.get
+        self.with_tag: Callable[[bytes], Contact | None] = self._by_tag.get
+        """The contact whose id begins with these eight bytes."""
 
     def __len__(self) -> int:
         return len(self._by_peer)
-
-    def get(self, peer_id: PeerId) -> Contact | None:
-        """The contact of a peer."""
-        return self._by_peer.get(peer_id)
-
-    def with_tag(self, tag: bytes) -> Contact | None:
-        """The contact whose id begins with these eight bytes."""
-        return self._by_tag.get(tag)
 
     def at(self, address: Address) -> Contact | None:
         """The contact that last proved to receive at the address."""

@@ -67,6 +67,8 @@ _SEALED_MIN = packets.SEALED_BYTES_MIN
 _MAX = packets.DATAGRAM_BYTES_MAX
 _FIRST_KIND = packets.KIND_APPLICATION_FIRST
 _PAYLOAD_AT = HEADER.size
+_new = tuple.__new__
+"""Makes a named tuple without the call of its constructor, which is half of its price."""
 
 
 class DatagramMachine:
@@ -104,16 +106,14 @@ class DatagramMachine:
     def handle(self, event: Event, now: Now) -> list[Effect]:
         """Takes one event; never raises, whatever bytes it carries."""
         now_us = now.monotonic_us
-        match event:
-            case Arrived():
-                address, untrusted = event
-                if untrusted[:1] == _SEALED:
-                    return self._open(address, untrusted, now_us)
-                return self._arrived(address, untrusted, now_us)
-            case Outgoing():
-                return self._say(event, now_us)
-            case _:
-                return self._released(self._handle_rare(event, now_us))
+        if isinstance(event, Outgoing):  # a third of the price of `match`
+            return self._say(event, now_us)
+        if not isinstance(event, Arrived):
+            return self._released(self._handle_rare(event, now_us))
+        untrusted = event.untrusted
+        if untrusted and untrusted[0] == packets.SEALED:
+            return self._open(event.address, untrusted, now_us)
+        return self._arrived(event.address, untrusted, now_us)
 
     def _handle_rare(
         self,
@@ -201,8 +201,10 @@ class DatagramMachine:
             plaintext = self._boxer.open_box(contact.inward_before, nonce, box)
         if plaintext is None:
             return self._stray(address, nonce, Drop.NOT_AUTHENTIC, now_us)
-        *ends, inner_counter, kind = HEADER.unpack_from(plaintext)
-        if ends != [contact.peer_id, self._own.peer_id, contact.boot, self._own.boot]:
+        sender, receiver, inner_boot, echo, inner_counter, kind = HEADER.unpack_from(plaintext)
+        own = self._own
+        is_between_us = sender == contact.peer_id and receiver == own.peer_id
+        if not is_between_us or inner_boot != boot or echo != own.boot:
             return self._stray(address, nonce, Drop.WRONG_BOOT, now_us)
         if inner_counter != counter:
             return self._drop(Drop.NOT_AUTHENTIC)
@@ -214,7 +216,7 @@ class DatagramMachine:
         contact.heard_us = now_us
         payload = plaintext[_PAYLOAD_AT:]
         if is_at_home and kind >= _FIRST_KIND:
-            return [Opened(contact.peer_id, kind, payload)]
+            return [_new(Opened, (contact.peer_id, kind, payload))]
         return self._from_elsewhere(contact, address, kind, payload, now_us)
 
     # -- paths
@@ -431,7 +433,7 @@ class DatagramMachine:
         nonce = NONCE.pack(self._tag, own.boot, counter)
         header = HEADER.pack(own.peer_id, contact.peer_id, own.boot, contact.boot, counter, kind)
         box = self._boxer.seal(contact.keys.outward, nonce, header + payload)
-        return Transmit(address, _SEALED + nonce + box)
+        return _new(Transmit, (address, _SEALED + nonce + box))
 
     # -- budgets
 

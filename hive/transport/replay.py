@@ -9,30 +9,33 @@ _MASK: Final = (1 << WINDOW_COUNT) - 1
 
 
 class ReplayWindow:
-    """The last `WINDOW_COUNT` counters as bits below the highest one seen.
+    """Of the last `WINDOW_COUNT` counters those that did not come, as bits below the highest one
+    seen: where nothing is lost there are none to keep or shift.
 
     A new window begins full at `floor`: the counter of the fresh message that opened it, below
     which nothing is ever good again, so losing a window loses no protection.
     """
 
-    __slots__ = ("_bits", "_highest")
+    __slots__ = ("_gaps", "_highest")
 
     def __init__(self, floor: int) -> None:
         self._highest = floor
-        self._bits = _MASK
+        self._gaps = 0
 
     def is_new(self, counter: int) -> bool:
         """Whether the counter was not seen and is not too old to tell."""
         behind = self._highest - counter
         if behind < 0:
             return True
-        return behind < WINDOW_COUNT and not self._bits >> behind & 1
+        return behind < WINDOW_COUNT and self._gaps >> behind & 1 == 1
 
     def mark(self, counter: int) -> None:
         """Remembers a counter whose datagram proved authentic."""
         ahead = counter - self._highest
         if ahead <= 0:
-            self._bits |= 1 << -ahead
+            self._gaps &= ~(1 << -ahead)
             return
-        self._bits = (self._bits << ahead & _MASK if ahead < WINDOW_COUNT else 0) | 1
+        if self._gaps or ahead > 1:
+            shift = min(ahead, WINDOW_COUNT)
+            self._gaps = (self._gaps << shift | (1 << shift) - 2) & _MASK
         self._highest = counter

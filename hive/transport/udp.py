@@ -137,7 +137,7 @@ class UdpCarrier:
             if len(untrusted) > DATAGRAM_BYTES_MAX:
                 self.losses[Loss.TOO_LARGE] += 1
                 continue
-            batch.append(((name[0], name[1]), untrusted))
+            batch.append((name[:2], untrusted))
         return batch
 
     async def flush(self) -> None:

@@ -42,20 +42,20 @@ class Part:
         for position, is_many, _ in self._PARTS:
             value = values[position]
             values[position] = (
-                tuple(item.to_plain() for item in value) if is_many else value.to_plain()
+                tuple([item.to_plain() for item in value]) if is_many else value.to_plain()
             )
         return tuple(values)
 
     @classmethod
     def from_plain(cls, plain: tuple[Any, ...]) -> Self:
         """The part of a plain value that `SHAPE` has already checked."""
+        if not cls._PARTS and not cls._IS_NAMED:
+            return cls(*plain)
         values = list(plain)
         for position, is_many, nested in cls._PARTS:
             value = values[position]
             values[position] = (
-                tuple(nested.from_plain(item) for item in value)
-                if is_many
-                else nested.from_plain(value)
+                tuple(map(nested.from_plain, value)) if is_many else nested.from_plain(value)
             )
         if cls._IS_NAMED:
             return cls(**dict(zip(cls._NAMES, values, strict=True)))

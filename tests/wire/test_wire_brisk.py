@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import FrozenInstanceError, dataclass, field, replace
+from dataclasses import FrozenInstanceError, astuple, dataclass, field, make_dataclass, replace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.errors import MalformedFrame
-from hive.wire.brisk import brisk
+from hive.wire.brisk import FEW_COUNT, brisk
 from hive.wire.codec import Array, Constant, Fields, Flag, Integer, Octets, Shape, Text
 
 PARTS: tuple[Shape, ...] = (
@@ -50,6 +50,20 @@ def test_a_brisk_value_is_frozen_equal_and_replaceable_like_any_other():
         point.x = 2  # type: ignore[misc]
     with pytest.raises(TypeError):
         Point()  # type: ignore[call-arg]
+
+
+@pytest.mark.parametrize("count", [0, FEW_COUNT - 1, FEW_COUNT, 12])
+def test_few_and_many_fields_are_filled_in_order_and_closed(count: int):
+    names = [f"field_{place}" for place in range(count)]
+    last = ("last", int, field(default=-1, kw_only=True))
+    cls = brisk(make_dataclass("Row", [*names, last], frozen=True, slots=True))
+    row = cls(*range(count))
+    assert (type(row), astuple(row)) == (cls, (*range(count), -1))
+    assert replace(row, last=5).last == 5
+    with pytest.raises(FrozenInstanceError):
+        row.last = 2
+    with pytest.raises(TypeError):
+        cls(*range(count + 1))
 
 
 def test_a_class_whose_constructor_does_more_is_not_made_brisk():
