@@ -13,6 +13,7 @@
 `projector`      feeds the store's tail to the recall projections
 `whereabouts`    which addresses a node announces, and when they change
 `datagrams`      the datagram machine on a UDP socket
+`alarm`          the sleep of the driver, whose end moves with its deadlines
 `inbox`          events that wait for the peer, each sender's in turn
 `link`           one link: an outbox, and a stream that may rest
 `links`          links to peers: opened, resting, woken, ended

@@ -21,6 +21,7 @@ import trio
 
 from hive.errors import HiveError
 from hive.node import clocks
+from hive.node.alarm import Alarm
 from hive.node.datagrams import Datagrams
 from hive.node.inbox import Inbox
 from hive.node.links import Links
@@ -44,7 +45,7 @@ from hive.protocol.ports import (
     delta_count,
 )
 from hive.store.faults import DiskFull, StoreFull
-from hive.wire.clock import SECOND_US
+from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
 
 QUEUE_COUNT_MAX: Final = 4_096
@@ -93,8 +94,7 @@ class Driver:
         self._verifiers = Verifiers()
         self.inbox = Inbox()
         self._precedence = Precedence()
-        self._wake = trio.Event()
-        self._sleeps_until_us: int | None = None
+        self._alarm = Alarm()
         self._is_at_work = False
         self._readers: dict[PeerId, trio.Event] = {}
         self._requests: dict[ev.RequestId, _Waiting] = {}
@@ -109,23 +109,25 @@ class Driver:
         """Queues an event for the peer."""
         self.inbox.put(event)
         if not self._is_at_work:
-            self._wake.set()
+            self._alarm.ring()
 
     def attend(self, bring: Callable[[], None]) -> None:
-        """Runs what brings events, and does them at once where the loop sleeps: most change nothing
-        of when it is to wake, and to wake it costs as much as to take a datagram."""
-        if self._sleeps_until_us is None:
+        """Runs what brings events, and does them at once where the loop sleeps: to wake it costs as
+        much as to take a datagram, and an answer in time spares it the wake-up for asking again."""
+        if not self._alarm.has_sleeper:
             bring()
             return
         self._is_at_work = True
         try:
             bring()
-            self._work()
+            now = self._work()
             self._let_in()
         finally:
             self._is_at_work = False
-        if self.inbox.has_next() or self._due_us() < self._sleeps_until_us:
-            self._wake.set()
+        if self.inbox.has_next():
+            self._alarm.ring()
+        else:
+            self._alarm.move(self._due_us(now), now.monotonic_us)
 
     async def has_room(self, sender: PeerId) -> None:
         """Waits while the queue is full and holds what this sender's stream brought.
@@ -142,6 +144,8 @@ class Driver:
 
     def _let_in(self) -> None:
         """Readers go on whose own frames are done, and all once half of the queue is."""
+        if not self._readers:
+            return
         is_short = not self._is_full(2)
         done = [each for each in self._readers if is_short or not self.inbox.has_frames_of(each)]
         for sender in done:
@@ -184,55 +188,53 @@ class Driver:
                 self._nursery = None
 
     async def _turn(self) -> None:
-        self._work()
+        now = self._work()
         self._let_in()
-        self._tick_due()
-        if self.inbox.has_next(with_streams=self._takes_frames):
+        self._tick_due(now)
+        now = clocks.read()
+        if self.inbox.has_next(with_streams=self._takes_frames(now)):
             for _ in range(YIELD_TICKS):
                 await trio.lowlevel.checkpoint()
-            return
-        self._wake = trio.Event()
-        self._sleeps_until_us = due_us = self._due_us()
-        with trio.move_on_after(max(0, due_us - clocks.read().monotonic_us) / SECOND_US):
-            await self._wake.wait()
-        self._sleeps_until_us = None
+        else:
+            await self._alarm.sleep(self._due_us(now), now.monotonic_us)
 
-    def _work(self) -> None:
-        """Hands the peer what waits, for so many events or so long."""
-        until_us = clocks.read().monotonic_us + YIELD_AFTER_US
+    def _work(self) -> Now:
+        """Hands the peer what waits, for so many events or so long; gives the time after that."""
+        now = clocks.read()
+        until_us = now.monotonic_us + YIELD_AFTER_US
         for _ in range(YIELD_EVERY):
-            event = self.inbox.take(with_streams=self._takes_frames)
+            event = self.inbox.take(with_streams=self._takes_frames(now)) if self.inbox else None
             if event is None:
                 break
-            self._handle(event)
-            now_us = clocks.read().monotonic_us
+            self._handle(event, now)
+            now = clocks.read()
             if isinstance(event, ev.FrameReceived):
-                self._precedence.took_frame(len(event.untrusted_payload), now_us)
-            if now_us >= until_us:
+                self._precedence.took_frame(len(event.untrusted_payload), now.monotonic_us)
+            if now.monotonic_us >= until_us:
                 break
+        return now
 
-    @property
-    def _takes_frames(self) -> bool:
+    def _takes_frames(self, now: Now) -> bool:
         has_idle_disk = self._unstored_count < UNSTORED_DELTAS_MAX
-        return has_idle_disk and self._precedence.frames_at_us <= clocks.read().monotonic_us
+        return has_idle_disk and self._precedence.frames_at_us <= now.monotonic_us
 
     def _is_awaited(self) -> bool:
         return self._precedence.is_claimed(clocks.read().monotonic_us)
 
-    def _tick_due(self) -> None:
-        now_us = clocks.read().monotonic_us
+    def _tick_due(self, now: Now) -> None:
+        now_us = now.monotonic_us
         deadline = self.peer.deadline
         if deadline is None or deadline <= now_us:
-            self._handle(Ticked())
+            self._handle(Ticked(), now)
         if self.datagrams is not None:
             due = self.datagrams.deadline
             if due is not None and due <= now_us:
                 self.datagrams.tick()
 
-    def _due_us(self) -> int:
+    def _due_us(self, now: Now) -> int:
         """When there is something to do even if nothing comes, on the monotonic clock."""
-        now_us, frames_at_us = clocks.read().monotonic_us, self._precedence.frames_at_us
-        holds_frames = self.inbox.has_next() and frames_at_us > now_us
+        now_us, frames_at_us = now.monotonic_us, self._precedence.frames_at_us
+        holds_frames = frames_at_us > now_us and self.inbox.has_next()
         due_us = earliest(
             self.peer.deadline,
             self.datagrams.deadline if self.datagrams is not None else None,
@@ -240,9 +242,9 @@ class Driver:
         )
         return now_us + SECOND_US if due_us is None else due_us
 
-    def _handle(self, event: ev.Event) -> None:
+    def _handle(self, event: ev.Event, now: Now) -> None:
         try:
-            effects = self.peer.handle(event, clocks.read())
+            effects = self.peer.handle(event, now)
         except Exception as defect:
             if not self._outlives(event, defect):
                 raise
@@ -338,6 +340,8 @@ class Driver:
 
     def _perform_one(self, effect: ev.Effect) -> None:
         match effect:
+            case ev.SendDatagram() | ev.SendFrame():  # nearly all: before every other question
+                self._perform_on_network(effect)
             case Verify():
                 self._verify(effect)
             case ev.SignAs():

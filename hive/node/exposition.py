@@ -222,6 +222,17 @@ def _trust(node: Node) -> Iterator[Family]:
     yield one("hive_freshness_age_seconds", "gauge", "Age of what is known of revocations.", age_s)
 
 
+def _inbox(node: Node) -> Iterator[Family]:
+    inbox = node.driver.inbox
+    yield one("hive_transport_inbox_events", "gauge", "Events that wait for the peer.", len(inbox))
+    yield one(
+        "hive_transport_inbox_drops_total",
+        "counter",
+        "Datagrams dropped unread because this node was behind.",
+        inbox.dropped_count,
+    )
+
+
 def _transport(node: Node) -> Iterator[Family]:
     datagrams, links = node.driver.datagrams, node.driver.links
     if datagrams is not None:
@@ -303,5 +314,5 @@ _KINDS: Final = {
 _GROUPS: Final = (Level.CELL, Level.CLUSTER, Level.REGION)
 _PARTS: Final[tuple[Callable[[Node], Iterator[Family]], ...]] = (
     *(_ingress, _waiting, _costs, _membership, _hierarchy, _introduction, _discovery, _providers),
-    *(_replication, _trust, _transport, _store),
+    *(_replication, _trust, _inbox, _transport, _store),
 )

@@ -5,14 +5,22 @@ never more than so many in a row; of what came from outside each peer's oldest g
 many it sent. While the disk lags behind, what streams brought waits, and nothing else does. What
 one peer's stream says stays in order, its opening and closing included; datagrams have lanes of
 their own, so that no large frame holds up membership. Strangers who greet share one lane.
+
+A question of discovery that waited for long is dropped unread: whoever asked has asked again or
+given up, and a node that is behind would never catch up by answering those.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict, deque
+from collections.abc import Callable
 from typing import Final, TypeAlias
 
+from hive.node import clocks
+from hive.protocol.discovery.messages import is_request_untrusted
 from hive.protocol.events import (
+    DISCOVERY,
+    SCOPED_DISCOVERY,
     DatagramOpened,
     Event,
     FrameReceived,
@@ -20,6 +28,7 @@ from hive.protocol.events import (
     StreamClosed,
     StreamOpened,
 )
+from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
 
 OWN_IN_A_ROW: Final = 16
@@ -27,7 +36,11 @@ OWN_IN_A_ROW: Final = 16
 DATAGRAMS_OF_PEER_MAX: Final = 1_024
 """Opened datagrams of one peer, or greetings of all strangers, that wait; beyond it the oldest is
 dropped, as a network would."""
+QUESTION_LIFE_US: Final = 2 * SECOND_US
+"""The longest that discovery waits for the answer to one try."""
 
+_Waiting: TypeAlias = tuple[Event, int | None]
+"""With the moment from which it is of no use, on the monotonic clock."""
 _Lane: TypeAlias = tuple[bool, PeerId]
 _STRANGERS: Final[_Lane] = (True, PeerId(b""))
 
@@ -35,10 +48,11 @@ _STRANGERS: Final[_Lane] = (True, PeerId(b""))
 class Inbox:
     """One queue of our own, one lane a peer and kind; `bytes_count` is what waiting frames hold."""
 
-    def __init__(self) -> None:
+    def __init__(self, read: Callable[[], Now] = clocks.read) -> None:
+        self._read = read
         self._own: deque[Event] = deque()
         self._own_in_a_row = 0
-        self._lanes: OrderedDict[_Lane, deque[Event]] = OrderedDict()
+        self._lanes: OrderedDict[_Lane, deque[_Waiting]] = OrderedDict()
         self._lane_count = 0
         self.bytes_count = 0
         self.dropped_count = 0
@@ -57,7 +71,8 @@ class Inbox:
             events.popleft()
             self._lane_count -= 1
             self.dropped_count += 1
-        events.append(event)
+        stale_at = self._read().monotonic_us + QUESTION_LIFE_US if _is_question(event) else None
+        events.append((event, stale_at))
         self._lane_count += 1
         self.bytes_count += _frame_bytes(event)
 
@@ -66,7 +81,7 @@ class Inbox:
         return (False, sender) in self._lanes
 
     def has_next(self, *, with_streams: bool = True) -> bool:
-        """Whether `take` would give an event."""
+        """Whether `take` has something to look at."""
         return bool(self._own) or self._lane(with_streams) is not None
 
     def take(self, *, with_streams: bool = True) -> Event | None:
@@ -76,26 +91,37 @@ class Inbox:
             self._own_in_a_row += 1
             return self._own.popleft()
         self._own_in_a_row = 0
-        return None if lane is None else self._from(lane)
+        while lane is not None:
+            event, stale_at = self._from(lane)
+            if stale_at is None or self._read().monotonic_us < stale_at:
+                return event
+            self.dropped_count += 1
+            lane = self._lane(with_streams)
+        return self._own.popleft() if self._own else None
 
     def _lane(self, with_streams: bool) -> _Lane | None:
         """Whose turn it is of those outside."""
-        return next((lane for lane in self._lanes if with_streams or lane[0]), None)
+        for lane in self._lanes:
+            if with_streams or lane[0]:
+                return lane
+        return None
 
-    def _from(self, lane: _Lane) -> Event:
+    def _from(self, lane: _Lane) -> _Waiting:
         events = self._lanes.pop(lane)
-        event = events.popleft()
+        waiting = events.popleft()
         if events:
             self._lanes[lane] = events
         self._lane_count -= 1
-        self.bytes_count -= _frame_bytes(event)
-        return event
+        self.bytes_count -= _frame_bytes(waiting[0])
+        return waiting
 
 
 def _lane_of(event: Event) -> _Lane | None:
     match event:
-        case FrameReceived() | DatagramOpened():
-            return isinstance(event, DatagramOpened), event.sender
+        case DatagramOpened():
+            return True, event.sender
+        case FrameReceived():
+            return False, event.sender
         case StreamOpened() | StreamClosed():
             return False, event.peer
         case Greeted() if not event.is_called:
@@ -106,3 +132,9 @@ def _lane_of(event: Event) -> _Lane | None:
 
 def _frame_bytes(event: Event) -> int:
     return len(event.untrusted_payload) if isinstance(event, FrameReceived) else 0
+
+
+def _is_question(event: Event) -> bool:
+    if not isinstance(event, DatagramOpened) or event.kind not in (DISCOVERY, SCOPED_DISCOVERY):
+        return False
+    return is_request_untrusted(event.untrusted_payload)

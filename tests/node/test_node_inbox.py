@@ -5,8 +5,11 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.node.inbox import DATAGRAMS_OF_PEER_MAX, OWN_IN_A_ROW, Inbox
+from hive.node.inbox import DATAGRAMS_OF_PEER_MAX, OWN_IN_A_ROW, QUESTION_LIFE_US, Inbox
+from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.discovery.messages import Ping, Pong, encode_message
 from hive.protocol.events import (
+    DISCOVERY,
     MEMBERSHIP,
     DatagramOpened,
     Endpoint,
@@ -17,6 +20,7 @@ from hive.protocol.events import (
     StreamOpened,
 )
 from hive.protocol.machine import Ticked
+from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 
 FLOODER, HONEST = PeerId(b"f" * 20), PeerId(b"h" * 20)
@@ -87,6 +91,22 @@ def test_datagrams_of_one_peer_that_wait_are_bounded_and_the_newest_are_kept() -
     assert len(inbox) == DATAGRAMS_OF_PEER_MAX + 1
     assert inbox.dropped_count == 2 * DATAGRAMS_OF_PEER_MAX
     assert DatagramOpened(HONEST, MEMBERSHIP, b"ping") in [inbox.take(), inbox.take()]
+
+
+def test_a_node_that_is_behind_drops_old_questions_and_nothing_else() -> None:
+    now_us = 0
+    inbox = Inbox(lambda: Now(now_us, 0))
+    old, fresh = (DatagramOpened(HONEST, DISCOVERY, encode_message(Ping(n))) for n in (8, 9))
+    answer = DatagramOpened(HONEST, DISCOVERY, encode_message(Pong(8)))
+    probe = DatagramOpened(HONEST, MEMBERSHIP, old.untrusted_payload)
+    for event in (old, answer, old, probe, old):
+        inbox.put(event)
+    now_us = 1
+    inbox.put(fresh)
+    now_us = QUESTION_LIFE_US
+    assert drained(inbox) == [answer, probe, fresh]
+    assert (inbox.dropped_count, len(inbox)) == (3, 0)
+    assert DiscoveryConfig().rto_max_us <= QUESTION_LIFE_US
 
 
 @given(st.lists(st.tuples(st.sampled_from([FLOODER, HONEST]), st.sampled_from("ofc"))))
