@@ -305,6 +305,7 @@ def _store(node: Node) -> Iterator[Family]:
 _KINDS: Final = {
     ev.MEMBERSHIP: "membership",
     ev.DISCOVERY: "discovery",
+    ev.SCOPED_DISCOVERY: "scoped_discovery",
     ev.INTRODUCTION: "introduction",
     ev.DISSEMINATION: "dissemination",
     ev.CLUSTER_RING: "cluster_ring",

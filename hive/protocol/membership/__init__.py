@@ -24,6 +24,7 @@ this floor only, and reads no clock.
 `election`         who speaks for a group: rendezvous hashing over live members
 `hierarchy`        cells, clusters and regions, and who speaks for whom: the door of all groups
 `rings`            the same machine among super-peers, while they are elected
+`settling`         who is still meeting a group does not speak for it
 `ring_messages`    what super-peers say to each other beside SWIM
 `outlines`         summaries upward: counts, digest and interest of a group
 """

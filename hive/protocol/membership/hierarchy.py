@@ -52,7 +52,6 @@ class Hierarchy:
         "_called",
         "_config",
         "_contacts",
-        "_enters_at",
         "_far",
         "_far_speakers",
         "_interest_told_at",
@@ -101,7 +100,6 @@ class Hierarchy:
         self._far: tuple[object, dict[Place, list[Member]]] = (None, {})
         self._far_speakers: dict[Place, tuple[PeerId, ...]] = {}
         self._stream = Stream(seed, "hierarchy", own.peer)
-        self._enters_at = MonotonicUs(0) if len(cell.view) > 1 else None  # it knows its cell
         self._called: dict[Level, None] = {}
         self._seeks_at: int | None = None
         self._said: dict[Level, Said] = {}
@@ -227,8 +225,7 @@ class Hierarchy:
         peer = introduction.peer
         if peer == self._own:
             return self._settled(self._rings.take_up(introduction, now), now)
-        if self._enters_at is None:
-            self._enters_at = MonotonicUs(now.monotonic_us + self._config.settle_us)
+        self._rings.settling.met(now.monotonic_us)
         found = self._rings.renew(introduction, now)
         if introduction.place == self.place:
             self._contacts.pop(peer)
@@ -239,7 +236,7 @@ class Hierarchy:
         self._met.put(peer, now.monotonic_us)
         self._rings.is_dirty = True
         if self._seeks_at is None:
-            self._seeks_at = max(now.monotonic_us, self._enters_at)
+            self._seeks_at = max(now.monotonic_us, self._rings.settling.ends_at or 0)
         level = self._sought.pop(peer)
         found += [] if level is None else self._enter(level, peer, now)
         return self._settled(found, now)
@@ -324,8 +321,10 @@ class Hierarchy:
 
     def _elect(self, level: Level, now: Now) -> Effects:
         is_wanted = not self.cell.is_leaving and self._is_entitled(level)
-        has_settled = self._enters_at is not None and self._enters_at <= now.monotonic_us
-        if is_wanted and has_settled and self._rings.is_gone(level):
+        if is_wanted and self._rings.is_gone(level):
+            if not self._rings.settling.is_over(now.monotonic_us):
+                self._seeks_at = earliest(self._seeks_at, self._rings.settling.ends_at)
+                return []
             self._seeks_at = now.monotonic_us
             return self._rings.start(level, now)
         if not is_wanted and self._rings.is_running(level):

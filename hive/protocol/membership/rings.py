@@ -49,6 +49,7 @@ from hive.protocol.membership.events import (
 )
 from hive.protocol.membership.messages import Gossip, Signed
 from hive.protocol.membership.place import Level, Place
+from hive.protocol.membership.settling import Settling
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member
 from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs, Now
@@ -75,9 +76,8 @@ class HierarchyConfig:
     outline_repeat_us: int = 60 * SECOND_US
     """An outline that did not change is told again, and so is what a member wants. 10–600 s."""
     settle_us: int = SECOND_US
-    """After its first contact a node enters no ring for so long: it elects from those whom it knows
-    and would speak for a cell that it has not met, among a ring's members that all meet it. Less
-    brings a cell of one into its ring sooner. 0–10 s."""
+    """Who is new in its cell, or in the ring of its cluster, enters no ring above until it met
+    nobody for so long (`settling`). Less brings a cell of one into its ring sooner. 0–10 s."""
     silent_after_us: int = 30 * SECOND_US
     """After which somebody who never spoke in a ring is taken out of it. 10–300 s."""
     answers_burst: int = 8
@@ -112,6 +112,7 @@ class Rings:
         "_own",
         "_seed",
         "is_dirty",
+        "settling",
         "swims",
         "unknown",
     )
@@ -121,6 +122,7 @@ class Rings:
     ) -> None:
         self.swims: dict[Level, Swim] = {Level.CELL: cell}
         self.is_dirty = False
+        self.settling = Settling(config.settle_us, knows_its_cell=len(cell.view) > 1)
         self.unknown: list[tuple[Level, PeerUnknown]] = []
         self._configs = {Level.CLUSTER: config.cluster, Level.REGION: config.region}
         self._own = own
@@ -154,6 +156,8 @@ class Rings:
 
     def start(self, level: Level, now: Now) -> Effects:
         """Enters a ring."""
+        if level == Level.CLUSTER:
+            self.settling.begin(now.monotonic_us)
         self._incarnation += 1
         self._goodbyes.pop(level, None)
         scope = self._own.place.cluster_scope if level == Level.CLUSTER else "regions"
@@ -194,6 +198,7 @@ class Rings:
         """Somebody with a verified record that puts it there."""
         if not self.is_running(level) or introduction.peer in self.swims[level].view:
             return []
+        self.settling.met(now.monotonic_us)
         return self.tell(level, Joined(introduction), now)
 
     def ticked(self, now: Now) -> Effects:

@@ -21,6 +21,7 @@ from hive.protocol.membership.ring_messages import (
     SpeakersWanted,
     ring_message_from_untrusted,
 )
+from hive.protocol.membership.settling import WAITS_MAX
 from hive.wire.ids import Digest, PeerId
 
 CELLS = [Place("eu", "c1", "a"), Place("eu", "c1", "b"), Place("us", "c2", "a")]
@@ -115,6 +116,35 @@ def test_a_newcomer_enters_no_ring_before_it_has_met_its_cell() -> None:
         network.introduce(name, "1.0")
         network.run(10 * SECOND)
         assert node.hierarchy.is_super_peer or Level.CLUSTER not in node.bytes_sent, name
+
+
+def test_a_new_super_peer_enters_the_ring_of_regions_only_where_its_cluster_elects_it() -> None:
+    network = world(b"new cells")
+    passed_over = []
+    for number in range(8):
+        name = f"{3 + number}.0"
+        node = network.add(name, Place("eu", "c1", name), f"org{number % 4}")
+        network.introduce(name, "0.0")
+        network.introduce(name, "2.0")
+        network.run(10 * SECOND)
+        assert node.hierarchy.is_in_ring(Level.CLUSTER)
+        assert (Level.REGION in node.bytes_sent) == node.hierarchy.is_region_peer, name
+        passed_over.append(not node.hierarchy.is_region_peer)
+    assert any(passed_over)
+
+
+def test_who_meets_its_cell_slowly_waits_and_members_without_end_keep_it_out_of_no_ring() -> None:
+    network = world(b"slowly")
+    place = Place("eu", "c1", "slow")
+    node = network.add("slow", place, "org0")
+    network.introduce("slow", "0.0")
+    entered = []
+    for number in range(2 * WAITS_MAX):
+        network.add(f"mate {number}", place, "org1")
+        network.introduce("slow", f"mate {number}")
+        network.run(SECOND // 2)
+        entered.append(node.hierarchy.is_in_ring(Level.CLUSTER))
+    assert entered == [False] * (2 * WAITS_MAX - 1) + [True]
 
 
 def test_a_dead_super_peer_is_replaced_in_its_ring() -> None:
