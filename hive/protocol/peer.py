@@ -325,9 +325,10 @@ class Peer:
         label = label_of_untrusted(payload)
         cls = _BY_LABEL.get(label)
         if cls is None or cls is WantDeltas:
-            refused = self.tolls.ask(sender, len(payload), now)
-            heard = self.replication.heard
-            return refused or self._answered(sender, heard(sender, payload, now), now)
+            if refused := self.tolls.ask(sender, len(payload), now):
+                return refused
+            heard = self.replication.heard(sender, payload, now, is_small_talk=is_small_talk)
+            return self._answered(sender, heard, now)
         try:
             message: Record = cls.from_body_untrusted(payload)
         except MalformedFrame:

@@ -58,6 +58,8 @@ LOOK_US = SECOND_US
 """Between two looks at who is there to be a neighbour, while that changes."""
 FORGOTTEN_COUNT_MAX = 4_096
 """Forgotten ids remembered whose forgets the disk may not have yet."""
+_SMALL_TALK = (Probe.LABEL, Same.LABEL)
+"""A comparison of replicas that agreed before; a lost one is made again."""
 
 
 class Replication:
@@ -260,13 +262,13 @@ class Replication:
 
     # Messages.
 
-    def heard(self, sender: PeerId, untrusted: bytes, now: Now) -> Effects:
+    def heard(self, sender: PeerId, untrusted: bytes, now: Now, *, is_small_talk: bool) -> Effects:
         """A message of a tree, or one of reconciliation."""
         received = Received(sender, untrusted)
         if label_of_untrusted(untrusted) in TREE_LABELS:
             return self._tell(received, now)
         before = self.reconciler.malformed_count
-        effects = self.reconcile(received, now)
+        effects = self.reconcile(received, now, is_small_talk=is_small_talk)
         if self.reconciler.malformed_count > before:  # what does not decode is its sender's fault
             self._core.budgets.blame(sender, now.monotonic_us)
         return effects
@@ -381,12 +383,17 @@ class Replication:
         )
         return [SendFrame(gap.sender, wanted)]
 
-    def reconcile(self, event: ReconcilerEvent, now: Now) -> Effects:
-        """An event for the reconciler; its messages travel on streams, those at rest beside."""
+    def reconcile(
+        self, event: ReconcilerEvent, now: Now, *, is_small_talk: bool = False
+    ) -> Effects:
+        """An event for the reconciler; its messages travel on streams. That replicas still agree is
+        said beside, at rest and to who asked so: a link that rests would wake for it."""
         effects: Effects = []
-        for effect in self.reconciler.handle(event, now):
+        said = self.reconciler.handle(event, now)
+        is_quiet = is_small_talk or self.reconciler.is_at_rest
+        for effect in said:
             match effect:
-                case Send() if self._is_small_talk(effect.payload):
+                case Send() if is_quiet and label_of_untrusted(effect.payload) in _SMALL_TALK:
                     effects.append(small_talk(effect.receiver, effect.payload))
                 case Send():
                     effects.append(SendFrame(effect.receiver, effect.payload))
@@ -401,11 +408,6 @@ class Replication:
                 case _:
                     assert_never(effect)
         return effects
-
-    def _is_small_talk(self, payload: bytes) -> bool:
-        """A comparison of replicas that agreed before; a lost one is made again."""
-        is_short = label_of_untrusted(payload) in (Probe.LABEL, Same.LABEL)
-        return is_short and self.reconciler.is_at_rest
 
 
 def _tops(prefixes: Iterable[str]) -> tuple[str, ...]:

@@ -223,3 +223,24 @@ def test_tellers_that_withhold_an_issuer_starve_nobody(
         world.run(4)
         fresh.append(victim.peer.core.freshness.is_fresh(world.now(victim)))
     assert all(fresh) != is_twin
+
+
+def test_who_asks_by_datagram_whether_replicas_agree_is_answered_without_a_stream() -> None:
+    """Also by a node that is not at rest itself: each such answer would cost a handshake."""
+    world, (one, other) = mesh(2)
+    probes: list[ev.SendDatagram] = []
+
+    def keep(effect: ev.Effect) -> bool:
+        if is_frame(effect) and label_of_untrusted(effect.payload) == Probe.LABEL:
+            probes.append(effect)
+        return False
+
+    world.loses = keep
+    world.run(120)
+    now, reconciler = world.now(one), one.peer.replication.reconciler
+    reconciler._stir(now.monotonic_us)
+    assert not reconciler.is_at_rest
+    asked = ev.DatagramOpened(other.peer.core.own.peer, ev.SMALL_TALK, probes[-1].payload)
+    assert [type(each) for each in one.peer.handle(asked, now) if is_frame(each)] == [
+        ev.SendDatagram
+    ]
