@@ -10,9 +10,10 @@ processor and 10 kB for each pair. Streams are opened as the shipped views want 
 context is made with the first. Memory is what the process holds after it gave back what it does not
 use; parts are what `tracemalloc` finds in a smaller run of the same kind.
 
-A thousand peers share one processor, so each lives at a slower `pace` than a node. What a node says
-at rest is therefore measured among fewer, at its own pace. Bytes are those on the wire: each
-datagram with its headers of IP and UDP.
+A thousand peers share one processor, so each lives at a slower `pace` than a node. All are watched
+for `quiet_s` of their own seconds, longer than it takes to declare a death, and what they say is
+counted by those seconds; then once more among fewer, at a node's own pace. Bytes are those on the
+wire: each datagram with its headers of IP and UDP.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from time import process_time
 from typing import Any, Final
 
 import trio
@@ -82,10 +84,18 @@ class Peers:
     """Lookups in the DHT that each may have under way."""
     joined_s: float
     peer_bytes: int
+    """The larger of two looks: once all had joined, and after they were watched."""
     contact_count: float
     """Contacts that a peer has on average: some 3 kB each."""
     lost_count: int
     """Peers that did not know their whole cell and all groups after that."""
+    death_count: int
+    """Times that anybody declared anybody dead, from the first peer's start on; nobody died."""
+    watched_s: int
+    busy_share: float
+    """Of one processor, while they were watched."""
+    paced_median: float
+    """Bytes of membership that the median ordinary member of all sent in a second of its own."""
     idle_count: int
     """Among so many peers, at a node's own pace, was measured what they say at rest."""
     ordinary: dict[str, float] = field(default_factory=dict)
@@ -105,8 +115,9 @@ class Peers:
     @property
     def goal_met(self) -> bool:
         """Whether all stayed, and memory and idle traffic are within the goals."""
-        is_frugal = self.peer_bytes <= BYTES_GOAL and self.idle_median <= IDLE_GOAL
-        return is_frugal and not self.lost_count
+        is_quiet = max(self.idle_median, self.paced_median) <= IDLE_GOAL
+        is_stable = not self.lost_count and not self.death_count
+        return self.peer_bytes <= BYTES_GOAL and is_quiet and is_stable
 
     def as_dict(self) -> dict[str, Any]:
         """Plain values, the goals beside them."""
@@ -120,7 +131,10 @@ class Peers:
             f"{self.peer_count:,} peers in cells of {self.cell_count}, "
             f"clusters of {self.cluster_count} cells; each {self.pace} times as slow as a node, "
             f"with {self.lookup_count or 'no'} lookups under way",
-            f"joined          {self.joined_s:8.0f} s    and {self.lost_count} lost since",
+            f"joined          {self.joined_s:8.0f} s",
+            f"watched         {self.watched_s:8} s    {self.lost_count} lost, "
+            f"{self.death_count} declared dead, {self.busy_share:.0%} of a processor",
+            f"idle membership {self.paced_median:8.0f} B     in {self.pace} s, goal {IDLE_GOAL}",
             f"memory a peer   {self.peer_bytes / 1e3:8.1f} kB    goal {BYTES_GOAL / 1e3:.0f}, "
             f"with {self.contact_count:.0f} contacts",
             f"what {self.idle_count} peers say at rest, at a node's own pace:",
@@ -158,7 +172,7 @@ def measure(
     )
     config = replace(INTERNET, discovery=lookups)
     sizes = cell_count, cluster_count
-    weighed = trio.run(_weigh, peer_count, *sizes, at_pace(config, pace), quiet_s)
+    weighed = trio.run(_weigh, peer_count, *sizes, config, pace, quiet_s)
     whole = Peers(
         peer_count=peer_count,
         cell_count=cell_count,
@@ -196,39 +210,49 @@ def _allow_files(count: int) -> None:
 
 
 async def _weigh(
-    peer_count: int, cell_count: int, cluster_count: int, config: PeerConfig, quiet_s: int
+    peer_count: int,
+    cell_count: int,
+    cluster_count: int,
+    config: PeerConfig,
+    pace: int,
+    quiet_s: int,
 ) -> dict[str, Any]:
-    """How long joining took, what each holds, and who was lost after that: fields of `Peers`."""
+    """How long joining took, what each holds and says, and who was lost: fields of `Peers`."""
     realm = realm_of(peer_count, cell_count, cluster_count)
-    before, began = held_bytes(), clocks.read().monotonic_us
-    async with residents(realm, cell_count, cluster_count, config) as peers:
-        joined_s = (clocks.read().monotonic_us - began) / SECOND_US
-        peer_bytes = (held_bytes() - before) // peer_count
-        contact_count = statistics.mean(len(each.peer.introductions.known) for each in peers)
-        await trio.sleep(quiet_s)
-        lost_count = sum(not _knows_everybody(each) for each in peers)
-    return {
-        "joined_s": joined_s,
-        "peer_bytes": peer_bytes,
-        "contact_count": contact_count,
-        "lost_count": lost_count,
-    }
+    before, began = held_bytes(), trio.current_time()
+    async with residents(realm, cell_count, cluster_count, at_pace(config, pace)) as peers:
+        joined_s, joined_bytes = trio.current_time() - began, held_bytes()
+        watched_s, cpu_s = quiet_s * pace, process_time()
+        said = await _listen(peers, watched_s)
+        return {
+            "joined_s": joined_s,
+            "watched_s": watched_s,
+            "busy_share": (process_time() - cpu_s) / watched_s,
+            "peer_bytes": (max(joined_bytes, held_bytes()) - before) // peer_count,
+            "contact_count": statistics.mean(len(each.peer.introductions.known) for each in peers),
+            "lost_count": sum(not _knows_everybody(each) for each in peers),
+            "death_count": sum(each.driver.metrics.counts["members_dead"] for each in peers),
+            "paced_median": said["ordinary"]["membership"] * pace,
+        }
 
 
 async def _overhear(
     peer_count: int, cell_count: int, cluster_count: int, config: PeerConfig, quiet_s: int
 ) -> dict[str, Any]:
-    """What peers send at rest: fields of `Peers`."""
     realm = realm_of(peer_count, cell_count, cluster_count)
     async with residents(realm, cell_count, cluster_count, config) as peers:
-        sent = [each.datagrams.spoken for each in peers]
-        await trio.sleep(quiet_s)
-        rates = [
-            {name: (each.datagrams.spoken[name] - then[name]) / quiet_s for name in PURPOSES}
-            for each, then in zip(peers, sent, strict=True)
-        ]
-        speaks = [each.peer.hierarchy.is_super_peer for each in peers]
-    said = list(zip(rates, speaks, strict=True))
+        return await _listen(peers, quiet_s)
+
+
+async def _listen(peers: Sequence[Resident], seconds: int) -> dict[str, Any]:
+    """What peers send at rest: fields of `Peers`."""
+    sent = [each.datagrams.spoken for each in peers]
+    await trio.sleep(seconds)
+    rates = [
+        {name: (each.datagrams.spoken[name] - then[name]) / seconds for name in PURPOSES}
+        for each, then in zip(peers, sent, strict=True)
+    ]
+    said = list(zip(rates, (each.peer.hierarchy.is_super_peer for each in peers), strict=True))
     return {
         "ordinary": _medians([rate for rate, is_super in said if not is_super]),
         "super_peers": _medians([rate for rate, is_super in said if is_super]),
@@ -267,7 +291,9 @@ def _part(filename: str) -> str:
     parts = path.with_suffix("").parts
     if "hive" in parts and "site-packages" not in parts:
         return ".".join(parts[len(parts) - parts[::-1].index("hive") :])
-    return path.parent.name
+    if "site-packages" in parts:
+        return parts[parts.index("site-packages") + 1]
+    return path.parent.name or "generated code"
 
 
 def realm_of(

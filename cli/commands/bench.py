@@ -30,7 +30,7 @@ BENCHES: Final[dict[str, str]] = {
 LEAST: Final[dict[str, dict[str, int]]] = {
     "flood": {"writes_count": 4},
     "ingest": {"deltas_count": 64, "rounds_count": 1},
-    "peers": {"peer_count": 2, "cell_count": 1, "cluster_count": 1, "quiet_s": 1},
+    "peers": {"peer_count": 2, "cell_count": 1, "cluster_count": 1, "quiet_s": 1, "pace": 1},
     "recall": {"memories_count": 10_200, "queries_count": 1},
     "storage": {"memory_count": 1},
 }

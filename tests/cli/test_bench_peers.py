@@ -18,6 +18,8 @@ def test_peers_of_two_cells_meet_in_a_ring_and_are_measured_by_part(
     plain = found.as_dict()
     assert (plain["peer_count"], plain["pace"]) == (8, 1)
     assert isinstance(plain["peer_bytes"], int)  # a process that shrinks meanwhile says so
+    assert (found.lost_count, found.death_count) == (0, 0)
+    assert found.paced_median > 0
     assert 0 < found.idle_median <= found.idle_most
     assert found.super_peers["rings"] > 0, "both cells are one federation"
     assert found.ordinary["rings"] == 0
