@@ -18,6 +18,8 @@ Benchmarks:
 What they stand on:
 
 `calibration`     libsodium's verify and fdatasync, bare
+`damage`          bad bytes of good ones
+`nonsense`        well-formed messages of every type that no honest peer would say
 `docstrings`      real text that every machine has
 `realm`           a small federation with every key at hand
 `homes`           homes of a small federation on loopback

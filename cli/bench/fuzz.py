@@ -5,8 +5,9 @@ organisation, so that what it makes passes the seal and the TLS handshake and re
 behind them. What it sends is real traffic of the two, recorded before and then damaged: bytes
 flipped, cut, repeated and spliced on the wire, and values changed inside messages that are encoded
 well and sealed again. Some datagrams come from strangers' sockets, and some are nothing but noise.
+Every other message is well-formed `nonsense`, of all types that there are.
 
-The victim is told to shun nobody (else its door would close after the first score of faults);
+The victim is told to shun nobody and to afford everything (else most would be refused unread);
 every other bound is the product's. It is asked for its state all the while, which also keeps the
 attacker from only filling the kernel's buffer: what the kernel drops does not count as sent.
 """
@@ -18,7 +19,7 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -26,19 +27,22 @@ from typing import Any, Final
 import trio
 
 from hive.client.client import Client, connect
-from hive.errors import HiveError, MalformedFrame
-from hive.node import clocks
+from hive.errors import HiveError
+from hive.node import clocks, config
+from hive.node.api import Api
 from hive.node.home import Home
 from hive.node.logs import Log
 from hive.node.node import Node, running
 from hive.protocol import events as ev
-from hive.transport.datagram import DatagramMachine
 from hive.transport.events import Outgoing, Transmit
-from hive.wire.codec import decode_typed, encode
+from hive.transport.packets import PAYLOAD_BYTES_MAX
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
+from hive.wire.schema import label_of_untrusted
 
+from .damage import Damage
 from .homes import found_homes
+from .nonsense import Nonsense
 
 DATAGRAM_GOAL: Final = 1_000_000
 FRAME_GOAL: Final = 100_000
@@ -48,7 +52,9 @@ ASK_EVERY: Final = 192
 RECORD_S: Final = 6.0
 SEEDS_MAX: Final = 512
 FRAME_BYTES_MAX: Final = 64 * 1024
-_SOUP_BYTES: Final = 64 * 1024
+REGION: Final = "eu-west"
+BOUND: Final = f"commons/bound={REGION}"
+"""So that both run the DHT of an admissible set."""
 READY_S: Final = 30.0
 _VICTIM: Final = """
 import sys, pathlib, trio
@@ -58,7 +64,9 @@ from hive.node.node import up
 from hive.protocol.budget import BudgetConfig, Budgets
 home = Home(pathlib.Path(sys.argv[1]))
 def ready(node):
-    patient = Budgets(BudgetConfig(health_permille_min=1_000))
+    rates = {"requests_per_second": 10**6, "verifications_per_second": 10**8}
+    patient = Budgets(BudgetConfig(health_permille_min=1_000, **rates))
+    patient.home_of = node.peer.introductions.home_of
     node.peer.core.budgets = node.peer.view.budgets = patient
     print("ready", flush=True)
 async def main():
@@ -82,6 +90,8 @@ class FuzzReport:
     """Tracebacks and errors in what the victim wrote."""
     answers: bool
     """Whether it took a write and answered from it afterwards."""
+    recorded: list[str]
+    """Labels of the real frames that were damaged."""
     drops: dict[str, int] = field(default_factory=dict)
     refused: dict[str, int] = field(default_factory=dict)
 
@@ -126,7 +136,9 @@ def measure(
 ) -> FuzzReport:
     """Throws them all; some minutes with the defaults."""
     with tempfile.TemporaryDirectory(prefix="hive-fuzz-") as folder:
-        victim, attacker = found_homes(Path(folder), ("acme", "bell"))
+        victim, attacker = found_homes(Path(folder), ("acme", "bell"), REGION)
+        for home in (victim, attacker):
+            config.write(home.config_file, home.settings(residency=(BOUND,)))
         errors = Path(folder) / "victim.log"
         with errors.open("wb") as log:
             process = subprocess.Popen(
@@ -216,91 +228,6 @@ class _Victim:
             return False
 
 
-class Damage:
-    """Makes bad bytes of good ones, repeatably."""
-
-    def __init__(self, stream: Stream) -> None:
-        self._stream = stream
-        words = (stream.bits(256).to_bytes(32, "big") for _ in range(_SOUP_BYTES // 32))
-        self._soup = b"".join(words)
-
-    def below(self, bound: int) -> int:
-        """A number below the bound."""
-        return self._stream.below(bound)
-
-    def pick(self, seeds: Sequence[bytes]) -> bytes:
-        """One of them."""
-        return seeds[self._stream.below(len(seeds))]
-
-    def noise(self, bytes_max: int) -> bytes:
-        """Random bytes of a random length."""
-        at, size = self._stream.below(_SOUP_BYTES - bytes_max), self._stream.below(bytes_max + 1)
-        return self._soup[at : at + size]
-
-    def raw(self, good: bytes, other: bytes) -> bytes:
-        """Flipped, cut, repeated or spliced."""
-        if not good:
-            return self.noise(64)
-        at = self._stream.below(len(good))
-        match self._stream.below(6):
-            case 0:
-                return good[:at]
-            case 1:
-                return good[:at] + good[at : at + 40] * 3 + good[at:]
-            case 2:
-                return good[:at] + other[at:]
-            case _:
-                bad = bytearray(good)
-                for _ in range(1 + self._stream.below(4)):
-                    bad[self._stream.below(len(bad))] = self._stream.below(256)
-                return bytes(bad)
-
-    def inside(self, good: bytes, other: bytes) -> bytes:
-        """Well encoded, with values that no honest peer would say; else `raw`."""
-        try:
-            tree = decode_typed(good, _ANYTHING, bytes_max=len(good))
-            return encode(self._twisted(tree, 0))
-        except (MalformedFrame, ValueError, TypeError, OverflowError):
-            return self.raw(good, other)
-
-    def _twisted(self, value: Any, depth: int) -> Any:
-        if isinstance(value, tuple) and value and depth < 8:
-            at = self._stream.below(len(value))
-            kept = list(value)
-            match self._stream.below(8):
-                case 0:
-                    del kept[at]
-                case 1:
-                    kept.insert(at, kept[at])
-                case _:
-                    kept[at] = self._twisted(kept[at], depth + 1)
-            return tuple(kept)
-        match value:
-            case bool():
-                return not value
-            case int():
-                odd = (0, 1, 2**16, 2**32, 2**63, 2**64 - 1, value + 1, max(0, value - 1))
-                return odd[self._stream.below(len(odd))]
-            case bytes() if len(value) > 64 and self._stream.below(2):
-                return self.inside(value, value)
-            case bytes():
-                return self.raw(value, value)
-            case str():
-                return value[: self._stream.below(len(value) + 1)] + "\u202e/" * (len(value) % 3)
-            case _:
-                return (value,)
-
-
-class _Anything:
-    """The shape of whatever the codec can read."""
-
-    def check(self, value: object) -> None:
-        """Nothing: it is damaged anyway."""
-
-
-_ANYTHING: Final = _Anything()
-
-
 @dataclass(slots=True)
 class _Tape:
     """Real traffic of the attacker with its victim."""
@@ -308,55 +235,93 @@ class _Tape:
     messages: list[tuple[int, bytes]] = field(default_factory=list)
     datagrams: list[bytes] = field(default_factory=list)
     frames: list[bytes] = field(default_factory=list)
+    is_recording: bool = True
 
-    def on(self, node: Node) -> None:
-        """Listens to everything the node sends from now on."""
+    def on(self, node: Node, nonsense: Nonsense) -> None:
+        """Listens to everything the node sends, and has `nonsense` overhear what it is told."""
         datagrams, links = node.driver.datagrams, node.driver.links
         assert datagrams is not None
         assert links is not None
         perform, send, handle = datagrams.perform, links.send, datagrams.machine.handle
 
+        put = node.driver.inbox.put
+
+        def heard(event: ev.Event) -> None:
+            if isinstance(event, ev.DatagramOpened | ev.FrameReceived):
+                nonsense.overhear(event.untrusted_payload)
+            put(event)
+
         def performed(effect: ev.Effect) -> bool:
             if isinstance(effect, ev.SendDatagram):
-                _keep(self.messages, (effect.kind, effect.payload))
+                self._keep(self.messages, (effect.kind, effect.payload))
             return perform(effect)
 
         def sent(receiver: PeerId, payload: bytes) -> None:
             if len(payload) <= FRAME_BYTES_MAX:
-                _keep(self.frames, payload)
+                self._keep(self.frames, payload)
             send(receiver, payload)
 
         def handled(*arguments: Any) -> Any:
             effects = handle(*arguments)
             for effect in effects:
                 if isinstance(effect, Transmit):
-                    _keep(self.datagrams, effect.datagram)
+                    self._keep(self.datagrams, effect.datagram)
             return effects
 
         for owner, name, tap in (
             (datagrams, "perform", performed),
             (links, "send", sent),
+            (node.driver.inbox, "put", heard),
             (datagrams.machine, "handle", handled),
         ):
             setattr(owner, name, tap)
 
+    def _keep(self, tape: list[Any], item: Any) -> None:
+        if self.is_recording and len(tape) < SEEDS_MAX:
+            tape.append(item)
 
-def _keep(tape: list[Any], item: Any) -> None:
-    if len(tape) < SEEDS_MAX:
-        tape.append(item)
+
+@dataclass(frozen=True, slots=True)
+class _Arsenal:
+    """Where bad messages come from."""
+
+    tape: _Tape
+    damage: Damage
+    nonsense: Nonsense
+
+    def datagram(self) -> tuple[int, bytes]:
+        """Kind and payload, to go into an honest box."""
+        damage, recorded = self.damage, self.tape.messages
+        if damage.below(2):
+            return self.nonsense.datagram()
+        (kind, good), (_, other) = damage.pick(recorded), damage.pick(recorded)
+        return kind if damage.below(16) else damage.below(256), self._damaged(good, other)
+
+    def frame(self) -> bytes:
+        """Never an empty one, which would have the link rest."""
+        if self.damage.below(2):
+            return self.nonsense.frame()
+        good, other = self.damage.pick(self.tape.frames), self.damage.pick(self.tape.frames)
+        return self._damaged(good, other) or b"-"
+
+    def _damaged(self, good: bytes, other: bytes) -> bytes:
+        self.nonsense.overhear(good)
+        return (self.damage.inside if self.damage.below(3) else self.damage.raw)(good, other)
 
 
 async def _attack(attacker: Home, victim: _Victim, plan: _Plan) -> FuzzReport:
     log = Log(io.StringIO(), "error")
     async with running(attacker, attacker.settings(), None, is_online=True, log=log) as node:
-        tape = _Tape()
-        tape.on(node)
+        damage = Damage(Stream(plan.seed.to_bytes(32, "big"), "fuzz", b""))
+        _, tag = node.peer.neighbours.directories
+        tape, nonsense = _Tape(), Nonsense(damage, tag)
+        arsenal = _Arsenal(tape, damage, nonsense)
+        tape.on(node, nonsense)
         await _converse(node, victim, tape)
         before, lost = victim.resident_bytes, victim.lost_count
         began = clocks.read().monotonic_us
-        damage = Damage(Stream(plan.seed.to_bytes(32, "big"), "fuzz", b""))
-        datagrams = await _throw_datagrams(node, victim, tape, damage, plan.datagrams_count)
-        frames = await _throw_frames(node, victim, tape, damage, plan.frames_count)
+        datagrams = await _throw_datagrams(node, victim, arsenal, plan.datagrams_count)
+        frames = await _throw_frames(node, victim, arsenal, plan.frames_count)
         counters = await victim.ask()
         refused = {code: n for code, n in counters["refused_by_reason"].items() if n}
         lost = victim.lost_count - lost
@@ -370,6 +335,7 @@ async def _attack(attacker: Home, victim: _Victim, plan: _Plan) -> FuzzReport:
             resident_most_bytes=victim.most_bytes,
             answers=await victim.answers(),
             escapes=victim.escapes,
+            recorded=sorted(set(map(label_of_untrusted, tape.frames))),
             drops=dict(counters["datagram_drops"]),
             refused=refused,
         )
@@ -383,8 +349,14 @@ async def _converse(node: Node, victim: _Victim, tape: _Tape) -> None:
             pass
     for number in range(8):
         await trio.to_thread.run_sync(victim.write, f"memory {number} of the fuzzed otter")
+    api, where = Api(node), "commons/notes"
+    for number in range(4):
+        alone = await api.remember(f"memory {number} of the attacker", namespace=where)
+        await api.remember_many([{"text": "one of a run"}] * 3, namespace=where)
+        await api.forget([alone["id"]])
     with trio.move_on_after(RECORD_S):
         await trio.sleep_forever()
+    tape.is_recording = False
     assert tape.messages
     assert tape.datagrams
     assert tape.frames
@@ -396,13 +368,11 @@ async def _until(check: Callable[[], bool]) -> None:
             await trio.sleep_forever()
 
 
-async def _throw_datagrams(
-    node: Node, victim: _Victim, tape: _Tape, damage: Damage, count: int
-) -> int:
+async def _throw_datagrams(node: Node, victim: _Victim, arsenal: _Arsenal, count: int) -> int:
     target, peer = victim.address, _victim_id(node)
     datagrams = node.driver.datagrams
     assert datagrams is not None
-    machine, wire = datagrams.machine, tape.datagrams
+    damage, wire = arsenal.damage, arsenal.tape.datagrams
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as stranger:
         for number in range(count):
             match damage.below(8):
@@ -414,8 +384,8 @@ async def _throw_datagrams(
                     bad = _bounded(damage.raw(damage.pick(wire), damage.pick(wire)))
                     datagrams.transmit(target, bad)
                 case _:
-                    for sealed in _sealed(machine, peer, tape, damage):
-                        datagrams.transmit(target, sealed.datagram)
+                    kind, payload = arsenal.datagram()
+                    datagrams.feed(Outgoing(peer, kind, payload[:PAYLOAD_BYTES_MAX]))
             if number % ASK_EVERY == 0:
                 await victim.ask()
     await victim.ask()
@@ -426,22 +396,7 @@ def _bounded(datagram: bytes) -> bytes:
     return datagram[:1_400]
 
 
-def _sealed(
-    machine: DatagramMachine, peer: PeerId, tape: _Tape, damage: Damage
-) -> Sequence[Transmit]:
-    """A damaged message in an honest box."""
-    kind, good = tape.messages[damage.below(len(tape.messages))]
-    other = tape.messages[damage.below(len(tape.messages))][1]
-    bad = (damage.inside if damage.below(2) else damage.raw)(good, other)
-    if not damage.below(16):
-        kind = damage.below(256)
-    effects = machine.handle(Outgoing(peer, kind, bad[:1_094]), clocks.read())
-    return [effect for effect in effects if isinstance(effect, Transmit)]
-
-
-async def _throw_frames(
-    node: Node, victim: _Victim, tape: _Tape, damage: Damage, count: int
-) -> int:
+async def _throw_frames(node: Node, victim: _Victim, arsenal: _Arsenal, count: int) -> int:
     peer, links = _victim_id(node), node.driver.links
     assert links is not None
     sent = 0
@@ -449,9 +404,7 @@ async def _throw_frames(
         with trio.fail_after(READY_S):
             await _until(lambda: peer in links.peers and not links.waiting_bytes(peer))
         for _ in range(min(ASK_EVERY, count - sent)):
-            good, other = damage.pick(tape.frames), damage.pick(tape.frames)
-            bad = (damage.inside if damage.below(3) else damage.raw)(good, other)
-            links.send(peer, bad or b"-")
+            links.send(peer, arsenal.frame())
             sent += 1
         await victim.ask()
     return sent

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import json
+import sys
 
 from cli.bench import fuzz
+from cli.bench.damage import Damage, decoded
+from cli.bench.nonsense import Nonsense
+from hive.protocol.dissemination.messages import Push
+from hive.protocol.refusals import REASONS
 from hive.wire.codec import encode
 from hive.wire.randomness import Stream
+from hive.wire.schema import Record
 
 
-def damage(seed: bytes = b"s") -> fuzz.Damage:
-    return fuzz.Damage(Stream(seed, "test", b""))
+def damage(seed: bytes = b"s") -> Damage:
+    return Damage(Stream(seed, "test", b""))
 
 
 def test_damage_is_the_same_for_the_same_seed_and_reaches_every_depth() -> None:
@@ -22,6 +28,22 @@ def test_damage_is_the_same_for_the_same_seed_and_reaches_every_depth() -> None:
     assert len({one.raw(good, b"other") for _ in range(300)}) > 100
 
 
+def test_nonsense_is_of_every_type_of_message_and_fits_its_shape() -> None:
+    known = {
+        each.LABEL: each
+        for name, module in sys.modules.items()
+        if name.startswith("hive.protocol") and name.endswith("messages")
+        for each in vars(module).values()
+        if isinstance(each, type) and issubclass(each, Record) and each.__module__ == name
+    }
+    nonsense = Nonsense(damage(), b"")
+    made = [decoded(nonsense.datagram()[1]) for _ in range(2_000)]
+    labelled = [each for each in made if isinstance(each[0], str)]
+    for each in labelled:
+        known[each[0]].BODY_SHAPE.check(each)
+    assert set(known) - {each[0] for each in labelled} == {"statement"}, "which is only signed"
+
+
 def test_a_fuzzed_node_answers_raises_nothing_and_stays_in_its_bounds() -> None:
     report = fuzz.measure(datagrams_count=4_000, frames_count=800, seed=7)
     assert report.frames_sent == 800
@@ -30,6 +52,8 @@ def test_a_fuzzed_node_answers_raises_nothing_and_stays_in_its_bounds() -> None:
     assert report.answers
     assert report.goal_met
     assert sum(report.drops.values()) > 500
-    assert report.refused
+    assert Push.LABEL in report.recorded
+    assert max(REASONS[code].step for code in report.refused) >= 5, "deltas passed the codec"
+    assert "over_budget" not in report.refused
     assert json.loads(json.dumps(report.as_dict()))["goal_met"]
     assert "escapes" in report.text()
