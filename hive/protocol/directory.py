@@ -5,6 +5,9 @@ region lies in. All work alike: a node enters with its first contact there and p
 listens; `providers` says what it serves and reads who serves what it lacks; a pointer is greeted
 before it is asked anything. A provider is located in the directory that named it, so nobody outside
 a set is asked anything because of what is wanted inside (P7).
+
+A set needs no seeds of its own. Cells and clusters lie within one region, and the speakers of all
+clusters know each other: the contacts of membership already join everybody in any set of regions.
 """
 
 from __future__ import annotations
@@ -79,7 +82,7 @@ class Directory:
         """Tells what is held and seeks what is lacking, where it is time to."""
         if not is_due(self.providers.deadline, now):
             return []
-        told = self.providers.ticked(now, self._is_joined)
+        told = self.providers.ticked(now, self._is_joined and len(self.discovery.table) > 0)
         return [*told.effects, *self._tell_all(told.requests, now)]
 
     # Our own place.

@@ -41,7 +41,7 @@ from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provid
 from hive.protocol.discovery.scoped import Scope
 from hive.protocol.events import SignAs
 from hive.protocol.introductions import Introductions
-from hive.protocol.machine import Sign, Token
+from hive.protocol.machine import Sign, Token, is_due
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId, digest, peer_id
@@ -172,9 +172,11 @@ class Providers:
             self._asked.put(prefix, now.monotonic_us)
 
     def ticked(self, now: Now, is_joined: bool) -> Told:
-        """Looks at what is held and what is lacking, once this node is in the DHT."""
+        """Looks at what is held and what is lacking, while this node is in the DHT."""
         told = Told()
-        if not is_joined or (self._look_at is not None and now.monotonic_us < self._look_at):
+        if not is_joined:
+            self._look_at = None
+        if not is_joined or not is_due(self._look_at, now):
             return told
         self._look_at = MonotonicUs(now.monotonic_us + self._config.look_interval_us)
         self._provide(told, now)
@@ -189,6 +191,7 @@ class Providers:
             self._withdraw(name, told)
         signing = {name for name, _ in self._unsigned.values()}
         due = [name for name in names if name not in signing and self._is_due(name, now)]
+        due.sort(key=lambda name: self._provided[name].sequence if name in self._provided else 0)
         for name in due[: self._config.signed_per_look]:
             told.effects.append(self._sign(name, now))
 
@@ -278,8 +281,17 @@ class Providers:
 
     def _first_delays(self, lacking: dict[str, None]) -> list[tuple[str, int]]:
         """A missing body is given one look's time to come by itself; a wanted name none."""
-        names = [name for name in lacking if self._may_tell(name)][: self._config.sought_max]
+        names = list(filter(self._may_seek, lacking))[: self._config.sought_max]
         return [(name, int(self._holds(name))) for name in names]
+
+    def _may_seek(self, name: str) -> bool:
+        """Where a rule is gone, nothing says any more which prefix it bound: none is named that
+        lies above what was signed under it, unless something of this directory lies there too."""
+        core = self._core
+        under = (each for each in core.signed_regions if name and covers_namespace(name, each))
+        bound = (each for each in under if core.admissible_set(each) != core.law.regions(each))
+        is_safe = all(core.may_be_in(self._scope.regions, each) for each in bound)
+        return self._may_tell(name) and (is_safe or self._holds(name))
 
     def _lacking(self, now: Now) -> Iterator[str]:
         for prefix, since in self._asked.items():
@@ -307,6 +319,7 @@ class Providers:
         if name is None:
             return None
         named = [each for each in found.records if isinstance(each.record, ProviderRecord)]
+        named = [each for each in named if not self._scope.excludes(_peer_of(each))]
         named.sort(key=lambda each: self._preference(each, name))
         chosen = in_turn(named, lambda each: each.record.org)[: self._config.holders_max]
         holders = dict.fromkeys(_peer_of(each) for each in chosen)

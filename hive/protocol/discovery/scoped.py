@@ -53,6 +53,10 @@ class Scope:
         """Whether a peer lies in the set."""
         return not self.regions or self.region_of(peer) in self.regions
 
+    def excludes(self, peer: PeerId) -> bool:
+        """Whether a peer is known to stand elsewhere."""
+        return self.region_of(peer) is not None and not self.admits(peer)
+
 
 class ScopedDiscovery(Discovery):
     """One admissible set's DHT."""
@@ -60,7 +64,8 @@ class ScopedDiscovery(Discovery):
     def __init__(
         self, own: PeerId, config: DiscoveryConfig, key_book: KeyBook, stream: Stream, scope: Scope
     ) -> None:
-        config = replace(config, answer_bytes_max=config.answer_bytes_max - TAG_BYTES)
+        room = min(config.answer_bytes_max, DiscoveryConfig().answer_bytes_max - TAG_BYTES)
+        config = replace(config, answer_bytes_max=room)
         super().__init__(own, config, key_book, stream)
         self._scope = scope
         self._tag = scope.tag

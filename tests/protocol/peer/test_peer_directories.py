@@ -15,10 +15,12 @@ from hive.protocol import events as ev
 from hive.protocol.discovery.messages import Read, encode_message
 from hive.protocol.discovery.records import provider_key
 from hive.protocol.discovery.scoped import Scope
-from hive.protocol.providers import name_digest
+from hive.protocol.providers import Providers, name_digest
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
+from tests.protocol.peer.test_peer_overload import Busy
 from tests.protocol.peer.test_peer_providers import FULL, count_held, names_told, peer_of, wanting
+from tests.protocol.peer.test_peer_residency import alone, said_in
 
 WIDE, NARROW = "commons/patients", "commons/patients/wards"
 LAW = CapabilityRules({WIDE: ("eu", "us"), NARROW: ("eu",)})
@@ -108,6 +110,42 @@ def test_who_asks_a_directory_from_outside_gets_no_answer_and_junk_costs_a_membe
     for _ in range(500):
         answer(member, ev.SCOPED_DISCOVERY, b"junk" + tag)
     assert peer.tolls.is_shunned(peer_of(member), now)
+
+
+@pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
+def test_a_prefix_whose_rule_is_gone_is_not_sought_in_the_global_dht(
+    is_twin: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if is_twin:
+        monkeypatch.setattr(Providers, "_may_seek", Providers._may_tell)
+    world, one, agent = alone(LAW)
+    world.remember(one, agent, "bed seven has a fever", namespace=NARROW)
+    world.run(1)
+    world.stop(one)
+    one = world.add("acme", "one", agents=(agent,), is_issuer=True, store=one.store, boot=2)
+    said = said_in(world, monkeypatch)
+    world.join_all(one, world.add("bell", "two", region="ap"))
+    world.recall(one, agent, "fever", prefix=WIDE)
+    world.run(30)
+    assert names_told(said, WIDE) == is_twin
+
+
+def test_among_nodes_that_run_no_such_directory_yet_records_are_not_signed_without_end() -> None:
+    world = Busy(found("acme", "bell", threshold=1))
+    agent = world.federation.orgs["acme"].agent("ann")
+    new = world.add("acme", "new", agents=(agent,), is_issuer=True, law=LAW)
+    old = world.add("bell", "old", "us", law=LAW)
+    world.unheard, world.kinds = old, (ev.SCOPED_DISCOVERY,)
+    world.join_all(new, old)
+    world.run(5)
+    world.remember(new, agent, "bed seven has a fever", namespace=WIDE)
+    world.run(300)
+    providers = new.peer.neighbours.providers[-1]
+    assert count_held(old, WIDE) == 1
+    assert providers.counts.records_signed <= 20, "two in each of thirty looks would be 60"
+    world.unheard = None
+    world.run(400)
+    assert providers.provided[WIDE] == 1
 
 
 def test_the_law_names_the_sets_under_a_prefix() -> None:
