@@ -15,7 +15,6 @@ from hive.protocol.commands import Answer, Command
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, Verify
 from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal
-from hive.wire.brisk import brisk
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 from hive.wire.version import OWN
 
@@ -43,7 +42,6 @@ class Endpoint:
     port: int
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class DatagramOpened:
     """A sealed datagram from an attested peer was opened."""
@@ -103,7 +101,6 @@ class StreamMissed:
     is_ours: bool
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class FrameReceived:
     """One frame from a stream."""
@@ -172,7 +169,6 @@ class Store:
     writes: tuple[Write, ...]
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class SendDatagram:
     """A sealed datagram to an attested peer."""
@@ -182,7 +178,6 @@ class SendDatagram:
     payload: bytes
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class SendFrame:
     """One frame on the link to a peer; dropped where there is none."""

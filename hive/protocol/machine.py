@@ -12,7 +12,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, NewType, Protocol, TypeVar
 
-from hive.wire.brisk import brisk
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import Digest, PeerId
 
@@ -24,7 +23,6 @@ class Ticked:
     """The deadline may have passed."""
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Received:
     """A message from an attested peer; its payload is still untrusted."""
@@ -59,7 +57,6 @@ class SignatureMade:
     signature: bytes
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Send:
     """Says a message to an attested peer, best effort; never awaited."""

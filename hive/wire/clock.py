@@ -11,8 +11,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NewType
 
-from hive.wire.brisk import brisk
-
 MonotonicUs = NewType("MonotonicUs", int)
 WallUs = NewType("WallUs", int)
 Hlc = NewType("Hlc", int)
@@ -26,7 +24,6 @@ HLC_AHEAD_MS_MAX = 5_000
 """A stamp at most this far ahead is deferred or merged; further ahead it is refused."""
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Now:
     """One reading of both clocks, taken by the driver when it handed in an event."""
