@@ -137,13 +137,16 @@ class Peers:
             f"idle membership {self.paced_median:8.0f} B     in {self.pace} s, goal {IDLE_GOAL}",
             f"memory a peer   {self.peer_bytes / 1e3:8.1f} kB    goal {BYTES_GOAL / 1e3:.0f}, "
             f"with {self.contact_count:.0f} contacts",
+        ]
+        at_rest = [
             f"what {self.idle_count} peers say at rest, at a node's own pace:",
             f"idle membership {self.idle_median:8.0f} B/s   goal {IDLE_GOAL}",
             f"ordinary member {_listed(self.ordinary)}",
             f"super-peer      {_listed(self.super_peers)}",
             f"busiest, all    {self.idle_most:8.0f} B/s",
-            "parts, in kB a peer:",
         ]
+        lines += at_rest if self.idle_count else []
+        lines += ["parts, in kB a peer:"] if self.parts else []
         lines += [f"  {name:32} {size / 1e3:8.1f}" for name, size in self.parts.items()]
         return "\n".join(lines)
 
