@@ -225,7 +225,7 @@ class Hierarchy:
         peer = introduction.peer
         if peer == self._own:
             return self._settled(self._rings.take_up(introduction, now), now)
-        self._rings.settling.met(now.monotonic_us)
+        self._rings.settling.met(now.monotonic_us, is_of_group=introduction.place == self.place)
         found = self._rings.renew(introduction, now)
         if introduction.place == self.place:
             self._contacts.pop(peer)

@@ -198,7 +198,7 @@ class Rings:
         """Somebody with a verified record that puts it there."""
         if not self.is_running(level) or introduction.peer in self.swims[level].view:
             return []
-        self.settling.met(now.monotonic_us)
+        self.settling.met(now.monotonic_us, is_of_group=level == Level.CLUSTER)
         return self.tell(level, Joined(introduction), now)
 
     def ticked(self, now: Now) -> Effects:

@@ -29,11 +29,11 @@ class Settling:
         self.ends_at = now_us + self._wait_us
         self._latest_at = now_us + WAITS_MAX * self._wait_us
 
-    def met(self, now_us: int) -> None:
-        """Somebody new; once it is over that changes nothing."""
+    def met(self, now_us: int, *, is_of_group: bool) -> None:
+        """The first contact begins the wait; one of its cell or cluster ring prolongs it."""
         if self.ends_at is None:
             self.begin(now_us)
-        elif now_us < self.ends_at:
+        elif is_of_group and now_us < self.ends_at:
             self.ends_at = min(now_us + self._wait_us, self._latest_at)
 
     def is_over(self, now_us: int) -> bool:
