@@ -8,6 +8,7 @@ from hive.protocol.budget import BudgetConfig
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.membership.config import SwimConfig
+from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.peer_config import PeerConfig
 from hive.protocol.quota import QuotaConfig
 from hive.protocol.reconciliation.config import ReconciliationConfig
@@ -26,6 +27,7 @@ def peer_config(settings: NodeConfig) -> PeerConfig:
         interest=interest,
         quota=quota_config(settings),
         membership=SwimConfig.for_internet(),
+        hierarchy=HierarchyConfig.for_internet(),
         discovery=DiscoveryConfig.for_internet(),
         dissemination=DisseminationConfig.for_internet(),
         reconciliation=ReconciliationConfig.for_internet(),

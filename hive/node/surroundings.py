@@ -1,13 +1,16 @@
-"""What the doctor finds around a node: nobody reached, versions that do not meet, a full cell."""
+"""What the doctor finds around a node: nobody reached, versions that do not meet, a full cell,
+the limits of one site towards the internet."""
 
 from __future__ import annotations
 
+from ipaddress import ip_address
 from typing import Final
 
 from hive.node import clocks
 from hive.node.logs import UPGRADE_HINT, described
 from hive.node.node import Node
 from hive.node.views import View
+from hive.transport.addresses import is_numeric
 from hive.trust.records import NodeRecord
 
 ADDRESSES_SHOWN_MAX: Final = 4
@@ -15,7 +18,7 @@ ADDRESSES_SHOWN_MAX: Final = 4
 
 def findings(node: Node) -> list[View]:
     """Every finding about others, in no order."""
-    return [*_alone(node), *_apart(node), *_crowded(node)]
+    return [*_alone(node), *_apart(node), *_crowded(node), *_exposed(node)]
 
 
 def _alone(node: Node) -> list[View]:
@@ -77,5 +80,27 @@ def _crowded(node: Node) -> list[View]:
             "cause": "The cell of this node is full: whoever else joins it is watched by nobody.",
             "remedy": "Give further nodes another cell: `hive join --cell CLUSTER/CELL`.",
             "detail": f"{len(cell.view)} members, {cell.view.live_count} of them live",
+        }
+    ]
+
+
+def _exposed(node: Node) -> list[View]:
+    if node.settings.network != "lan":
+        return []
+    known = list(node.peer.introductions.known.items())
+    hosts = {each.endpoint.host for _, each in known if each.is_reached}
+    public = sorted(host for host in hosts if is_numeric(host) and ip_address(host).is_global)
+    if not public:
+        return []
+    return [
+        {
+            "code": "lan_in_public",
+            "step": 0,
+            "severity": "warning",
+            "cause": "This node has peers at public addresses but the settings of one site: a "
+            "single subnet may fill its tables and streams, and its timeouts expect short ways.",
+            "remedy": 'Unless they all stand on one site, set `network = "internet"` in '
+            "config.toml of every node of this cell, and restart them.",
+            "detail": f"{len(public)} public: {', '.join(public[:ADDRESSES_SHOWN_MAX])}",
         }
     ]

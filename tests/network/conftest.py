@@ -39,6 +39,7 @@ def shared(
 ) -> Iterator[Federation]:
     folder = tmp_path_factory.mktemp("hosts")
     with federation(folder, places(12), "six hosts", launcher) as made:
+        made.preset = "internet"
         yield six(made)
 
 

@@ -16,6 +16,7 @@ from node_world import ORGS, REGIONS, Realm, found, seconds
 
 from hive.client.client import Client
 from hive.errors import HiveError, Refused
+from hive.node import config
 from hive.node.home import Home
 from hive.node.member import initialise_member
 
@@ -114,6 +115,8 @@ class Federation:
     launcher: Launcher
     hosts: dict[str, Host] = field(default_factory=dict)
     acknowledged: list[str] = field(default_factory=list)
+    preset: str = "lan"
+    """The `network` that hosts are started with."""
     _count: int = 0
 
     # -- hosts
@@ -160,6 +163,7 @@ class Federation:
 
     def start(self, *hosts: Host, **suffers: Any) -> None:
         for host in hosts:
+            config.write(host.home.config_file, host.home.settings(network=self.preset))
             space = self._space(host)
             host.process = self.launcher.start(host.home, namespace=space, **suffers)
 

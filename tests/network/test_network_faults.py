@@ -1,11 +1,44 @@
 """Goal: no fault of hosts or lines loses a write or leaves a false death. Method: six real nodes
 in three regions over a link that loses, doubles, delays and reorders; each test breaks, then heals.
+They run with `network = "internet"`.
 """
 
 from __future__ import annotations
 
+import re
+from itertools import groupby
+
+from click.testing import CliRunner
 from network_federation import Federation, Host
 from network_hosts import Place
+from node_world import seconds
+
+from cli.main import main
+from hive.protocol.membership.config import SwimConfig
+from hive.wire.clock import SECOND_US
+
+SWIM = SwimConfig.for_internet()
+SLOWEST_DEATH_US = (SWIM.health_max + 1) * SWIM.probe_interval_us + (
+    SWIM.suspicion_maximum_factor * SWIM.suspicion_floor_us
+)
+"""Among six: a probe in the worst health, then a suspicion that nobody confirms."""
+TREE = """\
+region ap-south
+  cluster cell-1: 2 live
+    cell (unnamed)
+      ** bell-2 of bell: alive
+      ** corp-1 of corp: alive
+region eu-west
+  cluster cell-1
+    cell (unnamed): 2 live, ours
+      ** acme-1: this node
+      ** corp-2 of corp: alive
+region us-east
+  cluster cell-1: 2 live
+    cell (unnamed)
+      ** acme-2 of acme: alive
+      ** bell-1 of bell: alive
+"""
 
 
 def region(made: Federation, name: str) -> list[Host]:
@@ -20,6 +53,11 @@ def others(made: Federation, hosts: list[Host]) -> list[Host]:
     return [host for host in made.running if host not in hosts]
 
 
+def verdicts(hosts: list[Host]) -> dict[str, int]:
+    """How often each has held somebody dead, however soon that was refuted."""
+    return {host.name: host.call("metrics").get("members_dead", 0) for host in hosts}
+
+
 def test_six_hosts_in_three_regions_converge(six_hosts: Federation) -> None:
     writers = [six_hosts[name] for name in ("acme-1", "bell-1", "corp-1")]
     six_hosts.everywhere(lambda h: h.call("status")["freshness"]["is_fresh"], "fresh", writers)
@@ -27,6 +65,17 @@ def test_six_hosts_in_three_regions_converge(six_hosts: Federation) -> None:
     six_hosts.healed()
     counts = six_hosts.network.counts()
     assert min(counts[name] for name in ("lost", "doubled", "reordered", "delivered")) > 0
+
+
+def test_the_tree_draws_every_cell_with_its_count_and_its_speakers(six_hosts: Federation) -> None:
+    def is_drawn(host: Host) -> bool:
+        """Streams, health and the order within a cell are of the moment or by lot."""
+        text = CliRunner().invoke(main, ["peers", "--tree", "--home", str(host.home.path)]).stdout
+        lines = re.sub(r", (stream|well|slow by \d)", "", text).splitlines()
+        groups = groupby(lines, key=lambda line: line.split()[0])
+        return [line for _, group in groups for line in sorted(group)] == TREE.splitlines()
+
+    six_hosts.everywhere(is_drawn, "the tree is whole", [six_hosts["acme-1"]])
 
 
 def test_both_sides_of_a_symmetric_partition_agree_after_it(six_hosts: Federation) -> None:
@@ -61,17 +110,18 @@ def test_a_one_way_partition_loses_nothing(six_hosts: Federation) -> None:
 def test_a_half_connected_host_makes_nobody_dead(six_hosts: Federation) -> None:
     six_hosts.healed()
     half, near = six_hosts["corp-1"], region(six_hosts, "ap-south")
-    six_hosts.network.cut([half.place], places(others(six_hosts, near)))
-    six_hosts.write(six_hosts["acme-1"], six_hosts["bell-1"], count=3)
     well = others(six_hosts, [half])
-    for _ in range(10):
-        six_hosts.everywhere(
-            lambda host: not any(six_hosts.thinks(host, of, "dead") for of in well),
-            "nobody who is well is thought dead",
-            well,
-            within_s=0,
-        )
-        six_hosts.write(six_hosts["bell-1"])
+    before, cut_before = verdicts(well), six_hosts.network.counts().get("cut", 0)
+    six_hosts.network.cut([half.place], places(others(six_hosts, near)))
+    ends_at = seconds() + SLOWEST_DEATH_US / SECOND_US
+    six_hosts.write(six_hosts["acme-1"], six_hosts["bell-1"], count=8)
+
+    def outlasted(_: Host) -> bool:
+        assert verdicts(well) == before, six_hosts.standing()
+        cut_count = six_hosts.network.counts().get("cut", 0) - cut_before
+        return seconds() >= ends_at and cut_count >= SLOWEST_DEATH_US // SWIM.probe_interval_us
+
+    six_hosts.everywhere(outlasted, "its packets are lost for as long as a death takes", [half])
     six_hosts.network.heal()
     six_hosts.healed()
 

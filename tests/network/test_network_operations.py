@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -21,6 +22,7 @@ from hive.trust.invite import read_invite
 
 Found = Callable[..., AbstractContextManager[Federation]]
 NAT_LIFE_US = 8_000_000
+PUBLIC = "11.0.0.1"
 SECOND = "10.121.1.1"
 
 
@@ -207,3 +209,25 @@ def test_a_node_that_loses_one_of_two_addresses_is_reached_at_the_other(
     )
     two_addresses.write(both, *others, count=2)
     two_addresses.healed()
+
+
+def test_the_doctor_warns_of_the_settings_of_one_site_towards_a_public_peer(
+    found_at: Found,
+) -> None:
+    """No packet leaves the namespaces, whatever its address."""
+    public, *private = (place(number, "eu-west") for number in range(3))
+    with found_at(replace(public, address=PUBLIC), *private) as made:
+        outside, careless, careful = (made.first(org) for org in ORGS)
+        made.start(outside, careless)
+        made.preset = "internet"
+        made.start(careful)
+        connected(made)
+        ((name, finding),) = (
+            (host.name, finding)
+            for host in made.running
+            for finding in host.call("doctor")["findings"]
+            if finding["code"] == "lan_in_public"
+        )
+        assert (name, finding["severity"]) == (careless.name, "warning")
+        assert PUBLIC in finding["detail"]
+        assert 'network = "internet"' in finding["remedy"]

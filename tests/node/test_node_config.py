@@ -50,6 +50,13 @@ def test_what_a_node_wants_reaches_its_machines(network: str) -> None:
     assert peer_config(narrow).interest == ("acme/research", "commons")
 
 
+def test_on_the_internet_no_machine_keeps_the_settings_of_one_site() -> None:
+    made = peer_config(NodeConfig(network="internet"))
+    parts = [getattr(made, name) for name in made.__slots__]
+    for part in (*parts, made.hierarchy.cluster, made.hierarchy.region):
+        assert not hasattr(part, "for_lan") or part == part.for_internet()
+
+
 def test_what_is_written_is_read_again(tmp_path: Path) -> None:
     file = tmp_path / "config.toml"
     settings = NodeConfig(name='say "hi" \\', bootstrap=("127.0.0.1:7440", "[::1]:7440"))

@@ -100,6 +100,11 @@ class HierarchyConfig:
         """Clusters on one site each; regions anywhere."""
         return cls(cluster=SwimConfig.for_lan(), region=SwimConfig.for_internet())
 
+    @classmethod
+    def for_internet(cls) -> HierarchyConfig:
+        """The cells of a cluster lie as far apart as regions do."""
+        return cls(cluster=SwimConfig.for_internet(), region=SwimConfig.for_internet())
+
 
 class Rings:
     """The SWIM machines of one node: its cell always, the rings while it is elected."""
