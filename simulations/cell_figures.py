@@ -120,6 +120,14 @@ def cell_detection(member_count: int = 512, kills: int = 40, seed: bytes = b"cel
     )
 
 
+def internet_detection(
+    member_count: int = 512, kills: int = 40, seed: bytes = b"cell"
+) -> Detection:
+    """The same cell with the settings of `network = "internet"`, whose suspicions last longer."""
+    config = CellWorldConfig(member_count=member_count, swim=SwimConfig.for_internet())
+    return measure_detection(config, kills, 15 * SECOND_US, seed)
+
+
 def ring_detection(member_count: int = 78, kills: int = 25, seed: bytes = b"ring") -> Detection:
     """The ring of all clusters: 250 ms round trip, 2 % loss."""
     config = CellWorldConfig(

@@ -91,6 +91,7 @@ FULL: Final = {
     "datagram_rounds": 20,
     "members": 512,
     "kills": 40,
+    "internet_kills": 10,
     "ring_members": 78,
     "ring_kills": 25,
     "fault_s": 600,
@@ -105,14 +106,15 @@ QUICK: Final = {
     "street_peers": 20,
     "datagram_rounds": 1,
     "members": 16,
-    "kills": 1,
+    "kills": 5,
+    "internet_kills": 1,
     "ring_members": 12,
     "ring_kills": 1,
     "fault_s": 10,
     "nodes": 30,
     "deltas": 3,
     "reconciled": 20_000,
-    "differences": 100,
+    "differences": 1_000,
 }
 
 
@@ -163,6 +165,11 @@ def _membership(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
     yield Figure(part, "detection p99", cell.p99_ms / 1e3, "s", "memberlist 16.3 s", 9.0)
     yield Figure(part, "deaths that a member did not notice", cell.unaware_count, "", "", 0)
     yield Figure(part, "false deaths meanwhile", cell.false_deaths, "", "Lifeguard: rare", 0)
+    wary = figures.internet_detection(members, sizes["internet_kills"], key)
+    anchor = f"p50 {wary.p50_ms / 1e3:.1f} s; the goal is the ring's"
+    yield Figure(part, "detection p99, set for the internet", wary.p99_ms / 1e3, "s", anchor, 12.0)
+    wrong = wary.unaware_count + wary.false_deaths
+    yield Figure(part, "deaths unnoticed or false, set so", wrong, "", "", 0)
     ring = figures.ring_detection(sizes["ring_members"], sizes["ring_kills"], key)
     yield Figure(part, "ring p50, 250 ms RTT, 2 % loss", ring.p50_ms / 1e3, "s", "65 s", 12.0)
     yield Figure(part, "ring p99", ring.p99_ms / 1e3, "s", "84 s", 12.0)

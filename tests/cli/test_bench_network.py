@@ -27,9 +27,16 @@ def test_every_figure_is_measured_beside_its_goal_and_none_of_virtual_time_is_wr
     assert len({row["name"] for row in rows}) == len(rows) >= 40
     assert report["missed"] == [row["name"] for row in rows if not row["goal_met"]]
     assert done.exit_code == (0 if report["goal_met"] else 1)
-    wrong = [row for row in rows if row["goal"] == 0 and row["value"] != 0]
-    assert wrong == []
+    assert [row for row in rows if not row["goal_met"] and not row["name"].endswith(TIMED)] == []
     assert all(row["value"] > 0 for row in rows if row["name"].endswith(TIMED))
+
+
+def test_a_thousand_differences_among_a_million_cost_no_more_bytes_than_their_goals() -> None:
+    """At the size of the figure: the thinner differences are spread, the more each costs."""
+    found = {each.name: each for each in network.reconciliation.measure().outcomes}
+    for name, bytes_max in (("spread", 55), ("newest", 14), ("heads", 14), ("nothing", 100)):
+        assert found[name].found == found[name].differences
+        assert found[name].bytes_each <= bytes_max
 
 
 def test_a_missed_goal_says_so_in_its_row() -> None:

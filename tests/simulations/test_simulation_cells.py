@@ -24,7 +24,7 @@ def test_every_observer_notices_every_death_in_time() -> None:
     found: Detection = cell_detection(member_count=32, kills=3)
     assert found.unaware_count == found.false_deaths == 0
     assert found.p50_ms <= 6_000
-    assert found.p99_ms <= 12_000
+    assert found.p99_ms <= 9_000
 
 
 def test_the_ring_of_regions_notices_deaths_in_time() -> None:

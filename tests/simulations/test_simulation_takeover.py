@@ -12,7 +12,6 @@ import pytest
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.events import Place
 from hive.protocol.dissemination.places import Places
-from hive.wire.clock import SECOND_US
 from simulations.draws import Draws
 from simulations.gossip import GossipWorld
 from simulations.topology import Topology, TopologyConfig
@@ -28,7 +27,7 @@ def crowd(*, is_flash: bool, seed: int, outlook_count: int) -> GossipWorld:
         regions=("eu",), cluster_count=1, zone_count=1, in_zone_us=1_500, one_way_us=((0,),)
     )
     topology = Topology(shape)
-    cell = ViewConfig(mesh_max=0, shuffle_interval_us=10 * SECOND_US, outlook_count=outlook_count)
+    cell = ViewConfig(mesh_max=0, outlook_count=outlook_count)
     config = DisseminationConfig(cell=cell)
     world = GossipWorld(topology, bytes([seed] * 8), config, is_repaired=True)
     for number in range(HONEST + SYBILS):
