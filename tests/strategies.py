@@ -19,7 +19,8 @@ def of_shape(shape: Shape) -> st.SearchStrategy[Any]:
         case Integer():
             return st.integers(shape.lowest, shape.highest)
         case Octets():
-            return st.binary(min_size=shape.bytes_min, max_size=min(shape.bytes_max, 96))
+            most = max(shape.bytes_min, min(shape.bytes_max, 96))
+            return st.binary(min_size=shape.bytes_min, max_size=most)
         case Text():
             return texts(shape.bytes_max)
         case Flag():

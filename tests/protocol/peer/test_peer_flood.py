@@ -1,4 +1,5 @@
-"""A flood of junk at ten times its sender's budget delays an honest peer twofold at most.
+"""A flood of junk at ten times its sender's budget delays an honest peer twofold at most, and
+a flood of valid deltas the writes of another organisation.
 
 One node has a processor that takes the same time for every event, and takes them in the order of
 the shipped inbox; delays are virtual, so they are the same on every machine.
@@ -13,16 +14,20 @@ from hive.node.driver import QUEUE_COUNT_MAX
 from hive.node.inbox import Inbox
 from hive.protocol import events as ev
 from hive.protocol.budget import BudgetConfig
+from hive.protocol.commands import Authored
 from hive.protocol.discovery.messages import Find, encode_message
+from hive.protocol.messages import Deltas, Records
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId, PeerId
 from simulations.federation import Federation
-from tests.protocol.peer.peer_federation import found
+from tests.protocol.peer.peer_federation import EU, found
+from tests.protocol.peer.peer_history import COMMONS, log, pen, tell
 from tests.protocol.peer.peer_world import LATENCY_US, Node, World
 
 EVENT_US = 100
 """What an event costs: one of a flood of ten budgets comes every 50."""
 WRITES = 100
+FLOOD_DELTAS = 2_000
 TURN = ev.Unreachable(None, ev.Endpoint("", 0))
 """Stands for the end of an event's time; nobody else says it here."""
 
@@ -63,6 +68,7 @@ class BusyWorld(World):
         self.waiting_max = 0
         self.arrived: dict[DeltaId, int] = {}
         self.delays_us: list[int] = []
+        self.answered_at: dict[int, int] = {}
         self._is_working = False
 
     def _deliver(self, node: Node, event: ev.Event) -> None:
@@ -85,10 +91,12 @@ class BusyWorld(World):
         """From the moment at which a delta comes in to its being durable; links take their time."""
         if isinstance(effect, ev.Admitted):
             for id in (id for run in effect.runs for id in run.ids):
-                if node is self.busy:
-                    self.delays_us.append(self.now_us - self.arrived[id])
-                else:
+                if node is not self.busy:
                     self.arrived.setdefault(id, self.now_us + LATENCY_US)
+                elif id in self.arrived:
+                    self.delays_us.append(self.now_us - self.arrived[id])
+        elif isinstance(effect, ev.Reply):
+            self.answered_at[effect.request] = self.now_us
         super()._perform_one(node, effect)
 
 
@@ -129,4 +137,44 @@ def test_junk_at_ten_times_its_budget_delays_an_honest_peer_twofold_at_most() ->
     assert flooded_us <= 2 * quiet_us
     assert waiting <= QUEUE_COUNT_MAX
     first_come_us, _ = slowest_us(FirstCome(), is_flooded=True)
+    assert first_come_us > 10 * quiet_us, "in another order the flood would be felt"
+
+
+def slowest_own_us(inbox: Waiting, flood_count: int) -> int:
+    """The 99th percentile from asking to the answer, while valid deltas come one an event's time.
+
+    Each makes several events, so they pile up. What a signature and a disk cost is left to
+    `hive bench flood`: this holds the order, in the inbox and in the peer.
+    """
+    world = BusyWorld(found("acme", "bell", threshold=1), inbox)
+    acme, bell = world.federation.orgs.values()
+    agent, eve = acme.agent("ann"), bell.agent("eve")
+    victim = world.add("acme", "acme-1", agents=(agent,), is_issuer=True)
+    flooder, writer = world.add("bell", "bell-1"), bell.node("bell-2", EU)
+    world.join_all(victim, flooder)
+    world.run(20)
+    sender, now_ms = flooder.peer.core.own.peer, world.now(victim).wall_us // 1_000
+    tell(world, victim, [Records((eve.to_bytes(), writer.to_bytes()))], sender)
+    texts = map(str, range(flood_count))
+    deltas = log(pen(world.federation, eve, writer), *texts, at_ms=now_ms, namespace=COMMONS)
+    world.busy = victim
+    for number, delta in enumerate(deltas):
+        frame = ev.FrameReceived(sender, Deltas((delta.to_bytes(),)).to_body())
+        world._put(number * EVENT_US, victim.peer.core.own.peer, frame)
+    asked_at = {}
+    for number in range(WRITES):
+        asked_at[world.remember(victim, agent, f"write {number}")] = world.now_us
+        world.run(FLOOD_DELTAS * EVENT_US / WRITES / SECOND_US)
+    world.run(5)
+    assert all(victim.store.delta(delta.id) for delta in deltas), "the flood was valid"
+    assert all(isinstance(victim.answers[request], Authored) for request in asked_at)
+    delays_us = sorted(world.answered_at[request] - at for request, at in asked_at.items())
+    return delays_us[WRITES * 99 // 100 - 1]
+
+
+def test_valid_deltas_of_one_organisation_delay_the_writes_of_another_twofold_at_most() -> None:
+    quiet_us, flooded_us = slowest_own_us(Inbox(), 0), slowest_own_us(Inbox(), FLOOD_DELTAS)
+    print(f"\np99 of an own write: {quiet_us} us in quiet, {flooded_us} us under valid deltas")
+    assert flooded_us <= 2 * quiet_us
+    first_come_us = slowest_own_us(FirstCome(), FLOOD_DELTAS)
     assert first_come_us > 10 * quiet_us, "in another order the flood would be felt"

@@ -8,7 +8,9 @@ import subprocess
 import sys
 from functools import cache
 from pathlib import Path
+from typing import get_args
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from strategies import of_record
@@ -16,8 +18,10 @@ from strategies import of_record
 from hive.errors import MalformedFrame
 from hive.protocol import events as ev
 from hive.protocol.budget import BudgetConfig
-from hive.protocol.messages import MESSAGES, Forks, Interest, Records
+from hive.protocol.dissemination.messages import Graft, IHave, Prune, Push
+from hive.protocol.messages import MESSAGES, Deltas, Forks, Interest, Records
 from hive.protocol.peer_config import PeerConfig
+from hive.protocol.reconciliation import messages as reconciliation
 from hive.trust.envelope import sign_record
 from hive.trust.issuing import make_issuer
 from hive.trust.records import TRUST_RECORDS, SealEntry
@@ -25,10 +29,20 @@ from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import FederationId, Inception
 from hive.wire.schema import Record
-from tests.protocol.peer.peer_federation import found, key
-from tests.protocol.peer.peer_history import PEERS, history, observer, tell
+from tests.protocol.peer.peer_federation import EU, found, key
+from tests.protocol.peer.peer_history import (
+    AT_MS,
+    HOUR_MS,
+    PEERS,
+    history,
+    log,
+    observer,
+    pen,
+    tell,
+)
 from tests.protocol.peer.peer_world import Node, World
 
+FRAMED = (*MESSAGES, Push, IHave, Graft, Prune, *get_args(reconciliation.Message))
 hostile = settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck))
 
 
@@ -44,7 +58,9 @@ def observed() -> tuple[World, Node]:
 
 @cache
 def real_frames() -> tuple[bytes, ...]:
-    return tuple(message.to_body() for message in history().messages)
+    told = history().messages
+    pushes = [Push(1, 0, b"", each.envelopes) for each in told if isinstance(each, Deltas)]
+    return tuple(message.to_body() for message in (*told, *pushes))
 
 
 @st.composite
@@ -69,7 +85,7 @@ def _body_or_nothing(record: Record) -> bytes:
 frames = st.one_of(
     st.binary(max_size=300),
     mutated(),
-    st.sampled_from(MESSAGES).flatmap(encodable),
+    st.sampled_from(FRAMED).flatmap(encodable),
     st.sampled_from(TRUST_RECORDS)
     .flatmap(encodable)
     .map(lambda b: Records((b or b"-",)).to_body()),
@@ -90,6 +106,15 @@ def test_no_frame_datagram_or_greeting_raises(frame: bytes, kind: int, is_known:
         ev.Greeted(frame[:16], ev.Endpoint("10.0.0.9", 7000), ()),
     ):
         world._put(0, own, event)
+    world.run(0.001)
+
+
+@pytest.mark.parametrize("cls", FRAMED, ids=lambda cls: cls.LABEL)
+@settings(hostile, max_examples=8)
+@given(data=st.data())
+def test_no_well_formed_frame_of_any_type_raises(cls: type[Record], data: st.DataObject) -> None:
+    world, node = observed()
+    world._put(0, node.peer.core.own.peer, ev.FrameReceived(PEERS[0], data.draw(encodable(cls))))
     world.run(0.001)
 
 
@@ -158,6 +183,25 @@ def test_a_frame_of_interest_costs_its_sender_nothing_but_bytes() -> None:
     world, node = observer(found("acme", "bell", threshold=1))
     tell(world, node, [Interest(("acme",))])
     assert node.peer.core.budgets.health(PEERS[0]) == 1_000
+
+
+def test_a_forged_chain_is_remembered_against_its_bringer_and_nobody_else() -> None:
+    """An id does not cover signatures: else a forger would shut out the true record's deltas."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    forged = sign_record(agent.record, key("bell-issuer"))
+    (delta,) = log(pen(federation, agent, writer), "true")
+    world, node = observer(federation)
+    tell(world, node, [Records((writer.to_bytes(), forged.to_bytes()))])
+    for sender, code, waiting in ((PEERS[0], "chain_refused", 0), (PEERS[1], "chain_unknown", 1)):
+        node.news.clear()
+        tell(world, node, [Deltas((delta.to_bytes(),))], sender)
+        told = [each.refusal.reason.code for each in node.news if isinstance(each, ev.RefusedNews)]
+        assert (told, len(node.peer.intake.waiting)) == ([code], waiting)
+    tell(world, node, [Records((agent.to_bytes(),))], PEERS[1])
+    assert node.store.delta(delta.id) is not None
 
 
 # Repetition.

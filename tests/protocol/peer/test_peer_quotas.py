@@ -22,6 +22,7 @@ from hive.wire.ids import DeltaId, Inception
 from tests.protocol.peer.peer_federation import EU, found
 from tests.protocol.peer.peer_history import (
     AT_MS,
+    COMMONS,
     HOUR_MS,
     PEERS,
     log,
@@ -390,3 +391,39 @@ def test_what_is_cut_on_its_way_to_the_disk_gives_its_room_back() -> None:
     world.run(3)
     ((_, count),) = node.peer.core.shares.totals()
     assert count.bytes_count == sum(map(size_of, deltas[:2]))
+
+
+@pytest.mark.parametrize("is_one_frame", [False, True])
+def test_a_namespace_takes_so_many_logs_of_one_organisation(is_one_frame: bool) -> None:
+    """The logs it has go on, and other namespaces and organisations count apart."""
+    federation = found("acme", "bell", threshold=1)
+    config = PeerConfig(quota=QuotaConfig(namespace_logs_max=2))
+    world, node = observer(federation, config=config)
+    pens = []
+    for org, name in (("acme", "ann"), ("acme", "bob"), ("acme", "eve"), ("bell", "joe")):
+        agent = federation.orgs[org].agent(name, not_before_ms=AT_MS - HOUR_MS)
+        writer = federation.orgs[org].node(f"{org}-1", EU, AT_MS - HOUR_MS)
+        tell(world, node, [Records((agent.to_bytes(), writer.to_bytes()))])
+        pens.append(pen(federation, agent, writer))
+    deltas = [log(each, "first", namespace=COMMONS)[0] for each in pens]
+    deltas += log(pens[0], "second", after=deltas[0], namespace=COMMONS) + log(pens[2], "elsewhere")
+    sent = tuple(delta.to_bytes() for delta in deltas)
+    tell(world, node, [Deltas(sent)] if is_one_frame else [Deltas((each,)) for each in sent])
+    assert [delta for delta in deltas if node.store.delta(delta.id) is None] == [deltas[2]]
+    (refusal,) = (each.refusal for each in node.news if isinstance(each, RefusedNews))
+    assert (refusal.reason.code, refusal.detail) == ("over_quota", f"2 logs in {COMMONS}")
+    assert node.peer.core.budgets.health(PEERS[0]) == 1_000
+
+
+def test_own_agents_that_begin_at_once_get_no_more_logs_than_the_quota() -> None:
+    world = World(found("acme", "bell", threshold=1))
+    agents = [world.federation.orgs["acme"].agent(name) for name in ("ann", "bob", "eve")]
+    config = PeerConfig(quota=QuotaConfig(namespace_logs_max=2))
+    node = world.add("acme", "one", agents=agents, is_issuer=True, config=config)
+    world.run(2)
+    for agent in agents:
+        world.remember(node, agent, "first")
+    world.run(2)
+    (declined,) = (each for each in node.answers.values() if isinstance(each, Declined))
+    assert declined.refusal.detail == f"2 logs in {COMMONS}"
+    assert len(node.store.heads(COMMONS)) == 2
