@@ -9,7 +9,7 @@ Every other message is well-formed `nonsense`, of all types that there are.
 
 The victim is told to shun nobody and to afford everything (else most would be refused unread);
 every other bound is the product's. It is asked for its state all the while, which also keeps the
-attacker from only filling the kernel's buffer: what the kernel drops does not count as sent.
+attacker from only filling buffers: what the kernel or its inbox drops does not count as sent.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class FuzzReport:
 
     seed: int
     datagrams_sent: int
-    datagrams_lost_in_kernel: int
+    datagrams_unread: int
     frames_sent: int
     seconds: float
     resident_before_bytes: int
@@ -118,7 +118,7 @@ class FuzzReport:
             (
                 f"fuzzed a live node, seed {self.seed}, {self.seconds:.0f} s",
                 f"datagrams  {self.datagrams_sent:>10,}   goal {DATAGRAM_GOAL:,} "
-                f"(beside them {self.datagrams_lost_in_kernel:,} lost in the kernel)",
+                f"(beside them {self.datagrams_unread:,} dropped unread)",
                 f"frames     {self.frames_sent:>10,}   goal {FRAME_GOAL:,}",
                 f"resident   {self.resident_before_bytes / mib:.1f} MiB before, "
                 f"at most {self.resident_most_bytes / mib:.1f}   "
@@ -180,10 +180,13 @@ class _Victim:
         return settings.listen, settings.udp_port
 
     async def ask(self) -> dict[str, Any]:
-        """Its counters; it has then taken what was sent before, but for what the kernel holds."""
-        found: dict[str, Any] = await trio.to_thread.run_sync(self.client.call, "metrics")
-        self.most_bytes = max(self.most_bytes, self.resident_bytes)
-        return found
+        """Its counters, once it has caught up: a full inbox would drop datagrams unread."""
+        with trio.fail_after(READY_S):
+            while True:
+                found: dict[str, Any] = await trio.to_thread.run_sync(self.client.call, "metrics")
+                self.most_bytes = max(self.most_bytes, self.resident_bytes)
+                if found["inbox"]["events"] <= ASK_EVERY:
+                    return found
 
     @property
     def resident_bytes(self) -> int:
@@ -324,11 +327,11 @@ async def _attack(attacker: Home, victim: _Victim, plan: _Plan) -> FuzzReport:
         frames = await _throw_frames(node, victim, arsenal, plan.frames_count)
         counters = await victim.ask()
         refused = {code: n for code, n in counters["refused_by_reason"].items() if n}
-        lost = victim.lost_count - lost
+        lost = victim.lost_count - lost + counters["inbox"]["drops"]
         return FuzzReport(
             seed=plan.seed,
             datagrams_sent=datagrams - lost,
-            datagrams_lost_in_kernel=lost,
+            datagrams_unread=lost,
             frames_sent=frames,
             seconds=(clocks.read().monotonic_us - began) / 1e6,
             resident_before_bytes=before,

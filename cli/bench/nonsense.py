@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import Any, Final, get_args
 
 from hive.errors import MalformedFrame
+from hive.node import paperwork
 from hive.protocol import events as ev
 from hive.protocol import messages
 from hive.protocol.discovery import messages as discovery
@@ -28,6 +29,8 @@ FRAMES: Final = (
     *messages.MESSAGES,
     *get_args(reconciliation.Message),
     *(dissemination.Push, dissemination.IHave, dissemination.Graft, dissemination.Prune),
+    *(paperwork.EnrolmentLetter, paperwork.RenewalLetter, paperwork.RotationLetter),
+    *(paperwork.EnrolmentReply, paperwork.RenewalReply),
 )
 DATAGRAMS: Final = tuple(
     (kind, message)

@@ -174,6 +174,7 @@ def metrics(node: Node) -> View:
     found: dict[str, Any] = node.metrics.snapshot()
     found["reconciliation"] = dict(node.peer.replication.reconciler.counters)
     found["waiting"] = len(node.peer.intake.waiting)
+    found["inbox"] = {"events": len(node.driver.inbox), "drops": node.driver.inbox.dropped_count}
     found["discovery"] = {
         "errands_finished": node.peer.discovery.finished_count,
         **asdict(node.peer.discovery.counts),

@@ -32,7 +32,7 @@ def test_nonsense_is_of_every_type_of_message_and_fits_its_shape() -> None:
     known = {
         each.LABEL: each
         for name, module in sys.modules.items()
-        if name.startswith("hive.protocol") and name.endswith("messages")
+        if name.startswith("hive.") and name.endswith(("messages", "paperwork"))
         for each in vars(module).values()
         if isinstance(each, type) and issubclass(each, Record) and each.__module__ == name
     }
@@ -47,7 +47,7 @@ def test_nonsense_is_of_every_type_of_message_and_fits_its_shape() -> None:
 def test_a_fuzzed_node_answers_raises_nothing_and_stays_in_its_bounds() -> None:
     report = fuzz.measure(datagrams_count=4_000, frames_count=800, seed=7)
     assert report.frames_sent == 800
-    assert report.datagrams_sent + report.datagrams_lost_in_kernel == 4_000
+    assert report.datagrams_sent + report.datagrams_unread == 4_000
     assert report.escapes == 0
     assert report.answers
     assert report.goal_met
