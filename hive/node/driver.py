@@ -160,11 +160,12 @@ class Driver:
         request = ev.RequestId(self._last_request)
         waiting = self._requests[request] = _Waiting(is_reading=isinstance(command, Recall))
         self._precedence.begin()
+        asked_at_us = clocks.read().monotonic_us
         try:
             self.post(ev.Asked(request, command))
             return await waiting.answer()
         finally:
-            self._precedence.end(clocks.read().monotonic_us)
+            self._precedence.end(asked_at_us, clocks.read().monotonic_us)
 
     async def settled(self) -> None:
         """Waits until all writes that were asked before are answered: they are durable then."""

@@ -19,6 +19,10 @@ PAUSE_SHARE: Final = 9
 PAUSE_US_MAX: Final = 50 * MILLISECOND_US
 BETWEEN_US: Final = 2 * MILLISECOND_US
 """Whoever was answered may ask again within so long, and keeps its place."""
+BETWEEN_MULTIPLE: Final = 3
+BETWEEN_US_MAX: Final = 20 * MILLISECOND_US
+"""Or within so many times what its answer took, up to this: where the machine is slow or busy, so
+is the program that asks, and frames taken meanwhile would make it later still."""
 LATELY_US: Final = 100 * MILLISECOND_US
 """Indexes give way to whoever was answered within so long: once begun, their steps take long."""
 
@@ -29,16 +33,18 @@ class Precedence:
     def __init__(self) -> None:
         self._waiting_count = 0
         self._answered_at_us = -LATELY_US
-        self._paused_until_us = 0
+        self._paused_until_us = self._kept_until_us = 0
 
     def begin(self) -> None:
         """Somebody here waits for an answer."""
         self._waiting_count += 1
 
-    def end(self, now_us: int) -> None:
+    def end(self, asked_at_us: int, now_us: int) -> None:
         """Somebody was answered, or no longer waits."""
         self._waiting_count -= 1
         self._answered_at_us = now_us
+        between_us = min(BETWEEN_MULTIPLE * (now_us - asked_at_us), BETWEEN_US_MAX)
+        self._kept_until_us = now_us + max(BETWEEN_US, between_us)
 
     def is_claimed(self, now_us: int) -> bool:
         """Whether somebody waits, or did lately."""
@@ -54,4 +60,4 @@ class Precedence:
         """From when on the next frame may be taken, on the monotonic clock."""
         if self._waiting_count:
             return self._paused_until_us
-        return min(self._paused_until_us, self._answered_at_us + BETWEEN_US)
+        return min(self._paused_until_us, self._kept_until_us)

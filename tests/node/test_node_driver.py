@@ -20,7 +20,7 @@ from cli.bench.resident import Resident
 from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.driver import QUEUE_BYTES_MAX, QUEUE_COUNT_MAX, YIELD_EVERY
-from hive.node.precedence import BETWEEN_US, PAUSE_US_MAX
+from hive.node.precedence import BETWEEN_US, BETWEEN_US_MAX, PAUSE_US_MAX, Precedence
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.events import Asked, Effect, Event, FrameReceived, Stored
 from hive.protocol.machine import Ticked, Token
@@ -172,7 +172,7 @@ def test_frames_come_one_by_one_while_somebody_here_waits_and_always_have_a_turn
             assert await left_after(PAUSE_US_MAX) == FRAMES_COUNT - 2
             told.pop()()
             await trio.testing.wait_all_tasks_blocked()
-            assert await left_after(BETWEEN_US) == 0, "nobody waits any more"
+            assert await left_after(BETWEEN_US_MAX) == 0, "nobody waits any more"
             nursery.cancel_scope.cancel()
         resident.carrier.close()
 
@@ -255,3 +255,16 @@ def test_whoever_waits_until_all_is_durable_waits_for_those_who_left_and_not_for
         resident.carrier.close()
 
     trio.run(main)
+
+
+@pytest.mark.parametrize(
+    ("took_us", "kept_us"), [(100, BETWEEN_US), (4_000, 12_000), (10**6, BETWEEN_US_MAX)]
+)
+def test_the_slower_an_answer_the_longer_its_asker_keeps_its_place(
+    took_us: int, kept_us: int
+) -> None:
+    precedence = Precedence()
+    precedence.begin()
+    precedence.took_frame(2**20, took_us)
+    precedence.end(0, took_us)
+    assert precedence.frames_at_us == took_us + kept_us
