@@ -210,7 +210,8 @@ class Driver:
             self._handle(event, now)
             now = clocks.read()
             if isinstance(event, ev.FrameReceived):
-                self._precedence.took_frame(len(event.untrusted_payload), now.monotonic_us)
+                size, is_behind = len(event.untrusted_payload), self.projector.is_behind
+                self._precedence.took_frame(size, now.monotonic_us, is_behind=is_behind)
             if now.monotonic_us >= until_us:
                 break
         return now

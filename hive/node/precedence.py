@@ -17,6 +17,10 @@ FRAME_US: Final = 100
 PAUSE_SHARE: Final = 9
 """A pause is so many times what the frame may cause: a tenth of the time is left to peers."""
 PAUSE_US_MAX: Final = 50 * MILLISECOND_US
+BEHIND_MULTIPLE: Final = 4
+BULK_BYTES: Final = 2_048
+"""While the indexes lag, pauses after frames from this size on are so many times as long: what is
+let in must be indexed too."""
 BETWEEN_US: Final = 2 * MILLISECOND_US
 """Whoever was answered may ask again within so long, and keeps its place."""
 BETWEEN_MULTIPLE: Final = 3
@@ -50,9 +54,11 @@ class Precedence:
         """Whether somebody waits, or did lately."""
         return self._waiting_count > 0 or now_us - self._answered_at_us < LATELY_US
 
-    def took_frame(self, size: int, now_us: int) -> None:
-        """A frame of so many bytes was taken."""
+    def took_frame(self, size: int, now_us: int, *, is_behind: bool = False) -> None:
+        """A frame of so many bytes was taken; `is_behind`: the indexes lag."""
         pause_us = min(PAUSE_US_MAX, PAUSE_SHARE * (FRAME_US + size))
+        if is_behind and size >= BULK_BYTES:
+            pause_us *= BEHIND_MULTIPLE
         self._paused_until_us = now_us + pause_us
 
     @property

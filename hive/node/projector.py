@@ -33,6 +33,8 @@ GIVE_WAY_S: Final = 0.005
 """Between two such steps; less the longer the tail is, so that no search is ever far behind."""
 TAIL_COUNT: Final = 8_192
 """From this tail on; the next search feeds all of it, some 50 µs a short text."""
+BEHIND_COUNT: Final = 256
+"""With a longer tail more comes in than such steps take."""
 GRAPHED_ROWS: Final = 32
 """Brought into graphs at once, some 0.5 ms each, while nobody waits: a search that comes waits for
 them, and more at once are no faster."""
@@ -67,6 +69,8 @@ class Projector:
         self._projection: Projection | None = None
         self._opening = threading.Lock()
         self._is_started = False
+        self.is_behind = False
+        """Whether the tail was long when the background looked last."""
         self._begin: Callable[[], None] = lambda: None
         self._row = Row(0)
         self._erased_row = Row(0)
@@ -142,6 +146,7 @@ class Projector:
         while True:
             await self.forget([])
             tail = self._reader.last_row() - self._row
+            self.is_behind = tail > BEHIND_COUNT
             if tail > 0:
                 await self._feed_background(projection, tail, is_awaited)
             elif not await self._grow_graphs(projection, is_awaited):

@@ -268,3 +268,14 @@ def test_the_slower_an_answer_the_longer_its_asker_keeps_its_place(
     precedence.took_frame(2**20, took_us)
     precedence.end(0, took_us)
     assert precedence.frames_at_us == took_us + kept_us
+
+
+def test_while_indexes_lag_bulk_waits_longer_and_single_deltas_do_not() -> None:
+    def pause_us(size: int, is_behind: bool) -> int:
+        precedence = Precedence()
+        precedence.begin()
+        precedence.took_frame(size, 0, is_behind=is_behind)
+        return precedence.frames_at_us
+
+    assert pause_us(5_000, is_behind=True) == 4 * pause_us(5_000, is_behind=False)
+    assert pause_us(900, is_behind=True) == pause_us(900, is_behind=False)

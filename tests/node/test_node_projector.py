@@ -121,6 +121,20 @@ def test_while_somebody_waits_little_is_fed_at_once_and_the_tail_gets_done(
     assert max(followed(is_awaited, until_done).fed) == most
 
 
+def test_a_long_tail_is_told_until_it_is_short_again(monkeypatch: Any) -> None:
+    monkeypatch.setattr(projector, "GIVE_WAY_S", 0)
+    told: list[bool] = []
+
+    async def until_done(following: Projector) -> None:
+        while following.projection.last_row < COUNT:
+            told.append(following.is_behind)
+            await trio.lowlevel.checkpoint()
+
+    followed(True, until_done)
+    assert any(told)
+    assert not told[-1]
+
+
 class Graphed(Projection):
     """Makes a graph of whatever comes, and notes by how many rows it grew at once."""
 
