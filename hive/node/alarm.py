@@ -15,7 +15,7 @@ class Alarm:
 
     def __init__(self) -> None:
         self._sleep: trio.CancelScope | None = None
-        self._rung = trio.Event()  # a cancellation costs several times as much
+        self._rung = trio.Event()
         self._due_us = 0
 
     @property

@@ -106,7 +106,7 @@ class DatagramMachine:
     def handle(self, event: Event, now: Now) -> list[Effect]:
         """Takes one event; never raises, whatever bytes it carries."""
         now_us = now.monotonic_us
-        if isinstance(event, Outgoing):  # a third of the price of `match`
+        if isinstance(event, Outgoing):
             return self._say(event, now_us)
         if not isinstance(event, Arrived):
             return self._released(self._handle_rare(event, now_us))
