@@ -15,11 +15,19 @@ from hive.protocol import events as ev
 from hive.protocol.discovery.messages import Read, encode_message
 from hive.protocol.discovery.records import provider_key
 from hive.protocol.discovery.scoped import Scope
-from hive.protocol.providers import Providers, name_digest
+from hive.protocol.providers import ProviderConfig, Providers, name_digest
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
 from tests.protocol.peer.test_peer_overload import Busy
-from tests.protocol.peer.test_peer_providers import FULL, count_held, names_told, peer_of, wanting
+from tests.protocol.peer.test_peer_providers import (
+    FULL,
+    count_held,
+    names_told,
+    peer_of,
+    provider,
+    read_of,
+    wanting,
+)
 from tests.protocol.peer.test_peer_residency import alone, said_in
 
 WIDE, NARROW = "commons/patients", "commons/patients/wards"
@@ -146,6 +154,17 @@ def test_among_nodes_that_run_no_such_directory_yet_records_are_not_signed_witho
     world.unheard = None
     world.run(400)
     assert providers.provided[WIDE] == 1
+
+
+@pytest.mark.parametrize(("region", "is_dialled"), [("eu", True), (None, True), ("us", False)])
+def test_a_provider_that_is_known_to_have_left_the_set_is_not_dialled(
+    region: str | None, is_dialled: bool
+) -> None:
+    """Its record outlives its move, and a call would tell it who seeks."""
+    _, node, _ = alone(CapabilityRules({"bell/otters": ("eu",)}))
+    scope = Scope(("eu",), lambda peer: region)
+    providers = Providers(node.peer.core, ProviderConfig(), node.peer.introductions, scope)
+    assert bool(read_of(providers, 0, provider(1, b"h"))) == is_dialled
 
 
 def test_the_law_names_the_sets_under_a_prefix() -> None:
