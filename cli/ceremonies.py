@@ -12,9 +12,16 @@ import click
 from hive.custody.file import FileKeyring
 from hive.custody.folder import is_keyring
 from hive.errors import ConfigError, HiveError, MalformedFrame, StateError
-from hive.node import clocks
-from hive.node.cards import KEY_NAMES, ROOT_KEY, Card, make_card, make_keys, read_card, write_card
-from hive.node.ceremony import (
+from hive.federation.cards import (
+    KEY_NAMES,
+    ROOT_KEY,
+    Card,
+    make_card,
+    make_keys,
+    read_card,
+    write_card,
+)
+from hive.federation.ceremony import (
     combine_ceremony,
     propose_enrolment,
     propose_founding,
@@ -22,7 +29,8 @@ from hive.node.ceremony import (
     read_evidence,
     sign_ceremony,
 )
-from hive.node.founded import REVOCATION, Founded, read_federation, read_revocation
+from hive.federation.file import REVOCATION, Founded, read_federation, read_revocation
+from hive.node import clocks
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
 from hive.trust.envelope import sign_record
 from hive.trust.keys import SEED_BYTES
@@ -32,10 +40,10 @@ from hive.trust.roots import Proposable, federation_of
 from .files import write_once
 from .inputs import read_file_bounded
 from .keyrings import make, opened
-from .moments import moment
 from .output import outline
 from .revocations import revocation_shown
 from .session import Session
+from .times import moment
 
 T = TypeVar("T")
 

@@ -18,13 +18,7 @@ from typing import Any, Final, NoReturn
 
 from hive.errors import ConfigError, HiveError
 
-from .inputs import (
-    SOURCE_BYTES_MAX,
-    TEXT_BYTES_MAX,
-    checked_label,
-    checked_tags,
-    checked_text,
-)
+from .inputs import SOURCE_BYTES_MAX, TEXT_BYTES_MAX, checked_label, checked_tags, checked_text
 
 MARKDOWN: Final = (".md", ".markdown")
 TEXTS: Final = (".txt", ".text", ".rst", ".log")

@@ -18,7 +18,7 @@ import click
 
 from hive.errors import HiveError
 
-from .moments import moment
+from .times import moment
 
 OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY = range(7)
 

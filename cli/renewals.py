@@ -8,16 +8,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hive.errors import NotPermitted, StateError
-from hive.node import clocks
-from hive.node.cards import make_succession_card, read_card, write_card
-from hive.node.founded import Founded, founded_of, remedy_of, write_federation
-from hive.node.renewal import (
+from hive.federation.cards import make_succession_card, read_card, write_card
+from hive.federation.file import Founded, founded_of, remedy_of, write_federation
+from hive.federation.renewal import (
     ENROL_ANEW,
     propose_issuers,
     propose_renewal,
     propose_succession,
     renewed_issuer,
 )
+from hive.node import clocks
 from hive.trust.armour import ARMOUR_BYTES_MAX
 from hive.trust.envelope import Signed
 from hive.trust.records import IssuerRecord
@@ -33,8 +33,8 @@ from .ceremonies import (
 )
 from .inputs import read_file_bounded
 from .keyrings import opened
-from .moments import moment
 from .session import Session
+from .times import moment
 
 if TYPE_CHECKING:
     from hive.client.client import Client

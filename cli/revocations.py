@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from hive.errors import MalformedFrame, StateError
-from hive.node.ceremony import read_ceremony
-from hive.node.founded import ODD, Founded
+from hive.federation.ceremony import read_ceremony
+from hive.federation.file import ODD, Founded
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
 from hive.trust.records import (
     AgentRecord,
@@ -22,8 +22,8 @@ from hive.wire.ids import RecordId
 
 from .files import write_once
 from .inputs import read_file_bounded
-from .moments import moment
 from .session import Session
+from .times import moment
 
 _ENDED: Final = (OrgRecord, IssuerRecord, NodeRecord, AgentRecord)
 

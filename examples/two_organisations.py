@@ -15,10 +15,10 @@ from hive.client.client import Client, connect
 from hive.custody.file import create_keyring
 from hive.custody.passphrase import make_unlock_file
 from hive.errors import Refused
+from hive.federation.cards import make_card, make_keys
+from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
 from hive.node import clocks
-from hive.node.cards import make_card, make_keys
-from hive.node.ceremony import combine_ceremony, propose_founding, sign_ceremony
-from hive.node.member import initialise_member
+from hive.node.first_node import initialise_member
 
 PLACES = {"acme": "eu-west", "bell": "us-east"}
 

@@ -1,7 +1,67 @@
 """Shared memory for AI agents of organisations that do not trust each other.
 
-Pure machines decide, adapters act, one node joins them, and imports only point down.
-The floors, bottom to top: `errors`, `wire`, `trust`, `memory`, `law`, `protocol`,
-`store` | `transport` | `custody`, `node`, `client`; beside them `hive.cli` and
-`hive.simulations`. Import from the defining module, never `from hive import …`.
+`initialise` creates a home and `connect` opens it. Both are loaded on first use, so that importing
+one part of hive does not import the rest.
 """
+
+import sys
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final
+
+from hive._moved import MovedFinder
+from hive.errors import (
+    ConfigError,
+    DeltaTooLarge,
+    HiveError,
+    LeaseLost,
+    LocalError,
+    MalformedFrame,
+    NotPermitted,
+    ProtocolViolation,
+    QuorumNotMet,
+    Refused,
+    RemoteError,
+    ResourceError,
+    StateError,
+    StoreError,
+    TransportError,
+)
+
+if TYPE_CHECKING:
+    from hive.client.client import Client, connect
+    from hive.node.home import initialise
+
+__all__ = [
+    "Client",
+    "ConfigError",
+    "DeltaTooLarge",
+    "HiveError",
+    "LeaseLost",
+    "LocalError",
+    "MalformedFrame",
+    "NotPermitted",
+    "ProtocolViolation",
+    "QuorumNotMet",
+    "Refused",
+    "RemoteError",
+    "ResourceError",
+    "StateError",
+    "StoreError",
+    "TransportError",
+    "connect",
+    "initialise",
+]
+
+_LAZY: Final = {
+    "Client": "hive.client.client",
+    "connect": "hive.client.client",
+    "initialise": "hive.node.home",
+}
+
+sys.meta_path.insert(0, MovedFinder())
+
+
+def __getattr__(name: str) -> Any:
+    if name not in _LAZY:
+        raise AttributeError(f"module 'hive' has no attribute {name!r}")
+    return getattr(import_module(_LAZY[name]), name)

@@ -8,7 +8,7 @@
     └── ResourceError   disk or network
           StoreError · TransportError · QuorumNotMet · LeaseLost
 
-A refusal is a value first (`hive.protocol.ingress.Refusal`); `Refused` is its form at the API.
+A refusal is a value first (`hive.protocol.refusals.Refusal`); `Refused` is its form at the API.
 """
 
 from __future__ import annotations

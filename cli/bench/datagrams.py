@@ -42,7 +42,7 @@ from hive.trust.sealing import DatagramKey
 from hive.wire.ids import Inception, PeerId, digest
 from hive.wire.randomness import Stream
 
-from .street import bare_datagrams_per_cpu_second
+from .fixtures.socket_dht import bare_datagrams_per_cpu_second
 
 DRAINED_GOAL: Final = 0.5
 SEALED_GOAL: Final = 0.3

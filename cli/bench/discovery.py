@@ -9,8 +9,15 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 from typing import Final
 
-from .street import COST_GOAL, UPSTREAM_REFERENCE, CostRow, Street
-from .village import ONE_WAY_MS, P50_GOAL_MS, P99_GOAL_MS, RIGHT_GOAL, LossRow, Village
+from .fixtures.socket_dht import COST_GOAL, UPSTREAM_REFERENCE, CostRow, SocketDht
+from .fixtures.virtual_dht import (
+    ONE_WAY_MS,
+    P50_GOAL_MS,
+    P99_GOAL_MS,
+    RIGHT_GOAL,
+    LossRow,
+    VirtualDht,
+)
 
 LOSS_PERCENTS: Final = (0, 2, 5)
 ANCHORS: Final = "kademlia 5,200 ms at 2 % loss, recall .86; py-libp2p 12 lookups/s"
@@ -20,13 +27,13 @@ def under_loss(
     *, peer_count: int = 300, lookup_count: int = 500, seed: int = 1
 ) -> tuple[LossRow, ...]:
     """One village, measured at each rate of loss; some 20 CPU seconds with the defaults."""
-    village = Village(seed, peer_count)
+    village = VirtualDht(seed, peer_count)
     return tuple(village.measure(loss, lookup_count) for loss in LOSS_PERCENTS)
 
 
 def cost(*, peer_count: int = 20, lookup_count: int = 300, seed: int = 1) -> CostRow:
     """Lookups a CPU second among peers that all know each other; some 3 seconds."""
-    with Street(seed, peer_count) as street:
+    with SocketDht(seed, peer_count) as street:
         return street.measure(lookup_count)
 
 

@@ -27,7 +27,7 @@ from hive.client.client import Client, connect
 from hive.errors import HiveError, StateError
 from hive.node import clocks
 
-from .homes import COMMONS, READY_S, found_homes, running
+from .fixtures.homes import COMMONS, READY_S, found_homes, running
 
 RATIO_GOAL: Final = 2.0
 BATCH_COUNT: Final = 256

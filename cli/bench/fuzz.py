@@ -26,10 +26,10 @@ from typing import Any, Final
 
 import trio
 
+from hive.api.service import Api
 from hive.client.client import Client, connect
 from hive.errors import HiveError
 from hive.node import clocks, config
-from hive.node.api import Api
 from hive.node.home import Home
 from hive.node.logs import Log
 from hive.node.node import Node, running
@@ -40,9 +40,9 @@ from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
 
-from .damage import Damage
-from .homes import found_homes
-from .nonsense import Nonsense
+from .fixtures.homes import found_homes
+from .fixtures.mutation import Mutator
+from .fixtures.random_messages import RandomMessages
 
 DATAGRAM_GOAL: Final = 1_000_000
 FRAME_GOAL: Final = 100_000
@@ -61,7 +61,7 @@ import sys, pathlib, trio
 from hive.node import control
 from hive.node.home import Home
 from hive.node.node import up
-from hive.protocol.budget import BudgetConfig, Budgets
+from hive.protocol.limits.rate_limits import BudgetConfig, Budgets
 home = Home(pathlib.Path(sys.argv[1]))
 def ready(node):
     rates = {"requests_per_second": 10**6, "verifications_per_second": 10**8}
@@ -240,7 +240,7 @@ class _Tape:
     frames: list[bytes] = field(default_factory=list)
     is_recording: bool = True
 
-    def on(self, node: Node, nonsense: Nonsense) -> None:
+    def on(self, node: Node, nonsense: RandomMessages) -> None:
         """Listens to everything the node sends, and has `nonsense` overhear what it is told."""
         datagrams, links = node.driver.datagrams, node.driver.links
         assert datagrams is not None
@@ -289,8 +289,8 @@ class _Arsenal:
     """Where bad messages come from."""
 
     tape: _Tape
-    damage: Damage
-    nonsense: Nonsense
+    damage: Mutator
+    nonsense: RandomMessages
 
     def datagram(self) -> tuple[int, bytes]:
         """Kind and payload, to go into an honest box."""
@@ -315,9 +315,9 @@ class _Arsenal:
 async def _attack(attacker: Home, victim: _Victim, plan: _Plan) -> FuzzReport:
     log = Log(io.StringIO(), "error")
     async with running(attacker, attacker.settings(), None, is_online=True, log=log) as node:
-        damage = Damage(Stream(plan.seed.to_bytes(32, "big"), "fuzz", b""))
+        damage = Mutator(Stream(plan.seed.to_bytes(32, "big"), "fuzz", b""))
         _, tag = node.peer.neighbours.directories
-        tape, nonsense = _Tape(), Nonsense(damage, tag)
+        tape, nonsense = _Tape(), RandomMessages(damage, tag)
         arsenal = _Arsenal(tape, damage, nonsense)
         tape.on(node, nonsense)
         await _converse(node, victim, tape)

@@ -26,17 +26,15 @@ from hive.memory.delta import Delta, Header
 from hive.memory.fork import fork_proof
 from hive.memory.joined import Joined, join
 from hive.protocol.commands import Author
-from hive.protocol.judgement import (
-    Arrival,
-)
+from hive.protocol.ingress.outcomes import DeltaRefused, Output
+from hive.protocol.ingress.verdicts import Arrival
 from hive.protocol.machine import Ticked
-from hive.protocol.outcomes import DeltaRefused, Output
 from hive.wire.codec import encode
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Inception, PeerId
 
 from .calibration import fdatasyncs_per_second, verifies_per_second
-from .realm import NAMESPACE, Realm, Scribe, memory, staffed
-from .station import Station, frames, now
+from .fixtures.federation import NAMESPACE, BenchFederation, DeltaWriter, memory, staffed
+from .fixtures.stored_peer import StoredPeer, frames, now
 
 REFERENCE_VERIFIES: Final = 17_500
 AGENTS, NODES, TOGETHER = 20, 4, 64
@@ -167,7 +165,7 @@ def _ingest(parcel: _Parcel) -> tuple[float, float]:
         return _beside_verify(lambda: _take(station, parcel.frames), parcel.count)
 
 
-def _take(station: Station, payloads: Sequence[bytes]) -> None:
+def _take(station: StoredPeer, payloads: Sequence[bytes]) -> None:
     for payload in payloads:
         station.frame(SENDER, payload)
     station.settle()
@@ -198,7 +196,7 @@ def _duplicates(parcel: _Parcel, is_joined: bool) -> tuple[float, float]:
 
 
 def _arrive(
-    station: Station, envelopes: Sequence[bytes], code: str, count: int
+    station: StoredPeer, envelopes: Sequence[bytes], code: str, count: int
 ) -> tuple[float, float]:
     """Envelopes of so many deltas at the door of ingress, each refused for this reason."""
     arrivals = [Arrival(envelope, SENDER) for envelope in envelopes]
@@ -225,7 +223,7 @@ def _arrive(
 
 def _refuse(parcel: _Parcel, step: int) -> tuple[float, float]:
     code, spoil = REFUSED_STEPS[step]
-    scribe = Scribe(parcel.realm, "agent-0", "node-0")
+    scribe = DeltaWriter(parcel.realm, "agent-0", "node-0")
     deltas = list(scribe.write(max(TOGETHER, len(parcel.envelopes) // 4), 1))
     with _receiver(parcel.realm) as station:
         if step == 8:
@@ -236,7 +234,7 @@ def _refuse(parcel: _Parcel, step: int) -> tuple[float, float]:
 def _refuse_runs(parcel: _Parcel, step: int) -> tuple[float, float]:
     """The same, and the deltas come joined."""
     code, spoil = RUNS[step]
-    scribe = Scribe(parcel.realm, "agent-0", "node-0")
+    scribe = DeltaWriter(parcel.realm, "agent-0", "node-0")
     runs = list(scribe.write_runs(max(TOGETHER, parcel.count // 4), TOGETHER))
     with _receiver(parcel.realm) as station:
         if step == 8:
@@ -302,9 +300,9 @@ REFUSED_STEPS: Final[dict[int, tuple[str, Callable[[Delta], bytes]]]] = {
 """Step 4 has a row of its own; step 7 refuses nothing, it voids what step 10 must verify."""
 
 
-def _quarantine(station: Station, realm: Realm, delta: Delta) -> None:
+def _quarantine(station: StoredPeer, realm: BenchFederation, delta: Delta) -> None:
     """The author forked: another delta stands where this one does."""
-    other = Scribe(realm, "agent-0", "node-0")
+    other = DeltaWriter(realm, "agent-0", "node-0")
     other.begin_at(1)
     station.peer.core.quarantine.add(fork_proof(delta, next(other.write(1, 1))), 0, b"")
 
@@ -316,8 +314,8 @@ def _gossip(count: int, together: int) -> tuple[float, float]:
     realm, _ = staffed(WRITERS, NODES)
     agents = tuple(realm.agents)
     with _scratch() as directory:
-        author = Station(realm, "node-0", directory, agents=(*agents, "issuer"))
-        with author, Station(realm, "node-1", directory) as reader:
+        author = StoredPeer(realm, "node-0", directory, agents=(*agents, "issuer"))
+        with author, StoredPeer(realm, "node-1", directory) as reader:
             author.post(Ticked())
             author.settle()
             author.meet(reader.id)
@@ -328,7 +326,7 @@ def _gossip(count: int, together: int) -> tuple[float, float]:
     return rates
 
 
-def _converse(author: Station, reader: Station, count: int, together: int) -> None:
+def _converse(author: StoredPeer, reader: StoredPeer, count: int, together: int) -> None:
     agents = [Inception(signed.record.inception) for signed in author.realm.agents.values()]
     for first in range(0, count, together * len(agents)):
         for place, agent in enumerate(agents):
@@ -343,8 +341,11 @@ def _converse(author: Station, reader: Station, count: int, together: int) -> No
 
 
 @contextmanager
-def _receiver(realm: Realm, threads: int = 0) -> Iterator[Station]:
-    with _scratch() as directory, Station(realm, "receiver", directory, threads=threads) as station:
+def _receiver(realm: BenchFederation, threads: int = 0) -> Iterator[StoredPeer]:
+    with (
+        _scratch() as directory,
+        StoredPeer(realm, "receiver", directory, threads=threads) as station,
+    ):
         station.meet(SENDER)
         yield station
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 from . import reconciliation
 from .datagrams import DRAINED_GOAL, SEALED_GOAL, rates
 from .discovery import cost, under_loss
-from .village import P50_GOAL_MS, P99_GOAL_MS, RIGHT_GOAL
+from .fixtures.virtual_dht import P50_GOAL_MS, P99_GOAL_MS, RIGHT_GOAL
 
 _ROOT: Final = (__package__ or "").removesuffix("cli.bench")
 
@@ -156,7 +156,7 @@ def _datagrams(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
 
 
 def _membership(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
-    figures = _simulation("cell_figures")
+    figures = _simulation("components.membership_figures")
     members, key = sizes["members"], seed.to_bytes(8, "big")
     part = f"membership: a cell of {members}, a ring of {sizes['ring_members']}, virtual time"
     cell = figures.cell_detection(members, sizes["kills"], key)
@@ -187,7 +187,7 @@ def _membership(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
 
 
 def _dissemination(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
-    figures = _simulation("gossip_figures")
+    figures = _simulation("components.gossip_figures")
     nodes, deltas = sizes["nodes"], sizes["deltas"]
     part = f"dissemination: {nodes} nodes, virtual time"
     for row in figures.measure(nodes, deltas, seed).rows:

@@ -17,7 +17,7 @@ from hive.client.client import Client, connect
 from hive.node import clocks
 from hive.node.home import initialise
 
-from .homes import running
+from .fixtures.homes import running
 
 MEMORY_COUNT: Final = 10_000
 BATCH_COUNT: Final = 1_000

@@ -35,16 +35,15 @@ import trio
 
 from hive.errors import StateError
 from hive.node import clocks
-from hive.node.driver import YIELD_EVERY
+from hive.node.runtime.driver import YIELD_EVERY
+from hive.protocol.config import PeerConfig
 from hive.protocol.membership.place import Level
-from hive.protocol.peer_config import PeerConfig
 from hive.trust.state import TrustState
 from hive.wire.clock import SECOND_US
 
+from .fixtures.federation import BenchFederation, found
+from .fixtures.in_process_peer import INTERNET, PURPOSES, REST_US, InProcessPeer, at_pace
 from .node import resident_bytes
-from .pace import at_pace
-from .realm import Realm, found
-from .resident import INTERNET, PURPOSES, REST_US, Resident
 
 PEER_COUNT: Final = 1_000
 CELL_COUNT: Final = 10
@@ -247,7 +246,7 @@ async def _overhear(
         return await _listen(peers, quiet_s)
 
 
-async def _listen(peers: Sequence[Resident], seconds: int) -> dict[str, Any]:
+async def _listen(peers: Sequence[InProcessPeer], seconds: int) -> dict[str, Any]:
     """What peers send at rest: fields of `Peers`."""
     sent = [each.datagrams.spoken for each in peers]
     await trio.sleep(seconds)
@@ -301,7 +300,7 @@ def _part(filename: str) -> str:
 
 def realm_of(
     peer_count: int, cell_count: int = CELL_COUNT, cluster_count: int = CLUSTER_COUNT
-) -> Realm:
+) -> BenchFederation:
     """A federation founded now, with the records of so many nodes, each in its cell."""
     realm = found(clocks.read().wall_us // 1_000)
     for number in range(peer_count):
@@ -312,8 +311,8 @@ def realm_of(
 
 @asynccontextmanager
 async def residents(
-    realm: Realm, cell_count: int, cluster_count: int, config: PeerConfig
-) -> AsyncIterator[list[Resident]]:
+    realm: BenchFederation, cell_count: int, cluster_count: int, config: PeerConfig
+) -> AsyncIterator[list[InProcessPeer]]:
     """A peer for each node of the realm, joined and stable; gone at the end.
 
     One cell joins after another, once nobody lags behind: thousands of first contacts at once would
@@ -322,7 +321,7 @@ async def residents(
     """
     trust = TrustState(realm.federation, config.trust)
     peers = [
-        Resident(realm, number, name, config, issues=number == 0, trust=trust)
+        InProcessPeer(realm, number, name, config, issues=number == 0, trust=trust)
         for number, name in enumerate(realm.nodes)
     ]
     _tell_groups(peers)
@@ -363,7 +362,7 @@ def _greeted(number: int, cell_count: int, cluster_count: int) -> list[int]:
     return [first for first in firsts if first != number]
 
 
-def _tell_groups(peers: Sequence[Resident]) -> None:
+def _tell_groups(peers: Sequence[InProcessPeer]) -> None:
     places = Counter(each.peer.hierarchy.place for each in peers)
     clusters = {place.cluster: place for place in places}
     for each in peers:
@@ -374,20 +373,20 @@ def _tell_groups(peers: Sequence[Resident]) -> None:
         each.mates_count = places[own] - 1
 
 
-def _knows_its_cell(each: Resident) -> bool:
+def _knows_its_cell(each: InProcessPeer) -> bool:
     return each.alive_count >= each.mates_count
 
 
-def _keeps_up(each: Resident) -> bool:
+def _keeps_up(each: InProcessPeer) -> bool:
     return len(each.driver.inbox) < YIELD_EVERY
 
 
-def _knows_everybody(each: Resident) -> bool:
+def _knows_everybody(each: InProcessPeer) -> bool:
     return _knows_its_cell(each) and each.has_outlines
 
 
 async def _until(
-    is_joined: Callable[[Resident], bool], peers: Sequence[Resident], stable_s: float
+    is_joined: Callable[[InProcessPeer], bool], peers: Sequence[InProcessPeer], stable_s: float
 ) -> None:
     """Until that has been true of all of them for so many seconds; raises `StateError`."""
     with trio.move_on_after(JOIN_S):

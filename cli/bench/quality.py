@@ -19,12 +19,12 @@ from pathlib import Path
 
 from hive.errors import ConfigError
 from hive.node.config import cache_folder
-from hive.store.embedders import MINILM, WORDLLAMA, make_embedder, require_installed
-from hive.store.graph import VectorsConfig
-from hive.store.projection import Entry, Projection
-from hive.store.words import terms
+from hive.search.fulltext import terms
+from hive.search.hnsw import VectorsConfig
+from hive.search.index import Entry, SearchIndex
+from hive.search.models import MINILM, WORDLLAMA, make_embedder, require_installed
 
-from .docstrings import Docstring, docstrings
+from .fixtures.docstrings import Docstring, docstrings
 
 RARE_DOCUMENTS_MAX = 2
 SENTENCE_WORDS_MIN = 5
@@ -141,7 +141,7 @@ def judged(name: str, documents: Sequence[Docstring]) -> Judged:
     config = replace(config, exact_rows_max=0, vectors=VectorsConfig(exact_items_max=0))
     queries = known_items(documents)
     with tempfile.TemporaryDirectory() as directory:
-        projection = Projection(Path(directory), embedder, config)
+        projection = SearchIndex(Path(directory), embedder, config)
         projection.feed(
             Entry(row, row.to_bytes(32, "big"), NAMESPACE, document.rest)
             for row, document in enumerate(documents, 1)
@@ -181,7 +181,7 @@ def _holding(holding: Counter[int], word: str) -> int:
     return holding[int(stems[0])] if len(stems) else 0
 
 
-def _scores(projection: Projection, queries: Sequence[tuple[str, int]], *, exact: bool) -> Scores:
+def _scores(projection: SearchIndex, queries: Sequence[tuple[str, int]], *, exact: bool) -> Scores:
     totals = [0.0, 0.0, 0.0]
     for query, row in queries:
         hits = projection.search(query, [NAMESPACE], DEPTH, exact).hits

@@ -17,12 +17,12 @@ import hnswlib
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.store.embedder import StaticEmbedder
-from hive.store.projection import VECTORS_DIRECTORY, Entry, Projection, ProjectionConfig
-from hive.store.vectors import VectorIndex
+from hive.search.embedders.static import StaticEmbedder
+from hive.search.index import VECTORS_DIRECTORY, Entry, SearchIndex, SearchIndexConfig
+from hive.search.vectors import VectorIndex
 from hive.wire.randomness import Stream
 
-from .docstrings import docstrings
+from .fixtures.docstrings import docstrings
 
 NEAREST = 10
 BIG, RARE = "bench/big", "bench/rare"
@@ -108,7 +108,7 @@ def measure(memories_count: int = 100_000, queries_count: int = 500) -> RecallRe
         directory = Path(name)
         rebuild_s = _timed(lambda: _build(directory, embedder, texts))
         started = time.perf_counter()
-        projection = Projection(directory, StaticEmbedder())
+        projection = SearchIndex(directory, StaticEmbedder())
         projection.search(queries[0], [BIG], NEAREST)
         restart_s = time.perf_counter() - started
         hybrid = _latency(lambda q: projection.search(q, [BIG, RARE], NEAREST), queries)
@@ -135,7 +135,7 @@ def memories(count: int, queries_count: int) -> tuple[list[str], list[str]]:
 
 
 def _build(directory: Path, embedder: StaticEmbedder, texts: Sequence[str]) -> None:
-    projection = Projection(directory, embedder, ProjectionConfig())
+    projection = SearchIndex(directory, embedder, SearchIndexConfig())
     projection.feed(
         Entry(row, row.to_bytes(32, "big"), BIG if row % RARE_EVERY else RARE, text)
         for row, text in enumerate(texts, 1)
@@ -161,7 +161,7 @@ def _against_bare(
     directory: Path, stamp: str, vectors: NDArray[np.int8]
 ) -> tuple[float, float, float]:
     """Queries per second of ours and of bare hnswlib, and recall@10 against the scan."""
-    config = ProjectionConfig().vectors
+    config = SearchIndexConfig().vectors
     saved = directory / VECTORS_DIRECTORY
     index = VectorIndex.load(saved, stamp, vectors.shape[1], config, lambda _: None)
     bare = hnswlib.Index(space="ip", dim=vectors.shape[1])

@@ -35,7 +35,7 @@ from hive.memory.log import Head, State, head_after
 from hive.memory.receipt import Receipt, parse_receipt_untrusted, receipt_proofs
 from hive.memory.run import joined
 from hive.protocol.ports import PutDelta, PutRun
-from hive.store.lmdb_store import DATA_FILE, LmdbStore
+from hive.store.lmdb.store import DATA_FILE, LmdbStore
 from hive.trust.keys import SIGNATURE_BYTES
 from hive.wire import merkle
 from hive.wire.clock import Hlc

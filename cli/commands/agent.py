@@ -9,9 +9,9 @@ import click
 
 from ..command import command, group
 from ..inputs import ALLOW, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
-from ..moments import moment
 from ..output import table
 from ..session import Session
+from ..times import moment
 
 
 @group("agent", example="hive agent list")

@@ -17,7 +17,7 @@ def compact(session: Session) -> None:
     """
     from hive.errors import StateError
     from hive.node.home import Home
-    from hive.node.identity import compact as compact_home
+    from hive.node.identity.records import compact as compact_home
 
     if session.is_node_running():
         raise StateError("the node is running", hint="stop it first: `hive down`")

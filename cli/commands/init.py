@@ -88,7 +88,7 @@ def init(
             passphrase=session.new_passphrase(),
         )
     else:
-        from hive.node.member import initialise_member
+        from hive.node.first_node import initialise_member
 
         made = initialise_member(
             session.home,

@@ -34,8 +34,8 @@ def join(
     invite serves once. The region is the invite's; so are zone and cell where it binds them.
     """
     untrusted = read_file_bounded(invite, INVITE_BYTES_MAX)
-    from hive.node.enrolment import join as enrol
     from hive.node.home import Home, require_vacant
+    from hive.node.issuer.enrolment import join as enrol
 
     if Home(session.home).exists:  # keys alone are those of a try that goes on
         require_vacant(session.home)

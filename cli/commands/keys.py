@@ -12,9 +12,9 @@ from hive.custody.folder import is_keyring
 
 from ..command import command, group
 from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
-from ..moments import moment
 from ..output import outline
 from ..session import Session
+from ..times import moment
 
 if TYPE_CHECKING:
     from hive.custody.file import FileKeyring
@@ -130,7 +130,7 @@ def _rotations_since(
 ) -> dict[str, int]:
     """How often each was rotated since the backup, as far as the home's store knows."""
     from hive.node.home import Home
-    from hive.node.identity import rotations_since
+    from hive.node.identity.records import rotations_since
 
     home = Home(session.home)
     if not home.exists or not home.store.exists() or session.is_node_running():
@@ -141,7 +141,7 @@ def _rotations_since(
 
 
 def _outlived(name: str, count: int) -> str:
-    from hive.node.renewal import ROTATED_AWAY
+    from hive.federation.renewal import ROTATED_AWAY
 
     if count == 1:
         return f"{name} was rotated since this backup: it serves, and cannot be rotated again."

@@ -9,9 +9,9 @@ import click
 
 from ..command import command
 from ..inputs import NAMESPACE
-from ..moments import moment
 from ..output import line, outline, table, whose
 from ..session import Session
+from ..times import moment
 
 TEXT_WIDTH = 48
 

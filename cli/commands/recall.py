@@ -7,9 +7,9 @@ from typing import Any, Final
 import click
 
 from ..command import command
-from ..moments import moment
 from ..output import line, plain, quoted, unbroken, whose
 from ..session import Session
+from ..times import moment
 
 CUT_OFF_MS: Final = 900_000
 """Beyond this age of what a node knows of revocations, who recalls is told of it."""

@@ -19,7 +19,7 @@ from ..session import Session
 
 if TYPE_CHECKING:
     from hive.protocol.ports import StoreReader
-    from hive.store.lmdb_store import LmdbStore
+    from hive.store.lmdb.store import LmdbStore
 
 
 @command("restore", example="hive restore /backups/hive-monday")
@@ -89,7 +89,7 @@ def _restore(session: Session, backup: Path, fresh: Path, store: Path) -> tuple[
 def _doubt_what_is_lost(marks_file: Path, newer: LmdbStore | None, fresh: Path) -> None:
     """What was imported since the backup may be imported again, unless it was forgotten: then the
     store that is replaced holds it no more."""
-    from hive.store.lmdb_store import LmdbStore
+    from hive.store.lmdb.store import LmdbStore
 
     with Marks(marks_file) as marks, LmdbStore(fresh) as restored:
         held = marks.taken if newer is None else marks.taken.intersection(_memories(newer))
@@ -113,7 +113,7 @@ def _newer(session: Session, store: Path, backup: Path) -> LmdbStore | None:
 
     Never what is restored itself: it holds nothing newer, and is to lie at rest.
     """
-    from hive.store.lmdb_store import LmdbStore
+    from hive.store.lmdb.store import LmdbStore
 
     number = int(_free_name(store.with_name("store.before")).name.rpartition("-")[2])
     aside = [store.with_name(f"store.before-{each}") for each in range(number - 1, 0, -1)]

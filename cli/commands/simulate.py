@@ -12,13 +12,20 @@ import click
 from hive.errors import ConfigError
 
 from ..command import command, group
-from ..findings import shrink_finding, shrink_option, shrink_to, text_of
 from ..output import FAILED
 from ..progress import bar
-from ..reports import compare, grid_of, measure, range_of, report
 from ..session import Session
-from ..simulator import cell_option, expect_rows, module, rows_option, seed_option, workers_option
-from ..twins import kernel
+from ..simulation.failures import shrink_finding, shrink_option, shrink_to, text_of
+from ..simulation.kernels import kernel
+from ..simulation.options import (
+    cell_option,
+    expect_rows,
+    module,
+    rows_option,
+    seed_option,
+    workers_option,
+)
+from ..simulation.reports import compare, grid_of, measure, range_of, report
 
 FINDINGS_SHOWN: Final = 10
 
@@ -62,13 +69,13 @@ def run(
     The exit code is 1 where a promise was broken, or where one that the scenario means to exercise
     was not.
     """
-    scenarios, trials = module("scenario"), module("trial")
+    scenarios, trials = module("sweeps.scenario"), module("sweeps.trial")
     single = {key: values[0] for key, values in grid_of(settings, is_single=True)}
     chosen = scenarios.with_settings(scenarios.load(scenario), single)
     case = trials.case_of(chosen, seed)
     if case_file is not None:
         case_file.write_text(case.to_json(), encoding="utf-8")
-    line = module("sweep").replay_line(scenario, seed, single)
+    line = module("sweeps.sweep").replay_line(scenario, seed, single)
     _judge(session, case, line, exercises=chosen.exercises, shrink_s=shrink_s)
 
 
@@ -153,7 +160,7 @@ def sweep(
     An interrupt keeps what is done. The exit code is 1 where a promise was broken, a worker died,
     or a promise or situation that the scenario means to see was not seen.
     """
-    sweeps, scenarios = module("sweep"), module("scenario")
+    sweeps, scenarios = module("sweeps.sweep"), module("sweeps.scenario")
     config = sweeps.SweepConfig(
         **range_of(seeds), grid=grid_of(settings), worker_count=workers, twice_every=twice_every
     )
@@ -230,7 +237,11 @@ def fleet(
     a delta was missed.
     """
     expect_rows(rows)
-    roster, runs, objects = module("roster"), module("fleet_run"), module("objects")
+    roster, runs, objects = (
+        module("fleet.roster"),
+        module("fleet.runner"),
+        module("fleet.message_modes"),
+    )
     config = roster.FleetConfig(
         peer_count=peers,
         cell_size=min(cell, peers),
@@ -257,7 +268,7 @@ def fleet(
             del figures["delivery_p50_ms"], figures["delivery_p99_ms"]
         if not report.across_count:
             del figures["across_p50_ms"], figures["across_p99_ms"]
-        module("results").keep_run(rows, "fleet", settings, figures)
+        module("runs.rows").keep_run(rows, "fleet", settings, figures)
     session.emit(report.as_dict(), report.text())
     if not report.is_good:
         click.get_current_context().exit(FAILED)
@@ -293,7 +304,7 @@ def _judge(
     session: Session, case: Any, line: str, *, exercises: Sequence[str] = (), shrink_s: int = 0
 ) -> None:
     """Runs a case and says what came of it; `line` runs it again."""
-    trials, promises = module("trial"), module("promises")
+    trials, promises = module("sweeps.trial"), module("invariants.guarantees")
     phases = case.scenario.phases
     with bar("converging", phases.converge_s) as advance:
         outcome = trials.Trial(case).run(on_second=lambda _: advance(1))
@@ -323,7 +334,7 @@ def _read(case_file: Path) -> Any:
     except (OSError, UnicodeDecodeError):
         hint = "`hive simulate run --case FILE` writes one"
         raise ConfigError(f"{case_file}, line 1: no case, but other bytes", hint=hint) from None
-    return module("trial").parse_case(text)
+    return module("sweeps.trial").parse_case(text)
 
 
 for _each in (run, sweep, replay, shrink, measure, report, compare, fleet, kernel):

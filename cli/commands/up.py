@@ -44,9 +44,9 @@ def run(session: Session, bootstrap: tuple[str, ...], ready_fd: int | None) -> N
 
     import trio
 
-    from hive.node.control import serve
     from hive.node.home import Home
     from hive.node.node import up as node_up
+    from hive.server.control import serve
 
     home = Home(session.home)
     settings = home.settings(bootstrap=bootstrap or None)

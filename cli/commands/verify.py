@@ -75,7 +75,7 @@ def _known(revocations: tuple[Path, ...], now_ms: int) -> list[bytes]:
     """The records of revocations' files; the same may stand in several."""
     if not revocations:
         return []
-    from hive.node.founded import read_revocation
+    from hive.federation.file import read_revocation
     from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
 
     contents = (read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX) for path in revocations)
@@ -113,8 +113,8 @@ def _digest(text: str) -> Digest:
 def _of_file(federation: Path | None) -> Digest | None:
     if federation is None:
         return None
+    from hive.federation.file import read_federation
     from hive.node import clocks
-    from hive.node.founded import read_federation
 
     content = read_file_bounded(federation, FEDERATION_BYTES_MAX)
     founded = read_federation(content, clocks.read().wall_us // 1_000)

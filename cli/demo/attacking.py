@@ -13,13 +13,13 @@ from typing import Final
 
 import trio
 
+from hive.federation.cards import ISSUER_KEY, make_card
+from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
+from hive.federation.file import Founded, issuer_for, read_federation
 from hive.memory.delta import Delta
 from hive.node import clocks
-from hive.node.cards import ISSUER_KEY, make_card
-from hive.node.ceremony import combine_ceremony, propose_founding, sign_ceremony
-from hive.node.enrolment import join
-from hive.node.founded import Founded, issuer_for, read_federation
-from hive.node.member import open_founder
+from hive.node.first_node import open_founder
+from hive.node.issuer.enrolment import join
 from hive.protocol.refusals import REASONS
 from hive.wire.ids import FederationId, Inception, PeerId, RecordId
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..bench.docstrings import docstrings
+from ..bench.fixtures.docstrings import docstrings
 
 
 @dataclass(frozen=True, slots=True)

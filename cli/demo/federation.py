@@ -11,13 +11,13 @@ from typing import Final
 
 from hive.custody.file import FileKeyring, create_keyring
 from hive.custody.passphrase import make_unlock_file
+from hive.federation.cards import make_card, make_keys
+from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
+from hive.federation.file import Founded, read_federation
 from hive.node import clocks, config
-from hive.node.cards import make_card, make_keys
-from hive.node.ceremony import combine_ceremony, propose_founding, sign_ceremony
-from hive.node.enrolment import join
-from hive.node.founded import Founded, read_federation
+from hive.node.first_node import initialise_member
 from hive.node.home import Home
-from hive.node.member import initialise_member
+from hive.node.issuer.enrolment import join
 
 from ..loopback import free_addresses
 from .member import POLL_S, Member

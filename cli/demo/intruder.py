@@ -15,7 +15,6 @@ from typing import Final
 
 import trio
 
-from hive.law.epochs import FIRST_EPOCH, NO_LEASE
 from hive.memory.authoring import Draft, Pen, attach, compose
 from hive.memory.bodies import MemoryBody
 from hive.memory.delta import SALT_BYTES, Delta, Kind
@@ -25,6 +24,7 @@ from hive.node import clocks, config
 from hive.node.home import NODE, Home
 from hive.node.logs import Log
 from hive.node.node import Node, running
+from hive.policy.epochs import FIRST_EPOCH, NO_LEASE
 from hive.protocol.messages import Deltas, Records
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
 from hive.trust.envelope import Signed

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from hive.errors import MalformedFrame
+from hive.federation.file import read_federation
 from hive.memory.bundle import verify_bundle
 from hive.node import clocks
-from hive.node.founded import read_federation
 from hive.wire.ids import Digest
 
 from .corpus import Memory

@@ -81,7 +81,7 @@ class Client:
         return not isinstance(self._link, Remote)
 
     def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
-        """Any verb of `hive.node.api`; raises the error family."""
+        """Any verb of `hive.api.service`; raises the error family."""
         if os.getpid() != self._process:
             raise forked()
         return self._link.call(verb, arguments)

@@ -11,9 +11,9 @@ from typing import Any
 
 import trio
 
+from hive.api.service import Api
 from hive.client.faults import closed, closed_early
 from hive.custody.passphrase import Passphrase
-from hive.node.api import Api
 from hive.node.home import Home
 from hive.node.logs import Log
 from hive.node.node import running

@@ -8,14 +8,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol, TypeAlias
 
 from hive.errors import ConfigError, NotPermitted, ResourceError, StateError, StoreError
-from hive.trust.keys import (
-    ED25519,
-    Ed25519Key,
-    P256Key,
-    PublicKey,
-    SigningKey,
-    verify_bytes,
-)
+from hive.trust.keys import ED25519, Ed25519Key, P256Key, PublicKey, SigningKey, verify_bytes
 from hive.wire.ids import Digest
 
 Entropy: TypeAlias = Callable[[int], bytes]

@@ -12,14 +12,7 @@ from hive.memory.joined import RUN_BYTES_MAX, Columns, Common, Joined, join
 from hive.memory.log import Head
 from hive.memory.run import Run, alone
 from hive.wire.clock import Hlc, next_hlc
-from hive.wire.ids import (
-    ZERO_DIGEST,
-    DeltaId,
-    Digest,
-    FederationId,
-    Inception,
-    RecordId,
-)
+from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, FederationId, Inception, RecordId
 
 _RECEIPT_ROOM: Final = 512
 """Bytes that a receipt will add to a run."""

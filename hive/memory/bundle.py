@@ -23,12 +23,7 @@ from hive.memory.receipt import parse_receipt_untrusted
 from hive.trust.checks import begins_ms
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_untrusted
 from hive.trust.links import org_of, previous_id_of, signer_id_of
-from hive.trust.records import (
-    TRUST_RECORDS,
-    FreshnessRecord,
-    RevocationRecord,
-    RootRecord,
-)
+from hive.trust.records import TRUST_RECORDS, FreshnessRecord, RevocationRecord, RootRecord
 from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted, TrustRefusal
 from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode

@@ -15,13 +15,7 @@ from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
 from hive.errors import MalformedFrame
-from hive.memory.bodies import (
-    Body,
-    ForgetBody,
-    fields_of,
-    parse_body_untrusted,
-    searchable_text,
-)
+from hive.memory.bodies import Body, ForgetBody, fields_of, parse_body_untrusted, searchable_text
 from hive.memory.delta import ACTION_OF, Delta, Kind, commitment_of
 from hive.memory.fork import ForkProof, fork_proof
 from hive.memory.namespaces import is_namespace

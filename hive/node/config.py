@@ -16,9 +16,9 @@ from typing import Any, Final, TypeVar
 
 from hive.custody import outside
 from hive.errors import ConfigError
-from hive.law.rules import CapabilityRules
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
-from hive.store.embedders import EMBEDDERS, WORDLLAMA, cache_directory
+from hive.policy.rules import CapabilityRules
+from hive.search.models import EMBEDDERS, WORDLLAMA, cache_directory
 from hive.transport.addresses import parse_address, parse_seed
 
 PRESETS: Final = ("lan", "internet")

@@ -23,7 +23,7 @@ from hive.node import clocks, config
 from hive.node.config import NodeConfig
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord
-from hive.store.lmdb_store import DATA_FILE, LmdbStore, LmdbStoreConfig
+from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
 from hive.transport.addresses import parse_address
 from hive.trust.envelope import parse_untrusted
 from hive.trust.issuing import NodePlace, Pair

@@ -9,7 +9,7 @@ from typing import Final, TextIO
 
 from hive.node import clocks
 from hive.protocol import events
-from hive.protocol.bounded import BoundedMap
+from hive.protocol.limits.bounded import BoundedMap
 from hive.transport.addresses import Address, format_address
 from hive.transport.events import VersionsApart
 from hive.wire.clock import HOUR_US

@@ -21,18 +21,12 @@ from hive.custody.file import FileKeyring
 from hive.custody.outside import OutsideKeys
 from hive.custody.passphrase import Passphrase
 from hive.errors import HiveError, NotPermitted
-from hive.law.durability import LocalDurability
-from hive.law.epochs import OneEpoch
 from hive.node import clocks
-from hive.node.acquaintances import Acquaintances
-from hive.node.book import Book
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
-from hive.node.datagrams import Datagrams
-from hive.node.desk import Desk
-from hive.node.driver import Driver
-from hive.node.errands import ask_for_renewal
 from hive.node.home import DATAGRAM, NODE, Home, datagram_key, software_key
-from hive.node.identity import (
+from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
+from hive.node.identity.certificate import NodeCertificate
+from hive.node.identity.records import (
     datagram_renewed,
     federation_of,
     find,
@@ -40,29 +34,34 @@ from hive.node.identity import (
     next_boot,
     peer_record,
 )
-from hive.node.kin import Kin
-from hive.node.leaf import Leaf
-from hive.node.links import Links, free_port_like
+from hive.node.identity.renewal import CHECK_INTERVAL_S, RecordRenewal
+from hive.node.identity.restore import await_rebirth, be_reborn
+from hive.node.identity.rotation import end_former_generations
+from hive.node.identity.sessions import Sessions
+from hive.node.issuer.client import ask_for_renewal
+from hive.node.issuer.messages import RenewalLetter, RenewalReply
+from hive.node.issuer.server import IssuerServer
+from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
-from hive.node.paperwork import RenewalLetter, RenewalReply
+from hive.node.network.datagrams import Datagrams
+from hive.node.network.links import Links, free_port_like
+from hive.node.network.peer_cache import OrgPeers, PeerCache
+from hive.node.network.trust_lookup import TrustLookup
 from hive.node.presets import datagram_config, link_config, peer_config, stream_config
-from hive.node.projector import Projector, is_made_from
-from hive.node.rebirth import await_rebirth, be_reborn
-from hive.node.reception import Reception
-from hive.node.sessions import Sessions
+from hive.node.runtime.driver import Driver
+from hive.node.runtime.indexer import Indexer, is_made_from
 from hive.node.signers import Signers
-from hive.node.succession import end_former_generations
-from hive.node.upkeep import CHECK_INTERVAL_S, Upkeep
-from hive.node.whereabouts import WATCH_INTERVAL_S, Whereabouts, bind
+from hive.policy.durability import LocalDurability
+from hive.policy.epochs import OneEpoch
 from hive.protocol.commands import AdmitRecords, Join, Leave
+from hive.protocol.config import PeerPorts
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import Address
 from hive.protocol.peer import Peer
-from hive.protocol.peer_config import PeerPorts
+from hive.search.models import make_embedder, require_installed
 from hive.store.backup import RESTORED
-from hive.store.embedders import make_embedder, require_installed
-from hive.store.lmdb_store import LmdbStore
+from hive.store.lmdb.store import LmdbStore
 from hive.transport.contexts import TlsContexts
 from hive.transport.datagram import DatagramMachine
 from hive.transport.events import IdentityRenewed, OwnIdentity
@@ -77,7 +76,7 @@ from hive.wire.ids import RecordId
 from hive.wire.randomness import Stream
 
 if TYPE_CHECKING:
-    from hive.store.projection import Projection
+    from hive.search.index import SearchIndex
 
 SEED_BYTES: Final = 32
 GOODBYE_S: Final = 1.5
@@ -113,39 +112,39 @@ class Node:
         self.peer = self._make_peer(identity.own)
         self.peer.recover(clocks.read(), is_restored=bool(store.meta(RESTORED)))
         core = self.peer.core
-        self.desk = Desk(core.trust, core.own, self.signers, store, self.metrics.counts)
-        self.upkeep = Upkeep(core, self.signers, keyring)
+        self.desk = IssuerService(core.trust, core.own, self.signers, store, self.metrics.counts)
+        self.upkeep = RecordRenewal(core, self.signers, keyring)
         self.upkeep.finish_rotations()
         records = self.peer.recordkeeping
         self.sessions = Sessions(core, records, self.signers, keyring, self.admits, log)
-        self.leaf = Leaf(home.leaf, core, self.desk, log)
-        self.acquaintances = Acquaintances(home, settings.bootstrap, log)
-        self.kin = Kin(self.peer, store, self.acquaintances)
-        self.projector = Projector(store, self._open_projection, self._projection_failed)
+        self.leaf = NodeCertificate(home.leaf, core, self.desk, log)
+        self.acquaintances = PeerCache(home, settings.bootstrap, log)
+        self.kin = OrgPeers(self.peer, store, self.acquaintances)
+        self.projector = Indexer(store, self._open_projection, self._projection_failed)
         self.driver = Driver(
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
         self.contexts = TlsContexts(None, ())
-        book = Book(self.peer.core.trust)
+        book = TrustLookup(self.peer.core.trust)
         self.streams = TlsStreams(stream_config(settings), self.contexts, book)
         signer, seeds = partial(keyring.signer, NODE), lambda: self.acquaintances.seeds
-        self.whereabouts = Whereabouts(settings, self.peer.core.own, signer, seeds, log)
+        self.whereabouts = AdvertisedAddresses(settings, self.peer.core.own, signer, seeds, log)
         self.stop = trio.Event()
         self._woken = trio.Event()
         self.is_reborn = False
         self.nursery: trio.Nursery
 
-    def _open_projection(self) -> Projection:
+    def _open_projection(self) -> SearchIndex:
         """Vectors and words, loaded only where something is searched or a daemon runs."""
-        from hive.store.projection import Projection
+        from hive.search.index import SearchIndex
 
         made = make_embedder(self.settings.embedder, cache_folder())
-        opened = Projection(self.home.recall, *made)
+        opened = SearchIndex(self.home.recall, *made)
         if not is_made_from(opened, self.store):
             self.log.write("warning", "projection_rebuilt", reason="it is of another store")
             opened.close()
             shutil.rmtree(self.home.recall)
-            opened = Projection(self.home.recall, *made)
+            opened = SearchIndex(self.home.recall, *made)
         for notice in opened.notices:
             self.log.write("warning", "projection_rebuilt", reason=notice)
         return opened
@@ -288,7 +287,7 @@ class Node:
 
     def present_identity(self) -> None:
         """Shows the newest record, leaf and issuers from the next contact on."""
-        self.contexts.trust(Book(self.peer.core.trust).issuer_anchors())
+        self.contexts.trust(TrustLookup(self.peer.core.trust).issuer_anchors())
         self.streams.trust_changed()
         leaf = self.leaf.kept_or_made()
         if leaf:
@@ -330,7 +329,7 @@ class Node:
             machine = DatagramMachine(datagram_config(self.settings), self._own_identity(), stream)
             datagrams = Datagrams(machine, interfaces.transmit, self.driver.post)
             datagrams.told_apart = self.log.apart
-            reception = Reception(self.desk, self.store, self.admit, self.log)
+            reception = IssuerServer(self.desk, self.store, self.admit, self.log)
             post, has_room = self.driver.post, self.driver.has_room
             config = link_config(self.settings)
             links = Links(self.streams, post, has_room, reception.serve, config)

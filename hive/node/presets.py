@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from hive.node.config import MIB, NodeConfig
-from hive.node.link import LinkConfig
-from hive.protocol.budget import BudgetConfig
+from hive.node.network.links import LinkConfig
+from hive.protocol.config import PeerConfig
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.dissemination.config import DisseminationConfig
+from hive.protocol.limits.quota import QuotaConfig
+from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
-from hive.protocol.peer_config import PeerConfig
-from hive.protocol.quota import QuotaConfig
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.transport.datagram_config import DatagramConfig
 from hive.transport.stream_config import StreamConfig

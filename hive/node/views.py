@@ -22,7 +22,7 @@ from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Head, Held, State
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
-from hive.protocol.expiry import Expiry
+from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import StoreReader, is_dropped
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain

@@ -10,17 +10,17 @@ from typing import Final, Protocol
 from hive.errors import StoreError
 from hive.memory.delta import Header
 from hive.protocol import refusals
-from hive.protocol.bounded import BoundedMap
-from hive.protocol.budget import Budgets
 from hive.protocol.events import Effect, SendFrame, SignAs
-from hive.protocol.freshness import Freshness
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.quota import StorageQuotas
+from hive.protocol.limits.rate_limits import Budgets
 from hive.protocol.machine import Sign, Token
 from hive.protocol.messages import WantRevocations
-from hive.protocol.pending import PendingStore
 from hive.protocol.ports import EpochPort, LawPort, PutMeta, StoreReader, noted
-from hive.protocol.quarantine import Quarantine
-from hive.protocol.quota import Shares
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.freshness import Freshness
+from hive.protocol.state.pending import PendingStore
+from hive.protocol.state.quarantine import Quarantine
 from hive.trust.chain import Chain
 from hive.trust.keys import PublicKey
 from hive.trust.state import TrustState
@@ -106,7 +106,7 @@ class Core:
     freshness: Freshness
     quarantine: Quarantine
     budgets: Budgets
-    shares: Shares
+    shares: StorageQuotas
     epochs: EpochPort
     custody: CustodyPort
     law: LawPort

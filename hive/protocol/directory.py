@@ -15,6 +15,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, assert_never
 
+from hive.protocol.config import PeerConfig
+from hive.protocol.connections.handshake import Handshakes, KnownPeer
+from hive.protocol.connections.providers import Providers
 from hive.protocol.core import Core, Effects
 from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.events import (
@@ -32,11 +35,7 @@ from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.records import PeerRecord
 from hive.protocol.discovery.scoped import Scope, ScopedDiscovery
 from hive.protocol.events import DISCOVERY, SCOPED_DISCOVERY, Dial, Endpoint, SendDatagram
-from hive.protocol.introductions import Introductions
-from hive.protocol.known import Known
 from hive.protocol.machine import Send, Ticked, Token, Verify, earliest, is_due
-from hive.protocol.peer_config import PeerConfig
-from hive.protocol.providers import Providers
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
@@ -52,7 +51,7 @@ class Directory:
         self,
         core: Core,
         config: PeerConfig,
-        introductions: Introductions,
+        introductions: Handshakes,
         regions: tuple[str, ...],
         seed: bytes,
     ) -> None:
@@ -154,7 +153,7 @@ class Directory:
 
     def _introduce(self, wanted: Introduce, now: Now) -> Effects:
         outcome = self._introductions.introduce(wanted.peer, wanted.untrusted_address, now)
-        if isinstance(outcome, Known):
+        if isinstance(outcome, KnownPeer):
             return self.tell(ContactVerified(self._introductions.contact_of(outcome)), now)
         return outcome
 

@@ -1,14 +1,14 @@
-"""What the driver tells a peer, and what a peer asks of its driver.
+"""Events that the driver gives a peer, and effects that the peer returns.
 
-The driver performs the effects of one event in order: a `Store` must be durable before anything
-behind it happens; if it fails, what stands behind it is dropped and `StoreFailed` comes instead.
-Everything else is best effort and never awaited.
+Effects are performed in order. A `Store` must be durable before later effects run; if it fails they
+are dropped and the peer gets `StoreFailed`. All other effects are best effort. Small periodic
+messages travel in sealed datagrams, so an idle link needs no stream.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NewType, TypeAlias
+from typing import Final, NewType, TypeAlias
 
 from hive.memory.run import Run
 from hive.protocol.commands import Answer, Command
@@ -359,3 +359,14 @@ Effect: TypeAlias = (
     | Reply
     | News
 )
+
+
+SMALL_TALK_BYTES_MAX: Final = 1_088
+"""Largest payload of a sealed datagram that fits every path."""
+
+
+def small_talk(receiver: PeerId, payload: bytes) -> SendDatagram | SendFrame:
+    """The datagram that holds this frame; the frame itself where it is too large for one."""
+    if len(payload) > SMALL_TALK_BYTES_MAX:
+        return SendFrame(receiver, payload)
+    return SendDatagram(receiver, SMALL_TALK, payload)

@@ -12,6 +12,11 @@ from collections.abc import Callable
 from typing import Final, assert_never
 
 from hive.protocol.commands import Announce, Join, Leave
+from hive.protocol.config import PeerConfig
+from hive.protocol.connections.bootstrap import Bootstrap
+from hive.protocol.connections.handshake import Handshakes, KnownPeer, own_member
+from hive.protocol.connections.metering import Metering
+from hive.protocol.connections.providers import Providers
 from hive.protocol.core import Core, Effects
 from hive.protocol.directory import Directory
 from hive.protocol.discovery.events import (
@@ -46,9 +51,6 @@ from hive.protocol.events import (
     TryStream,
     Unreachable,
 )
-from hive.protocol.greetings import Greetings
-from hive.protocol.introductions import Introductions, own_member
-from hive.protocol.known import Known
 from hive.protocol.machine import (
     Received,
     Send,
@@ -79,9 +81,6 @@ from hive.protocol.membership.place import Level
 from hive.protocol.membership.rings import Effects as GroupEffects
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import View
-from hive.protocol.peer_config import PeerConfig
-from hive.protocol.providers import Providers
-from hive.protocol.tolls import Tolls
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
@@ -108,8 +107,8 @@ class Neighbours:
     ) -> None:
         own = core.own
         self._core = core
-        self.tolls = Tolls(core)
-        self.introductions = Introductions(core, config.introduction, own_record)
+        self.tolls = Metering(core)
+        self.introductions = Handshakes(core, config.introduction, own_record)
         self._member = introduction = own_member(own)
         life = own.boot << 20
         self.membership = Swim(
@@ -129,7 +128,7 @@ class Neighbours:
         self.directory = made[0]
         """The global one."""
         drawn = Stream(seed, "neighbours", own.peer)
-        self.greetings = Greetings(self.introductions, config.introduction, drawn)
+        self.greetings = Bootstrap(self.introductions, config.introduction, drawn)
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -229,7 +228,7 @@ class Neighbours:
             return []
         return self._tell_discovery(ContactUnreachable(event.peer), now)
 
-    def complete(self, known: Known, now: Now) -> Effects:
+    def complete(self, known: KnownPeer, now: Now) -> Effects:
         """A contact whose peer record is verified."""
         contact = self.introductions.contact_of(known)
         effects = self._tell_discovery(ContactVerified(contact), now)

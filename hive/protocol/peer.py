@@ -24,9 +24,10 @@ from typing import assert_never
 from hive.errors import MalformedFrame
 from hive.memory.fork import parse_fork_untrusted
 from hive.protocol import refusals
-from hive.protocol.accusations import Accusations
-from hive.protocol.authorship import Authorship
-from hive.protocol.budget import Budgets
+from hive.protocol.attestation.fork_proofs import ForkProofs
+from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.attestation.record_sync import RecordSync
+from hive.protocol.authoring import Authoring
 from hive.protocol.commands import (
     AdmitRecords,
     Announce,
@@ -40,10 +41,12 @@ from hive.protocol.commands import (
     Recall,
     RecordsTaken,
 )
-from hive.protocol.consequences import Consequences
+from hive.protocol.config import PeerConfig, PeerPorts
+from hive.protocol.connections.handshake import Handshakes
 from hive.protocol.core import Core, Effects, OwnNode
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.records import SignedRecord
+from hive.protocol.dispatch import Dispatcher
 from hive.protocol.dissemination.messages import Push
 from hive.protocol.events import (
     DISSEMINATION,
@@ -67,19 +70,14 @@ from hive.protocol.events import (
     StreamMissed,
     StreamOpened,
     Unreachable,
+    small_talk,
 )
-from hive.protocol.freshness import Freshness
-from hive.protocol.ingress import STEPS, Ingress
-from hive.protocol.intake import Intake
-from hive.protocol.introductions import Introductions
-from hive.protocol.judgement import Arrival, Step, View
-from hive.protocol.machine import (
-    SignatureMade,
-    Ticked,
-    Token,
-    Verified,
-    earliest,
-)
+from hive.protocol.ingress.checks import STEPS, Ingress
+from hive.protocol.ingress.pipeline import IngressPipeline
+from hive.protocol.ingress.verdicts import Arrival, Step, View
+from hive.protocol.limits.quota import StorageQuotas
+from hive.protocol.limits.rate_limits import Budgets
+from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, earliest
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.messages import (
     MESSAGES,
@@ -94,18 +92,14 @@ from hive.protocol.messages import (
     WantRevocations,
 )
 from hive.protocol.neighbours import Neighbours
-from hive.protocol.peer_config import PeerConfig, PeerPorts
-from hive.protocol.pending import PendingStore
-from hive.protocol.quarantine import Quarantine
-from hive.protocol.quota import Shares
-from hive.protocol.recollection import Recollection
+from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.recall import RecallHandler
 from hive.protocol.reconciliation.events import Changed
-from hive.protocol.recordkeeping import Recordkeeping
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
-from hive.protocol.smalltalk import small_talk
-from hive.protocol.statements import Statements
-from hive.protocol.stores import Stores
+from hive.protocol.state.freshness import Freshness
+from hive.protocol.state.pending import PendingStore
+from hive.protocol.state.quarantine import Quarantine
 from hive.trust.state import TrustState
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import FederationId, PeerId, RecordId
@@ -139,29 +133,31 @@ class Peer:
             freshness=Freshness(config.freshness, trust),
             quarantine=Quarantine(),
             budgets=Budgets(config.budget, own.peer),
-            shares=Shares(config.quota, trust.org_of),
+            shares=StorageQuotas(config.quota, trust.org_of),
             epochs=ports.epochs,
             custody=ports.custody,
             law=ports.law,
             stream=Stream(seed, "peer", own.peer),
         )
         self.view = self._view(config, ports)
-        self.intake = Intake(Ingress(self.view, steps), config.waiting, self.core.tokens.fresh)
-        self.recordkeeping = Recordkeeping(self.core, config.recordkeeping, self._refused_record)
-        self.statements = Statements(self.core)
+        self.intake = IngressPipeline(
+            Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
+        )
+        self.recordkeeping = RecordSync(self.core, config.recordkeeping, self._refused_record)
+        self.statements = FreshnessGossip(self.core)
         agents, sessions = self.recordkeeping.agents, self.recordkeeping.sessions
-        self.authorship = Authorship(self.core, config.authorship, self.intake, agents, sessions)
-        self.stores = Stores(self.core, config.expiry, self.recordkeeping.leaves)
-        self.recollection = Recollection(self.core, agents, self.stores.expiry)
+        self.authorship = Authoring(self.core, config.authorship, self.intake, agents, sessions)
+        self.stores = WriteQueue(self.core, config.expiry, self.recordkeeping.leaves)
+        self.recollection = RecallHandler(self.core, agents, self.stores.expiry)
         self.neighbours = Neighbours(self.core, config, own_record, ports.members, seed)
         near = (self.introductions, self.neighbours.hierarchy, self.neighbours.named)
         self.replication = Replication(self.core, config, *near, seed)
         self.replication.ended_of = self.stores.expiry.ended_of
         for providers in self.neighbours.providers:
             providers.wanted = self.replication.disseminator
-        self.accusations = Accusations(self.core, self.stores)
+        self.accusations = ForkProofs(self.core, self.stores)
         self.tolls = self.neighbours.tolls
-        self.consequences = Consequences(
+        self.consequences = Dispatcher(
             core=self.core,
             intake=self.intake,
             stores=self.stores,
@@ -176,7 +172,7 @@ class Peer:
         self._importing: dict[RequestId, int] = {}
 
     @property
-    def introductions(self) -> Introductions:
+    def introductions(self) -> Handshakes:
         """The contacts, for those who show them."""
         return self.neighbours.introductions
 

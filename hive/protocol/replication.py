@@ -16,7 +16,9 @@ from hive.memory.delta import Delta, Header
 from hive.memory.log import State
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import Run, alone, name_in_untrusted
-from hive.protocol.bounded import BoundedMap
+from hive.protocol.config import PeerConfig
+from hive.protocol.connections.handshake import Handshakes, KnownPeer
+from hive.protocol.connections.providers import name_digest
 from hive.protocol.core import Core, Effects
 from hive.protocol.dissemination import events as gossip
 from hive.protocol.dissemination.disseminator import Disseminator
@@ -27,28 +29,19 @@ from hive.protocol.events import (
     ReconciledNews,
     SendDatagram,
     SendFrame,
+    small_talk,
 )
-from hive.protocol.introductions import Introductions
-from hive.protocol.known import Known
+from hive.protocol.ingress.outcomes import DeltasAdmitted, GapFound
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Received, Send, Ticked, earliest, is_due
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.membership.ring_messages import TOKEN_BYTES, TOKENS_MAX
 from hive.protocol.messages import ID_COUNT_MAX, Deltas
-from hive.protocol.outcomes import DeltasAdmitted, GapFound
-from hive.protocol.peer_config import PeerConfig
 from hive.protocol.ports import Forget
-from hive.protocol.providers import name_digest
-from hive.protocol.reconciliation.events import (
-    Agreed,
-    PeerConnected,
-    PeerGone,
-    Reconciled,
-    Taken,
-)
+from hive.protocol.reconciliation.events import Agreed, PeerConnected, PeerGone, Reconciled, Taken
 from hive.protocol.reconciliation.events import Event as ReconcilerEvent
 from hive.protocol.reconciliation.messages import Probe, Same
 from hive.protocol.reconciliation.reconciler import Reconciler
-from hive.protocol.smalltalk import small_talk
 from hive.wire.clock import SECOND_US, MonotonicUs, Now, hlc_wall_us
 from hive.wire.ids import DeltaId, Inception, PeerId, RecordId
 from hive.wire.randomness import Stream
@@ -69,7 +62,7 @@ class Replication:
         self,
         core: Core,
         config: PeerConfig,
-        introductions: Introductions,
+        introductions: Handshakes,
         hierarchy: Hierarchy,
         named: Callable[[PeerId, PeerId, Now], Effects],
         seed: bytes,
@@ -227,7 +220,7 @@ class Replication:
         org = known.chain.org if known is not None else b""
         return gossip.Place(org, self._core.regions.get(peer) or "", layer)
 
-    def _wants_stream(self, known: Known) -> bool:
+    def _wants_stream(self, known: KnownPeer) -> bool:
         """Whether a stream to a complete contact is wanted; in a mesh to everybody."""
         if known.peer in self._members:
             return self.disseminator.is_wanted(known.peer)

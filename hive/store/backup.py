@@ -22,6 +22,7 @@ import lmdb
 from hive.errors import StateError, StoreError
 from hive.memory.log import State
 from hive.protocol.core import regions_noted_in
+from hive.protocol.limits.quota import NOTHING_COUNTED
 from hive.protocol.ports import (
     DropBody,
     PutDelta,
@@ -33,15 +34,13 @@ from hive.protocol.ports import (
     Truncate,
     Write,
 )
-from hive.protocol.quota import NOTHING_COUNTED
-from hive.store.consistency import check
-from hive.store.copying import copy_entries
-from hive.store.faults import DAMAGED_HINT, fault_of
-from hive.store.integrity import mark_directory, require_sound_file, require_sound_pages
-from hive.store.layout import load_counters
-from hive.store.leftovers import sweep
-from hive.store.lmdb_reader import LmdbReader
-from hive.store.lmdb_store import DATA_FILE, LmdbStore, LmdbStoreConfig, open_environment
+from hive.store.errors import DAMAGED_HINT, fault_of
+from hive.store.lmdb.compaction import copy_entries, sweep
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.integrity import mark_directory, require_sound_file, require_sound_pages
+from hive.store.lmdb.reader import LmdbReader
+from hive.store.lmdb.schema import load_counters
+from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig, open_environment
 from hive.store.lock import LOCK_FILE, StoreLock
 from hive.wire.codec import Fields, Integer, decode_untrusted, encode
 from hive.wire.ids import DeltaId, Digest

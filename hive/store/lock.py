@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from hive.errors import StateError
-from hive.store.faults import fault_of
+from hive.store.errors import fault_of
 
 LOCK_FILE: Final = "hive.lock"
 OTHERS_HINT: Final = (

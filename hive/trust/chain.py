@@ -38,13 +38,7 @@ from hive.trust.capability import Capability
 from hive.trust.envelope import Signed
 from hive.trust.keys import PublicKey
 from hive.trust.links import DATED, IDENTITIES, Case, Known
-from hive.trust.records import (
-    IssuerRecord,
-    NodeRecord,
-    OrgRecord,
-    RootRecord,
-    SessionRecord,
-)
+from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord, RootRecord, SessionRecord
 from hive.trust.revocation import Subject
 from hive.trust.verdicts import Reason, TrustRefusal
 from hive.wire.ids import Inception, RecordId

@@ -12,12 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import NotPermitted
-from hive.trust.capability import (
-    ACTIONS,
-    FOREVER_MS,
-    Capability,
-    covers_namespace,
-)
+from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, covers_namespace
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.keys import PublicKey, SigningKey
 from hive.trust.links import capabilities_of, issuable_of

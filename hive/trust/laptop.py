@@ -16,14 +16,7 @@ from hive.trust.issuing import (
     make_org,
     org_inception,
 )
-from hive.trust.records import (
-    AgentRecord,
-    IssuerRecord,
-    NodeRecord,
-    OrgRecord,
-    RootKey,
-    RootRecord,
-)
+from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord, RootKey, RootRecord
 from hive.trust.roots import first_root
 
 

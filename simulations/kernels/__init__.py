@@ -10,7 +10,7 @@ that compare the digests of both. Only this package imports numba; nothing else 
 `exchange`    anti-entropy
 `judging`     statements heard: what is news, what holds, what it changes
 `authoring`   statements made
-`sayings`     what waits to be said, suspicions that run, flapping
+`statements`  what waits to be said, suspicions that run, flapping
 `views`       views, picks and digests
 `events`      events, messages, marks
 `streams`     SHA-256 streams and the engine's hash

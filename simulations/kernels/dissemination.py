@@ -10,13 +10,13 @@ import numpy as np
 from hive.errors import ConfigError
 from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Push
 
-from ..draws import Draws, entity_key
-from ..engine import digest_of
-from ..gossip import INGRESS_US
-from ..gossip_figures import IN_ZONE_US
-from ..groves import ORGS, GroveConfig
-from ..network import NetworkConfig
-from ..trees import NAMESPACE, envelope_of
+from ..components.gossip import INGRESS_US
+from ..components.gossip_figures import IN_ZONE_US
+from ..components.gossip_trace import NAMESPACE, envelope_of
+from ..components.overlay import ORGS, OverlayConfig
+from ..engine.network import NetworkConfig
+from ..engine.randomness import Draws, entity_key
+from ..engine.scheduler import digest_of
 from . import tree_tables as t
 from .compiled import compiled
 from .events import pop
@@ -77,7 +77,7 @@ class TreesRun:
         return np.sort(waits[waits > 0])
 
 
-def settings_of(config: GroveConfig) -> list[int]:
+def settings_of(config: OverlayConfig) -> list[int]:
     """The settings in the order of the tables."""
     tree = config.tree
     return [
@@ -102,7 +102,7 @@ def settings_of(config: GroveConfig) -> list[int]:
     ]
 
 
-def sizes_of(config: GroveConfig) -> list[list[int]]:
+def sizes_of(config: OverlayConfig) -> list[list[int]]:
     """Bytes of each kind of frame with so many deltas, as the shipped records have them."""
     counts = range(config.written_count + 1)
     envelope = envelope_of(0, config.payload_bytes)
@@ -121,7 +121,7 @@ def sizes_of(config: GroveConfig) -> list[list[int]]:
 class TreesTwin:
     """Runs a cell with its trees by the kernel."""
 
-    def __init__(self, config: GroveConfig, seed: bytes) -> None:
+    def __init__(self, config: OverlayConfig, seed: bytes) -> None:
         if config.peer_count > 1 << NODE_BITS:
             raise ConfigError(f"the kernel knows at most {1 << NODE_BITS} nodes")
         self.config = config

@@ -11,7 +11,7 @@ from .authoring import next_token
 from .compiled import compiled
 from .events import begin, room_of, send, send_statements, size_of_integer
 from .judging import may_answer
-from .sayings import ROOM, statements_for, take_asks
+from .statements import ROOM, statements_for, take_asks
 from .streams import fold, fold_begin, fold_end
 from .views import below, first_of_bucket, is_live, make_buckets, make_root, pick_live, word_of
 

@@ -1,4 +1,4 @@
-"""Statements of a member: `hive.protocol.membership.judge` and `verifier`.
+"""Statements of a member: `hive.protocol.membership.statements` and `verifier`.
 
 A signature holds here, always; what is asked for and when, and which roots are remembered as
 genuine, is as shipped, for it decides what waits for what and which numbers messages carry.
@@ -14,7 +14,7 @@ from . import layout as t
 from .authoring import add_statement, next_token, pend, put, say_alive
 from .compiled import Overflow, compiled
 from .events import begin, note, send, send_nack
-from .sayings import (
+from .statements import (
     begin_timer,
     cancel_timer,
     confirm_timer,

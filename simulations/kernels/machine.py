@@ -10,15 +10,7 @@ from . import layout as t
 from .authoring import add_statement, say_alive, sign
 from .compiled import Overflow, compiled
 from .events import opened, pop, post, send_statements, trace_event
-from .exchange import (
-    ask_again,
-    compare,
-    offered,
-    pulled,
-    start_exchange,
-    summarised,
-    tick_exchange,
-)
+from .exchange import ask_again, compare, offered, pulled, start_exchange, summarised, tick_exchange
 from .judging import expire, hear, release, signed, verified
 from .probing import (
     delay_probe,
@@ -33,7 +25,7 @@ from .probing import (
     tick_probe,
     tick_relays,
 )
-from .sayings import delay_timers, hold_timers, statements_for, worsen
+from .statements import delay_timers, hold_timers, statements_for, worsen
 from .streams import bits31, next_state, wait_of
 from .views import pick_live
 

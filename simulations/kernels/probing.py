@@ -11,7 +11,7 @@ from .authoring import accuse, nack, next_token
 from .compiled import Overflow, compiled
 from .events import send_sequence, send_statements
 from .judging import hear
-from .sayings import statements_for, worsen
+from .statements import statements_for, worsen
 from .views import below, is_live
 
 Cell = t.Cell

@@ -1,6 +1,6 @@
 """The integer randomness and the hashes of the shipped code, compiled: equal bit for bit.
 
-`Stream` (hive.wire.randomness) is SHA-256 in counter mode, `Draws` (simulations.draws) a linear
+`Stream` (hive.wire.randomness) is SHA-256 in counter mode, `Draws` a linear
 congruence. The engine folds its traces with Python's hash of tuples of integers (xxHash, as CPython
 has had it since 3.8), which no seed salts; the same function is here.
 """

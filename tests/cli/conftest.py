@@ -10,7 +10,7 @@ import pytest
 
 from hive.custody.file import FileKeyring, create_keyring
 from hive.custody.passphrase import Passphrase
-from hive.node.cards import make_keys
+from hive.federation.cards import make_keys
 from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
 from hive.wire.randomness import Stream
 from tests.cli.shell import Laptop

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cli.bench import flood
-from cli.bench.homes import running
+from cli.bench.fixtures.homes import running
 from hive.client.client import connect
 from hive.errors import StateError
 from hive.node.home import initialise

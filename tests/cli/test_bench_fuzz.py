@@ -6,8 +6,8 @@ import json
 import sys
 
 from cli.bench import fuzz
-from cli.bench.damage import Damage, decoded
-from cli.bench.nonsense import Nonsense
+from cli.bench.fixtures.mutation import Mutator, decoded
+from cli.bench.fixtures.random_messages import RandomMessages
 from hive.protocol.dissemination.messages import Push
 from hive.protocol.refusals import REASONS
 from hive.wire.codec import encode
@@ -15,8 +15,8 @@ from hive.wire.randomness import Stream
 from hive.wire.schema import Record
 
 
-def damage(seed: bytes = b"s") -> Damage:
-    return Damage(Stream(seed, "test", b""))
+def damage(seed: bytes = b"s") -> Mutator:
+    return Mutator(Stream(seed, "test", b""))
 
 
 def test_damage_is_the_same_for_the_same_seed_and_reaches_every_depth() -> None:
@@ -36,7 +36,7 @@ def test_nonsense_is_of_every_type_of_message_and_fits_its_shape() -> None:
         for each in vars(module).values()
         if isinstance(each, type) and issubclass(each, Record) and each.__module__ == name
     }
-    nonsense = Nonsense(damage(), b"")
+    nonsense = RandomMessages(damage(), b"")
     made = [decoded(nonsense.datagram()[1]) for _ in range(2_000)]
     labelled = [each for each in made if isinstance(each[0], str)]
     for each in labelled:

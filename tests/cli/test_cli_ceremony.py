@@ -9,15 +9,15 @@ import pytest
 
 from hive.custody.file import FileKeyring
 from hive.errors import ConfigError, MalformedFrame, StateError
-from hive.node.cards import Card, make_card, read_card, write_card
-from hive.node.ceremony import (
+from hive.federation.cards import Card, make_card, read_card, write_card
+from hive.federation.ceremony import (
     combine_ceremony,
     propose_enrolment,
     propose_founding,
     read_ceremony,
     sign_ceremony,
 )
-from hive.node.founded import issuer_for, read_federation
+from hive.federation.file import issuer_for, read_federation
 from hive.trust.records import IssuerRecord, OrgRecord, RootRecord
 from hive.trust.verdicts import Admitted
 

@@ -22,8 +22,8 @@ def test_an_exported_memory_that_was_forgotten_is_proven_to_be(
     (forget,) = (each for each in told["deltas"] if each["kind"] == "forget")
     assert forget["fields"]["reason"] == "asked by its subject"
     assert laptop.ask("show", ids[0])["forgotten_by"] == [forget["id"]]
-    monkeypatch.setattr("hive.node.exports.PAGE_COUNT", 1)
-    monkeypatch.setattr("hive.node.exports.DELTA_COUNT_MAX", 2)
+    monkeypatch.setattr("hive.api.exports.PAGE_COUNT", 1)
+    monkeypatch.setattr("hive.api.exports.DELTA_COUNT_MAX", 2)
     made = laptop.ask("export", "--namespace", "home", "-o", str(tmp_path / "all.bundle"))
     assert [part["count"] for part in made["parts"]] == [1, 2, 1]
     assert laptop.ask("verify", made["parts"][0]["file"])["totals"] == told["totals"]

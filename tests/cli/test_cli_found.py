@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from hive.node.cards import read_card, write_card
-from hive.node.ceremony import read_ceremony, write_proposal
-from hive.node.founded import issuer_of
+from hive.federation.cards import read_card, write_card
+from hive.federation.ceremony import read_ceremony, write_proposal
+from hive.federation.file import issuer_of
 from hive.trust.envelope import sign_record
 from hive.trust.records import OrgRecord, RootKey, RootRecord
 from tests.cli.shell import done, typed

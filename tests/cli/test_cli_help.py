@@ -28,7 +28,7 @@ from hive.errors import (
     StoreError,
     TransportError,
 )
-from hive.node.reports import REMEDIES
+from hive.node.monitoring.status import REMEDIES
 
 ROOT = Path(__file__).resolve().parents[2]
 README = (ROOT / "README.md").read_text(encoding="utf-8")

@@ -213,7 +213,7 @@ def test_a_namespace_too_large_for_a_bundle_goes_into_several_that_verify(
     notes = tmp_path / "notes.txt"
     notes.write_text("\n\n".join(f"Otter {number}" for number in range(300)))
     laptop.ask("import", str(notes))
-    monkeypatch.setattr("hive.node.exports.DELTA_COUNT_MAX", 128)
+    monkeypatch.setattr("hive.api.exports.DELTA_COUNT_MAX", 128)
     output = tmp_path / "otters.bundle"
     made = laptop.ask("export", "--namespace", "home", "-o", str(output))
     assert [part["count"] for part in made["parts"]] == [128, 128, 44]

@@ -11,15 +11,15 @@ import pytest
 
 from hive.custody.file import FileKeyring
 from hive.errors import MalformedFrame, StateError
-from hive.node.cards import make_card, make_succession_card
-from hive.node.ceremony import (
+from hive.federation.cards import make_card, make_succession_card
+from hive.federation.ceremony import (
     combine_ceremony,
     propose_enrolment,
     propose_founding,
     sign_ceremony,
 )
-from hive.node.founded import Founded, issuers_of, newest, read_federation, write_federation
-from hive.node.renewal import (
+from hive.federation.file import Founded, issuers_of, newest, read_federation, write_federation
+from hive.federation.renewal import (
     ending,
     is_ending,
     propose_issuers,

@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from hive.node import clocks
-from hive.node.ceremony import (
+from hive.federation.ceremony import (
     PROPOSAL,
     Ceremony,
     propose_revocation,
     read_ceremony,
     read_evidence,
 )
-from hive.node.founded import read_federation, read_revocation
+from hive.federation.file import read_federation, read_revocation
+from hive.node import clocks
 from hive.trust.armour import armour
 from hive.trust.records import OrgRecord, RevocationRecord
 from hive.wire.clock import MILLISECOND_US

@@ -17,8 +17,8 @@ from node_world import ORGS, REGIONS, Realm, found, seconds
 from hive.client.client import Client
 from hive.errors import HiveError, Refused
 from hive.node import config
+from hive.node.first_node import initialise_member
 from hive.node.home import Home
-from hive.node.member import initialise_member
 
 PORT = 7_440
 POLL_S = 0.3

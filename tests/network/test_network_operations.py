@@ -17,7 +17,7 @@ from node_world import ORGS, REGIONS
 
 from hive.node import clocks, config
 from hive.node.home import Home
-from hive.node.whereabouts import WATCH_INTERVAL_S
+from hive.node.identity.addresses import WATCH_INTERVAL_S
 from hive.trust.invite import read_invite
 
 Found = Callable[..., AbstractContextManager[Federation]]

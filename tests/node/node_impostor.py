@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from hive.node.paperwork import RenewalReply
+from hive.node.issuer.messages import RenewalReply
 from hive.transport.addresses import format_address
 from hive.transport.frames import FrameStream
 from hive.trust.keys import Ed25519Key

@@ -24,9 +24,11 @@ from node_world import Skew
 
 from hive.custody.passphrase import VARIABLE, Passphrase, from_environment
 from hive.errors import HiveError
-from hive.node import clocks, control, node, projector
-from hive.node.enrolment import join
+from hive.node import clocks, node
 from hive.node.home import Home
+from hive.node.issuer.enrolment import join
+from hive.node.runtime import indexer
+from hive.server import control
 
 CLONE_NEWNET = 0x4000_0000
 
@@ -75,7 +77,7 @@ def be_a_node(wanted: dict[str, Any]) -> None:
         say("ready", os.getpid())
         return
     if "save_after_rows" in wanted:
-        projector.SAVE_AFTER_ROWS = wanted["save_after_rows"]  # type: ignore[misc]
+        indexer.SAVE_AFTER_ROWS = wanted["save_after_rows"]  # type: ignore[misc]
     home = Home(Path(wanted["home"]))
 
     def ready(started: node.Node) -> None:

@@ -15,15 +15,15 @@ from typing import Any, TypeVar
 
 import trio
 
+from hive.api.service import Api
 from hive.custody.file import create_keyring
 from hive.custody.passphrase import make_unlock_file
+from hive.federation.cards import make_card, make_keys
+from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
 from hive.node import clocks
-from hive.node.api import Api
-from hive.node.cards import make_card, make_keys
-from hive.node.ceremony import combine_ceremony, propose_founding, sign_ceremony
+from hive.node.first_node import initialise_member
 from hive.node.home import Home
 from hive.node.logs import Log
-from hive.node.member import initialise_member
 from hive.node.node import Node, running
 from hive.wire.clock import MonotonicUs, Now, WallUs
 

@@ -13,19 +13,14 @@ from node_impostor import living_impostor
 from node_world import HOUR_MS, Living, Skew, federation, found, living, run, until
 
 from hive.node import clocks
-from hive.node.desk import REFUSAL_COUNT_MAX
-from hive.node.driver import QUEUE_BYTES_MAX, QUEUE_COUNT_MAX
-from hive.node.errands import ask_for_renewal
 from hive.node.home import Home, initialise
-from hive.node.identity import FreshKeys, agent_renewal, agent_search, node_renewal, rebirth
-from hive.node.links import FAIR_BYTES, OUTBOXES_BYTES_MAX
+from hive.node.identity.records import FreshKeys, agent_renewal, agent_search, node_renewal, rebirth
+from hive.node.issuer.client import ask_for_renewal
+from hive.node.issuer.messages import REBIRTH, EnrolmentLetter, RenewalLetter, renewal_subject
+from hive.node.issuer.service import REFUSAL_COUNT_MAX
+from hive.node.network.links import FAIR_BYTES, OUTBOXES_BYTES_MAX
 from hive.node.node import Node
-from hive.node.paperwork import (
-    REBIRTH,
-    EnrolmentLetter,
-    RenewalLetter,
-    renewal_subject,
-)
+from hive.node.runtime.driver import QUEUE_BYTES_MAX, QUEUE_COUNT_MAX
 from hive.protocol.events import Dial, Endpoint, FrameReceived, OpenStream
 from hive.transport.addresses import format_address
 from hive.transport.interfaces import source_towards

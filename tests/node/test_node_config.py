@@ -13,7 +13,7 @@ from hive.node import config
 from hive.node.config import NodeConfig
 from hive.node.presets import peer_config
 from hive.protocol.refusals import REASONS
-from hive.store import faults
+from hive.store import errors
 
 README = Path(__file__).parents[2] / "README.md"
 
@@ -30,7 +30,7 @@ def test_every_setting_stands_in_the_readme_with_its_default() -> None:
 
 def test_hints_name_settings_that_exist() -> None:
     remedies = [f"{reason.cause} {reason.remedy}" for reason in REASONS.values()]
-    hints = [text for name, text in vars(faults).items() if name.endswith("_HINT")]
+    hints = [text for name, text in vars(errors).items() if name.endswith("_HINT")]
     named = re.findall(r"\b(?:[a-z]+\.)?[a-z]+(?:_[a-z]+)+\b", " ".join([*remedies, *hints]))
     assert "map_mib_max" in named
     assert set(named) <= {field.name for field in dataclasses.fields(NodeConfig)}

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 from node_world import HOUR_MS, Living, Skew, federation, found, living, run, settled, until
 
-from hive.law.rules import CapabilityRules
 from hive.memory.log import State
 from hive.node import config
 from hive.node.home import Home
-from hive.node.identity import compact
-from hive.protocol.expiry import ExpiryConfig
+from hive.node.identity.records import compact
+from hive.policy.rules import CapabilityRules
+from hive.protocol.persistence.expiry import ExpiryConfig
 from hive.protocol.ports import Row, is_dropped
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId

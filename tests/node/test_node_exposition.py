@@ -11,10 +11,9 @@ from pathlib import Path
 import pytest
 from node_world import federation, found, run, until
 
-from hive.node.exposition import exposition
-from hive.node.family import Family
-from hive.node.reports import metrics
-from hive.protocol.peer_config import PeerConfig
+from hive.node.monitoring.prometheus import MetricFamily, exposition
+from hive.node.monitoring.status import metrics
+from hive.protocol.config import PeerConfig
 from hive.protocol.refusals import REASONS
 
 NAME = r"[a-zA-Z_:][a-zA-Z0-9_:]*"
@@ -96,7 +95,7 @@ def test_every_machine_of_a_node_is_in_its_exposition(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("text", ['a "quoted" word', "a back\\slash", "two\nlines"])
 def test_a_label_with_odd_characters_is_escaped(text: str) -> None:
-    family = Family("hive_x_y", "gauge", text, (((("of", text),), 1),))
+    family = MetricFamily("hive_x_y", "gauge", text, (((("of", text),), 1),))
     assert len(read(family.text())["hive_x_y"]) == 1
 
 

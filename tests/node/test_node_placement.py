@@ -11,8 +11,8 @@ from node_world import Living, Realm, address, federation, found, living, run, s
 
 from hive.errors import ConfigError, NotPermitted
 from hive.node import clocks
-from hive.node.enrolment import enrol, join
 from hive.node.home import Home, Made
+from hive.node.issuer.enrolment import enrol, join
 from hive.node.placement import FURTHER_CELLS, NEWCOMERS_MAX, cell_for, require_place
 from hive.trust.invite import EnrolmentRequest, prove_possession, read_invite
 from hive.trust.issuing import NodePlace, issue_node

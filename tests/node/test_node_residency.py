@@ -18,9 +18,9 @@ from hive.errors import ConfigError
 from hive.node import config
 from hive.node.config import NodeConfig
 from hive.node.home import Home
-from hive.protocol.authorship import Authorship
+from hive.protocol.authoring import Authoring
+from hive.protocol.connections.providers import name_digest
 from hive.protocol.discovery.records import provider_key
-from hive.protocol.providers import name_digest
 
 SPACE = "commons/patients"
 SECRET = "bed seven has a fever"
@@ -93,7 +93,7 @@ def test_a_memory_that_goes_further_than_its_parent_names_it_blinded(
     is_twin: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
-        monkeypatch.setattr(Authorship, "citing", lambda self, draft, namespace: draft)
+        monkeypatch.setattr(Authoring, "citing", lambda self, draft, namespace: draft)
     realm = found(tmp_path, ("acme", "bell"))
     rules = f"{SPACE}=eu-west", "commons/wider=eu-west+us-east"
     homes = [bound(realm, org, *rules) for org in ("acme", "bell")]

@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from simulations.experiments import Row, Running, Task, row_of
-from simulations.mutants import MUTANTS
-from simulations.studies import Measured
+from simulations.experiments.catalogue import Row, Running, Task, row_of
+from simulations.experiments.studies import Measured
+from simulations.sweeps.mutants import MUTANTS
 
 
 def study(settings: Mapping[str, Any], seed: int) -> Measured:

@@ -7,7 +7,8 @@ from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.messages import Standing
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
-from simulations.cell_figures import (
+from simulations.components.membership import EVENT, CellWorld, CellWorldConfig
+from simulations.components.membership_figures import (
     SETTLE_US,
     Detection,
     cell_detection,
@@ -15,8 +16,7 @@ from simulations.cell_figures import (
     quiet_bytes,
     ring_detection,
 )
-from simulations.cells import EVENT, CellWorld, CellWorldConfig
-from simulations.disturbances import Cut
+from simulations.engine.link_faults import Cut
 
 
 def test_every_observer_notices_every_death_in_time() -> None:

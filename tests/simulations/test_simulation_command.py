@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from cli.reports import grid_of
+from cli.simulation.reports import grid_of
 from hive.errors import ConfigError, StateError
-from simulations.promises import Violation
-from simulations.scenario import parse
-from simulations.shrinking import Shrinker
-from simulations.sweep import Summary, Sweep, SweepConfig, tasks_of, work
-from simulations.trial import Case, Outcome, case_of, run
+from simulations.invariants.guarantees import Violation
+from simulations.sweeps.scenario import parse
+from simulations.sweeps.shrinking import Shrinker
+from simulations.sweeps.sweep import Summary, Sweep, SweepConfig, tasks_of, work
+from simulations.sweeps.trial import Case, Outcome, case_of, run
 from tests.simulations.tiny_world import TINY, simulate
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -172,7 +172,7 @@ def _with(outcome: Outcome, violations: tuple[Violation, ...]) -> Outcome:
 
 def test_one_seed_is_one_history_in_two_processes_and_under_two_hash_seeds(tiny: Path) -> None:
     script = (
-        "from simulations.trial import *; from simulations.scenario import load; "
+        "from simulations.sweeps.trial import *; from simulations.sweeps.scenario import load; "
         f"print(run(case_of(load({str(tiny.resolve())!r}), 5)).digest)"
     )
     digests = {

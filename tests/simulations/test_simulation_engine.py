@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simulations.calibration import measure
-from simulations.engine import Engine, Item, digest_of
+from simulations.engine.calibration import measure
+from simulations.engine.scheduler import Engine, Item, digest_of
 
 Seen = tuple[int, int, int, str]
 

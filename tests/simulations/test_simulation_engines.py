@@ -15,9 +15,9 @@ from typing import Any
 import pytest
 
 from hive.errors import ConfigError
-from simulations.dask_pool import DaskPool
-from simulations.pool import Died, Pool
-from simulations.sweep import engine_of
+from simulations.runs.dask_pool import DaskPool
+from simulations.runs.pool import Died, Pool
+from simulations.sweeps.sweep import engine_of
 
 ROOT = Path(__file__).resolve().parents[2]
 needs_dask = pytest.mark.skipif(
@@ -94,7 +94,7 @@ def test_a_scheduler_that_is_not_there_or_would_try_again_is_refused() -> None:
         pass
     script = (
         "from distributed import LocalCluster\n"
-        "from simulations.dask_pool import DaskPool\n"
+        "from simulations.runs.dask_pool import DaskPool\n"
         "if __name__ == '__main__':\n"
         "    with LocalCluster(n_workers=1, processes=False, dashboard_address=None) as cluster:\n"
         "        with DaskPool(len, 1, cluster.scheduler_address):\n"

@@ -14,9 +14,9 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import Row
 from hive.wire.clock import SECOND_US
 from hive.wire.version import OWN
-from simulations.disks import Platter
-from simulations.disturbances import Cut
-from simulations.faults import (
+from simulations.engine.link_faults import Cut
+from simulations.engine.topology import Topology, TopologyConfig
+from simulations.faults.catalogue import (
     Absent,
     BitFlip,
     ClockFault,
@@ -31,12 +31,12 @@ from simulations.faults import (
     TornRecord,
     Weather,
 )
-from simulations.federation import START_US
-from simulations.nodes import Node
-from simulations.scenario import parse
-from simulations.swarm import UP_MEAN_US, Ground, draw_faults
-from simulations.topology import Topology, TopologyConfig
-from simulations.trial import Case, Outcome, Trial, case_of
+from simulations.faults.swarm import UP_MEAN_US, Ground, draw_faults
+from simulations.sweeps.scenario import parse
+from simulations.sweeps.trial import Case, Outcome, Trial, case_of
+from simulations.world.disks import Platter
+from simulations.world.federation import START_US
+from simulations.world.nodes import Node
 
 SMALL = """
 [world]
@@ -84,7 +84,7 @@ def test_a_flipped_bit_is_answered_by_nobody() -> None:
 
 
 def test_an_answer_from_a_flipped_body_would_be_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("hive.protocol.recollection.commitment_of", _Anything)
+    monkeypatch.setattr("hive.protocol.recall.commitment_of", _Anything)
     outcome = after(*flips(20 * SECOND_US))
     assert {each.promise for each in outcome.violations} == {"P1"}
     assert "which its disk changed" in outcome.violations[0].text

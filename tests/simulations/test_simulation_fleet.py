@@ -18,18 +18,18 @@ from hive.protocol.messages import Interest, StatementsWanted
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Digest
 from hive.wire.schema import label_of_untrusted
-from simulations import fleet_run
-from simulations.checkpoints import Checkpoint
-from simulations.engine import Item
-from simulations.fleet import Fleet
-from simulations.fleet_parts import Share, lookahead_us, split
-from simulations.fleet_report import FleetReport
-from simulations.fleet_run import Manner, run_fleet
-from simulations.objects import Mode, Objects
-from simulations.roster import FleetConfig
-from simulations.settlement import contacts_of
-from simulations.statistics import Quantiles
-from simulations.topology import ONE_WAY_US, TopologyConfig
+from simulations.engine.scheduler import Item
+from simulations.engine.topology import ONE_WAY_US, TopologyConfig
+from simulations.fleet import runner
+from simulations.fleet.message_modes import Mode, Objects
+from simulations.fleet.report import FleetReport
+from simulations.fleet.roster import FleetConfig
+from simulations.fleet.runner import Manner, run_fleet
+from simulations.fleet.shards import Share, lookahead_us, split
+from simulations.fleet.simulation import Fleet
+from simulations.fleet.warm_start import contacts_of
+from simulations.runs.checkpoints import Checkpoint
+from simulations.runs.statistics import Quantiles
 
 SMALL = FleetConfig(peer_count=48, cell_size=16, contact_count=6, author_every=12)
 TALKING = FleetConfig(peer_count=72, cell_size=12, author_every=24, for_all_every=2)
@@ -116,7 +116,7 @@ def test_another_build_does_not_go_on_from_a_checkpoint(
 ) -> None:
     manner = Manner(portion_peers=16, checkpoint=tmp_path / "fleet.jsonl")
     run_fleet(SMALL, 2, 1, manner)
-    monkeypatch.setattr(fleet_run, "build", lambda: "another")
+    monkeypatch.setattr(runner, "build", lambda: "another")
     with pytest.raises(ConfigError, match="no checkpoint of this run"):
         run_fleet(SMALL, 2, 1, manner)
 
@@ -147,7 +147,7 @@ class Dying:
 
 
 def test_a_worker_that_dies_is_told_with_its_seed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fleet_run, "FleetPart", Dying)
+    monkeypatch.setattr(runner, "FleetPart", Dying)
     with pytest.raises(StateError, match=r"seed 7: a worker died with exit code 3"):
         run_fleet(TALKING, 7, 10, Manner(worker_count=2))
 

@@ -7,9 +7,8 @@ import pytest
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.events import Place
 from hive.wire.clock import SECOND_US
-from simulations.draws import Draws
-from simulations.gossip import CLOSE, LOSE, GossipNode, GossipWorld
-from simulations.gossip_figures import (
+from simulations.components.gossip import CLOSE, LOSE, GossipNode, GossipWorld
+from simulations.components.gossip_figures import (
     CROSSINGS_GOAL,
     REDUNDANCY_GOALS,
     SETTLE_S,
@@ -22,10 +21,11 @@ from simulations.gossip_figures import (
     populated,
     warm,
 )
-from simulations.groves import GroveConfig
-from simulations.studies import dissemination
-from simulations.topology import Topology, TopologyConfig
-from simulations.trees import TreesWorld
+from simulations.components.gossip_trace import TreesWorld
+from simulations.components.overlay import OverlayConfig
+from simulations.engine.randomness import Draws
+from simulations.engine.topology import Topology, TopologyConfig
+from simulations.experiments.studies import dissemination
 
 SEED = bytes(8)
 
@@ -129,7 +129,7 @@ def test_a_delta_crosses_between_two_regions_twice_at_most(node_count: int) -> N
 
 
 def test_bursts_leave_a_tree_as_it_is() -> None:
-    config = GroveConfig(peer_count=100, delta_count=60, at_once=20)
+    config = OverlayConfig(peer_count=100, delta_count=60, at_once=20)
     world = TreesWorld(config, bytes(7) + b"\2")
     world.run()
     assert all(len(node.arrived) == config.written_count for node in world.nodes)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simulations.lasting import endurance, half_connected, take_over
+from simulations.experiments.long_studies import endurance, half_connected, take_over
 
 TAKE_OVER_S = 15
 """Nine seconds until the last member noticed a death, one round of seeking, and a second."""

@@ -10,12 +10,12 @@ from hive.protocol import events as ev
 from hive.protocol.membership.messages import Standing
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
-from simulations.disturbances import Corrupt, Cut, Disturbance, Duplicate
-from simulations.faults import Crash, Leaving, Weather
-from simulations.happenings import Frame
-from simulations.nodes import Node
-from simulations.scenario import parse
-from simulations.trial import Case, Outcome, Trial, case_of
+from simulations.engine.link_faults import Corrupt, Cut, Disturbance, Duplicate
+from simulations.faults.catalogue import Crash, Leaving, Weather
+from simulations.sweeps.scenario import parse
+from simulations.sweeps.trial import Case, Outcome, Trial, case_of
+from simulations.world.events import Frame
+from simulations.world.nodes import Node
 
 SMALL = """
 [world]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simulations.mutants import MUTANTS, Mutant, seeds_to_catch
-from simulations.promises import NOT_BUILT, PROMISES
+from simulations.invariants.guarantees import NOT_BUILT, PROMISES
+from simulations.sweeps.mutants import MUTANTS, Mutant, seeds_to_catch
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)

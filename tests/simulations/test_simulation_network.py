@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hive.errors import ConfigError
-from simulations.disturbances import (
+from simulations.engine.link_faults import (
     Burst,
     Clog,
     Corrupt,
@@ -18,9 +18,9 @@ from simulations.disturbances import (
     Reorder,
     Throttle,
 )
-from simulations.draws import Draws
-from simulations.network import HEADER_BYTES, Network, NetworkConfig, corrupted
-from simulations.topology import (
+from simulations.engine.network import HEADER_BYTES, Network, NetworkConfig, corrupted
+from simulations.engine.randomness import Draws
+from simulations.engine.topology import (
     LOOKAHEAD_US,
     Topology,
     TopologyConfig,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from simulations.compare import compare
-from simulations.report_figures import histogram
-from simulations.results import Result, Results
+from simulations.report.compare import compare
+from simulations.report.components import histogram
+from simulations.runs.rows import Result, Results
 
 
 def test_a_count_that_one_seed_never_saw_is_drawn_with_what_the_others_saw() -> None:

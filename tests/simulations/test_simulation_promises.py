@@ -12,13 +12,13 @@ from hive.protocol.commands import AdmitRecords
 from hive.protocol.core import Effects
 from hive.protocol.ports import DropBody, PutDelta, PutRecord, PutRun
 from hive.wire.clock import SECOND_US, Now
-from simulations.mutants import TellsNoRevocations
-from simulations.promises import REVOKED_WITHIN_US
-from simulations.scenario import parse
-from simulations.tables import largest_table
-from simulations.trial import Trial, case_of
-from simulations.world import World
-from simulations.wrapped import Wrapped
+from simulations.invariants.guarantees import REVOKED_WITHIN_US
+from simulations.invariants.table_sizes import largest_table
+from simulations.sweeps.mutants import TellsNoRevocations
+from simulations.sweeps.scenario import parse
+from simulations.sweeps.trial import Trial, case_of
+from simulations.world.simulation import World
+from simulations.world.wrapped import Wrapped
 
 SMALL = """
 [world]

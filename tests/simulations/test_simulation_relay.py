@@ -11,12 +11,12 @@ from hive.protocol import events as ev
 from hive.transport.addresses import Address
 from hive.transport.packets import SEALED
 from hive.wire.clock import SECOND_US
-from simulations.happenings import Datagram
-from simulations.links import Links
-from simulations.nodes import Node
-from simulations.scenario import parse
-from simulations.trial import Trial, case_of
-from simulations.world import World
+from simulations.sweeps.scenario import parse
+from simulations.sweeps.trial import Trial, case_of
+from simulations.world.events import Datagram
+from simulations.world.links import Links
+from simulations.world.nodes import Node
+from simulations.world.simulation import World
 
 THREE = """
 [world]

@@ -15,11 +15,12 @@ from mutant_rows import measure as measure_mutants
 from cli.main import main
 from hive.errors import ConfigError
 from hive.protocol.membership.config import SwimConfig
-from simulations import theory
-from simulations.compare import compare
-from simulations.experiments import EXPERIMENTS, Running, tasks_of, work
-from simulations.origin import build
-from simulations.plots import (
+from simulations.experiments.catalogue import EXPERIMENTS, Running, tasks_of, work
+from simulations.experiments.studies import detection
+from simulations.report import theory
+from simulations.report.compare import compare
+from simulations.report.document import SECTIONS, report_of
+from simulations.report.plots import (
     DASHED,
     DOTS,
     HEIGHT,
@@ -31,14 +32,13 @@ from simulations.plots import (
     chart_svg,
     heat_svg,
 )
-from simulations.report import SECTIONS, report_of
-from simulations.report_scaling import scaling
-from simulations.results import Results, read, seeds
-from simulations.scenario import load, with_settings
-from simulations.statistics import SHARES, Quantiles, interval, intervals_of_curves, number
-from simulations.studies import detection
-from simulations.timeline import Timeline
-from simulations.trial import case_of, run
+from simulations.report.scaling import scaling
+from simulations.runs.provenance import build
+from simulations.runs.rows import Results, read, seeds
+from simulations.runs.statistics import SHARES, Quantiles, interval, intervals_of_curves, number
+from simulations.sweeps.scenario import load, with_settings
+from simulations.sweeps.timeline import Timeline
+from simulations.sweeps.trial import case_of, run
 
 RESULTS = Path(__file__).resolve().parents[2] / "simulations" / "results"
 ORIGIN = {"machine": "two cores", "versions": "CPython 3.11", "commit": "abc"}

@@ -7,9 +7,9 @@ from dataclasses import replace
 from hive.memory.log import State
 from hive.protocol.messages import Deltas
 from hive.protocol.ports import PutDelta, PutMeta
-from simulations.residency import Residency, law_of
-from simulations.scenario import load, with_settings
-from simulations.trial import case_of, run
+from simulations.invariants.residency import Residency, law_of
+from simulations.sweeps.scenario import load, with_settings
+from simulations.sweeps.trial import case_of, run
 from tests.protocol.reconciliation.reconciliation_world import chain_of, memory, pen_of
 
 TABLE = {"commons": ("eu", "us"), "commons/bound": ("eu", "ap")}

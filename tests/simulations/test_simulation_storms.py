@@ -9,17 +9,17 @@ from typing import Any
 import pytest
 
 from hive.protocol import events as ev
+from hive.protocol.attestation.freshness_gossip import FreshnessGossip
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
-from hive.protocol.statements import Statements
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
-from simulations import storms
-from simulations.disturbances import Duplicate
-from simulations.faults import ClockFault, Weather
-from simulations.happenings import Alarm
-from simulations.scenario import parse
-from simulations.storms import HAPPENINGS_MAX, WAKES_MAX, StormError, Watch
-from simulations.trial import Case, Trial, case_of
+from simulations.engine.link_faults import Duplicate
+from simulations.faults.catalogue import ClockFault, Weather
+from simulations.sweeps.scenario import parse
+from simulations.sweeps.trial import Case, Trial, case_of
+from simulations.world import livelock
+from simulations.world.events import Alarm
+from simulations.world.livelock import HAPPENINGS_MAX, WAKES_MAX, StormError, Watch
 
 SMALL = """
 [world]
@@ -41,7 +41,7 @@ def small() -> Case:
     return case_of(parse(SMALL, "small"), 1)
 
 
-class Unclearing(Statements):
+class Unclearing(FreshnessGossip):
     """Always due, whatever it is told."""
 
     @property
@@ -77,7 +77,7 @@ def test_a_deadline_that_no_tick_clears_is_a_finding_that_names_its_machine() ->
 
 
 def test_messages_that_beget_messages_are_a_finding(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(storms, "HAPPENINGS_MAX", 3_000)
+    monkeypatch.setattr(livelock, "HAPPENINGS_MAX", 3_000)
     outcome = Trial(small(), make=Answering).run()
     assert [each.promise for each in outcome.violations] == ["P13"]
     assert "within a second, most of them Datagram" in outcome.violations[0].text

@@ -13,13 +13,14 @@ from typing import Any
 
 import pytest
 
-from simulations import origin, sweep
-from simulations.pool import Died, Pool
-from simulations.promises import Violation
-from simulations.scenario import load, with_settings
-from simulations.shrinking import Shrinker
-from simulations.sweep import Sweep, SweepConfig, Task, tasks_of, work
-from simulations.trial import Case, Outcome, Trial, case_of, parse_case, run
+from simulations.invariants.guarantees import Violation
+from simulations.runs import provenance
+from simulations.runs.pool import Died, Pool
+from simulations.sweeps import sweep
+from simulations.sweeps.scenario import load, with_settings
+from simulations.sweeps.shrinking import Shrinker
+from simulations.sweeps.sweep import Sweep, SweepConfig, Task, tasks_of, work
+from simulations.sweeps.trial import Case, Outcome, Trial, case_of, parse_case, run
 from tests.simulations.tiny_world import TINY, simulate
 
 
@@ -74,7 +75,7 @@ def test_rows_of_another_scenario_setting_or_build_are_neither_reused_nor_summed
     assert (len(other.waiting), other.summary.row_count) == (3, 0)
     tiny.write_text(TINY)
     assert waiting(tiny, rows, end=2).summary.row_count == 2
-    monkeypatch.setattr(sweep, "build", lambda: f"not {origin.build()}")
+    monkeypatch.setattr(sweep, "build", lambda: f"not {provenance.build()}")
     assert len(waiting(tiny, rows).waiting) == 3
 
 
@@ -136,7 +137,7 @@ def test_a_seed_that_fails_says_what_runs_it_again_and_shrinks_itself(
 def test_what_a_sweep_found_is_told_also_where_it_cannot_be_shrunk(
     tiny: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("simulations.sweep.run", lambda case: Broken(case).run())
+    monkeypatch.setattr("simulations.sweeps.sweep.run", lambda case: Broken(case).run())
     monkeypatch.setattr(sweep, "engine_of", lambda *_: Here())
     arguments = ("sweep", tiny, "--seeds", "2:3", "--twice-every", 0, "--json")
 
@@ -148,7 +149,7 @@ def test_what_a_sweep_found_is_told_also_where_it_cannot_be_shrunk(
         assert (done.exit_code, len(json.loads(done.stdout)["findings"])) == (1, 1)
         assert "seed 2 was not shrunk: " in done.stderr
         assert why in done.stderr
-        monkeypatch.setattr("simulations.shrinking.Shrinker.__init__", interrupted)
+        monkeypatch.setattr("simulations.sweeps.shrinking.Shrinker.__init__", interrupted)
 
 
 class Backwards(Pool[Task, dict[str, Any]]):

@@ -16,15 +16,15 @@ from cli.main import main
 from hive.errors import ConfigError, StateError
 from hive.protocol.dissemination.config import TreeConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
-from simulations.groves import SECONDS_MAX, GroveConfig
+from simulations.components.gossip_trace import TreesWorld
+from simulations.components.overlay import SECONDS_MAX, OverlayConfig
+from simulations.experiments.dissemination_kernel import run_trees_twin
 from simulations.kernels import tree_tables as tables
 from simulations.kernels.compiled import Overflow
 from simulations.kernels.dissemination import COUNTED, TreesTwin, run_trees
 from simulations.kernels.tree_frames import NODE_BITS, POSTED_BITS
-from simulations.report import report_of
-from simulations.results import read
-from simulations.trees import TreesWorld
-from simulations.trees_run import run_trees_twin
+from simulations.report.document import report_of
+from simulations.runs.rows import read
 from tests.simulations.changed_lines import Change, interpreted
 
 RASH = TreeConfig(
@@ -38,7 +38,7 @@ RASH = TreeConfig(
     link_refill_bytes_per_s=20_000,
     failure_max=64,
 )
-SMALL = GroveConfig(
+SMALL = OverlayConfig(
     peer_count=24,
     neighbour_count=5,
     warm_count=2,
@@ -48,12 +48,12 @@ SMALL = GroveConfig(
     loss_ppm=200_000,
     tree=RASH,
 )
-QUIET = GroveConfig(peer_count=100, delta_count=10)
+QUIET = OverlayConfig(peer_count=100, delta_count=10)
 BURST = replace(QUIET, delta_count=60, at_once=20, interval_us=50 * MILLISECOND_US)
 CASES = {
     "quiet": QUIET,
     "one author": replace(QUIET, author_count=1, warm_count=0),
-    "the smallest cell": GroveConfig(peer_count=10, delta_count=5),
+    "the smallest cell": OverlayConfig(peer_count=10, delta_count=5),
     "three neighbours": replace(QUIET, neighbour_count=3),
     "five neighbours": replace(QUIET, neighbour_count=5),
     "four neighbours": replace(QUIET, neighbour_count=4, loss_ppm=50_000),
@@ -64,7 +64,7 @@ CASES = {
 }
 
 
-def real(config: GroveConfig, seed: bytes = b"twin") -> TreesWorld:
+def real(config: OverlayConfig, seed: bytes = b"twin") -> TreesWorld:
     world = TreesWorld(config, seed)
     world.run()
     return world
@@ -93,7 +93,7 @@ def test_the_cases_of_trees_exercise_what_they_are_about() -> None:
 
 
 def test_a_thousand_nodes_have_one_history_by_machines_and_by_the_kernel() -> None:
-    config = GroveConfig(peer_count=1_000, warm_count=3, delta_count=5, loss_ppm=10_000)
+    config = OverlayConfig(peer_count=1_000, warm_count=3, delta_count=5, loss_ppm=10_000)
     report = run_trees_twin(config, seed=1, is_beside_real=True)
     assert report.real_digest == report.digest
     assert report.is_equal
@@ -132,9 +132,9 @@ CHANGES = (
 )
 PROGRAM = f"""
 from hive.protocol.dissemination.config import TreeConfig
-from simulations.groves import GroveConfig
+from simulations.components.overlay import OverlayConfig as GroveConfig
 from simulations.kernels.dissemination import TreesTwin
-from simulations.trees import TreesWorld
+from simulations.components.gossip_trace import TreesWorld
 config = {SMALL!r}
 """
 BY_KERNEL = f"{PROGRAM}print(TreesTwin(config, b'twin').run().digest())"
@@ -162,7 +162,7 @@ def test_one_changed_line_of_trees_or_of_their_twin_is_caught(
 # What is not covered ends the run.
 
 
-def half(config: GroveConfig = QUIET) -> tables.Tables:
+def half(config: OverlayConfig = QUIET) -> tables.Tables:
     """The tables right after the first delta was written."""
     c = TreesTwin(config, b"twin").settle()
     run_trees(c, 505 * MILLISECOND_US)
@@ -221,7 +221,7 @@ def test_a_neighbour_that_would_lose_its_place_ends_both_runs() -> None:
 
 def test_more_nodes_than_the_kernel_numbers_are_refused() -> None:
     with pytest.raises(ConfigError):
-        TreesTwin(GroveConfig(peer_count=(1 << NODE_BITS) + 1), b"twin")
+        TreesTwin(OverlayConfig(peer_count=(1 << NODE_BITS) + 1), b"twin")
 
 
 @pytest.mark.parametrize(
@@ -239,4 +239,4 @@ def test_more_nodes_than_the_kernel_numbers_are_refused() -> None:
 )
 def test_an_impossible_grove_is_refused(wrong: dict[str, int]) -> None:
     with pytest.raises(ConfigError):
-        replace(GroveConfig(), **wrong)  # type: ignore[arg-type]
+        replace(OverlayConfig(), **wrong)  # type: ignore[arg-type]

@@ -20,13 +20,19 @@ from hive.errors import ConfigError
 from hive.protocol.membership.config import SwimConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.randomness import Stream
-from simulations import settled
-from simulations.draws import Draws
+from simulations.components import membership_trace
+from simulations.components.membership_trace import (
+    DIED,
+    REFUTED,
+    SUSPECTED,
+    SettledConfig,
+    SettledWorld,
+)
+from simulations.engine.randomness import Draws
+from simulations.experiments.membership_kernel import run_twin
 from simulations.kernels import layout, streams
 from simulations.kernels.compiled import Overflow
 from simulations.kernels.membership import Twin, settings_of, stream_key
-from simulations.settled import DIED, REFUTED, SUSPECTED, SettledConfig, SettledWorld
-from simulations.twin_run import run_twin
 from tests.simulations.changed_lines import Change, interpreted
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -95,7 +101,9 @@ def test_the_kernel_gives_the_history_of_the_real_machines(name: str) -> None:
 
 def test_the_cases_exercise_what_they_are_about() -> None:
     kinds = [verdict.kind for verdict in Twin(STORM, b"twin").run(60 * SECOND_US).verdicts]
-    assert min(kinds.count(kind) for kind in (SUSPECTED, DIED, REFUTED, settled.ALIVE)) >= 10
+    assert (
+        min(kinds.count(kind) for kind in (SUSPECTED, DIED, REFUTED, membership_trace.ALIVE)) >= 10
+    )
 
 
 def test_a_thousand_members_have_one_history_by_machines_and_by_the_kernel() -> None:
@@ -155,7 +163,7 @@ CHANGES = (
 PROGRAM = f"""
 from hive.protocol.membership.config import SwimConfig
 from simulations.kernels.membership import Twin
-from simulations.settled import SettledConfig
+from simulations.components.membership_trace import SettledConfig
 print(Twin({SMALL!r}, b"twin").run(24_000_000).digest())
 """
 
@@ -217,7 +225,7 @@ def test_marks_are_folded_as_python_hashes_tuples() -> None:
     edges = [0, 1, -1, -2, 2**61 - 1, 2**61, -(2**61) + 1, -(2**61), 2**63 - 1, -(2**63)]
     for count in range(1, 9):
         block = hashlib.sha512(bytes([count])).digest()
-        for values in (edges[count:], settled.words_of(block)[:count]):
+        for values in (edges[count:], membership_trace.words_of(block)[:count]):
             folded = streams.fold_begin()
             for value in values:
                 folded = streams.fold(np.uint64(folded), np.int64(value))
@@ -256,4 +264,4 @@ def test_settings_that_the_tables_cannot_hold_are_refused(swim: SwimConfig) -> N
 
 def test_more_time_than_the_tables_hold_is_refused() -> None:
     with pytest.raises(ConfigError):
-        Twin(SMALL, b"twin").run((settled.SECONDS_MAX + 1) * SECOND_US)
+        Twin(SMALL, b"twin").run((membership_trace.SECONDS_MAX + 1) * SECOND_US)

@@ -10,15 +10,15 @@ from typing import Any
 import pytest
 
 from hive.errors import ConfigError
-from simulations.draws import Draws
-from simulations.engine import Item
-from simulations.faults import parse as parse_fault
-from simulations.faults import plain, reborn
-from simulations.liars import LIES
-from simulations.promises import NOT_BUILT, PROMISES
-from simulations.scenario import load, names, parse, to_plain, with_settings
-from simulations.swarm import DRAWS
-from simulations.trial import Case, Outcome, Trial, case_of, parse_case, run, standing
+from simulations.engine.randomness import Draws
+from simulations.engine.scheduler import Item
+from simulations.faults.byzantine import LIES
+from simulations.faults.catalogue import parse as parse_fault
+from simulations.faults.catalogue import plain, reborn
+from simulations.faults.swarm import DRAWS
+from simulations.invariants.guarantees import NOT_BUILT, PROMISES
+from simulations.sweeps.scenario import load, names, parse, to_plain, with_settings
+from simulations.sweeps.trial import Case, Outcome, Trial, case_of, parse_case, run, standing
 
 SMALL = """
 [world]

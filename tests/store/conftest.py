@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hive.store.lmdb_store import LmdbStore, LmdbStoreConfig
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.memory_store import MemoryStore
 
 AnyStore = LmdbStore | MemoryStore

@@ -18,7 +18,7 @@ from store_deltas import chain_name, chain_of, inception, memory
 from hive.errors import HiveError
 from hive.memory.log import State, head_after
 from hive.protocol.ports import Forget, PutBody, PutDelta, PutForget, PutMeta, PutRecord, Write
-from hive.store.lmdb_store import LmdbStore
+from hive.store.lmdb.store import LmdbStore
 from hive.wire.ids import DeltaId, RecordId, digest
 
 WAITING_MAX = 8

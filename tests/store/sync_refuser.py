@@ -16,7 +16,7 @@ from typing import Final
 
 from hive.errors import StoreError
 from hive.protocol.ports import PutMeta
-from hive.store.lmdb_store import LmdbStore
+from hive.store.lmdb.store import LmdbStore
 
 SYNCS: Final = {"x86_64": (74, 75), "aarch64": (82, 83)}
 """The numbers of fsync and fdatasync, by machine."""

@@ -15,6 +15,7 @@ from store_deltas import chain_name, chain_of, forget_draft, inception, memory, 
 from hive.errors import StateError, StoreError
 from hive.memory.log import State, head_after
 from hive.protocol.core import REGIONS_META
+from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
 from hive.protocol.ports import (
     DropBody,
     Forget,
@@ -27,11 +28,11 @@ from hive.protocol.ports import (
     Write,
     is_dropped,
 )
-from hive.protocol.quota import QuotaConfig, Shares
-from hive.store import backup, lmdb_store
+from hive.store import backup
 from hive.store.backup import RESTORED, back_up, compact, restore, restored_mark, verify_backup
-from hive.store.consistency import check
-from hive.store.lmdb_store import LmdbStore, LmdbStoreConfig
+from hive.store.lmdb import store as lmdb_store
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.lock import StoreInUse
 from hive.wire.codec import encode
 from hive.wire.ids import DeltaId, RecordId, digest
@@ -177,9 +178,9 @@ def test_what_is_forgotten_in_a_restored_store_takes_no_room_of_its_organisation
     assert taken[0] > 50_000 > taken[1] > 0
 
 
-def shares_in(store: LmdbStore) -> Shares:
+def shares_in(store: LmdbStore) -> StorageQuotas:
     """Who takes how much, as a node finds it at its start."""
-    shares = Shares(QuotaConfig(snapshot_every_count=1), lambda leaf: inception("acme"))
+    shares = StorageQuotas(QuotaConfig(snapshot_every_count=1), lambda leaf: inception("acme"))
     shares.recover(store)
     return shares
 

@@ -32,8 +32,8 @@ from hive.protocol.ports import (
     StoreReader,
     Truncate,
 )
-from hive.store.consistency import check
-from hive.store.lmdb_store import LmdbStore
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.store import LmdbStore
 from hive.store.memory_store import MemoryStore
 from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.ids import DeltaId, Digest, RecordId, digest

@@ -16,8 +16,8 @@ from store_deltas import chain_name, chain_of
 from sync_refuser import SYNCS
 
 from hive.memory.log import State
-from hive.store.consistency import check
-from hive.store.lmdb_store import LmdbStore
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.store import LmdbStore
 from hive.wire.randomness import Stream
 
 KILL_COUNT = 110

@@ -13,9 +13,9 @@ from hive.memory.run import joined
 from hive.protocol.ports import PutRun, Truncate
 from hive.store import backup
 from hive.store.backup import compact
-from hive.store.consistency import check
-from hive.store.layout import TABLE_NAMES
-from hive.store.lmdb_store import LmdbStore, LmdbStoreConfig
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.schema import TABLE_NAMES
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from tests.store.store_deltas import chain_name, chain_of, memory, pen, put, signed, with_receipts
 
 FAST = LmdbStoreConfig(is_durable=False)

@@ -29,12 +29,12 @@ from hive.protocol.ports import (
     Truncate,
 )
 from hive.store.backup import back_up
-from hive.store.consistency import check
-from hive.store.faults import StoreFull
-from hive.store.integrity import WALK_BYTES_MAX
-from hive.store.layout import SCHEMA_VERSION
-from hive.store.lmdb_reader import LmdbReader
-from hive.store.lmdb_store import LmdbStore, LmdbStoreConfig, open_environment
+from hive.store.errors import StoreFull
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.integrity import WALK_BYTES_MAX
+from hive.store.lmdb.reader import LmdbReader
+from hive.store.lmdb.schema import SCHEMA_VERSION
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig, open_environment
 from hive.store.lock import StoreLock
 from hive.store.memory_store import MemoryStore, MemoryStoreConfig
 from hive.wire.ids import RecordId, digest
@@ -147,7 +147,7 @@ def test_a_full_disk_loses_nothing_acknowledged_and_writing_resumes(tmp_path: Pa
 def test_a_second_process_on_one_store_is_refused_and_names_the_first(tmp_path: Path) -> None:
     opening = (
         "import sys; from pathlib import Path; from hive.errors import StateError\n"
-        "from hive.store.lmdb_store import LmdbStore\n"
+        "from hive.store.lmdb.store import LmdbStore\n"
         "try: LmdbStore(Path(sys.argv[1]))\n"
         "except StateError as error: print(error, '|', error.hint)\n"
     )

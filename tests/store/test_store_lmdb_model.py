@@ -31,8 +31,8 @@ from hive.protocol.ports import (
     Truncate,
     Write,
 )
-from hive.store.consistency import check
-from hive.store.lmdb_store import LmdbStore, LmdbStoreConfig
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.memory_store import MemoryStore
 from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.ids import DeltaId, Digest, RecordId, digest

@@ -12,12 +12,12 @@ from store_deltas import chain_of, pen, put
 from hive.errors import HiveError, StateError, StoreError
 from hive.memory.log import Head
 from hive.protocol.ports import PutMeta, Row, Truncate, Write
-from hive.store import ledger
-from hive.store.consistency import check
-from hive.store.faults import StoreFull
-from hive.store.layout import unpack_head
-from hive.store.lmdb_store import LmdbStore, LmdbStoreConfig
-from hive.store.writer import Writer
+from hive.store.errors import StoreFull
+from hive.store.lmdb import transaction
+from hive.store.lmdb.consistency import check
+from hive.store.lmdb.schema import unpack_head
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
+from hive.store.lmdb.writer import Writer
 from hive.wire.ids import Digest
 
 Outcomes = list[HiveError | None]
@@ -196,7 +196,7 @@ def test_the_end_of_many_logs_reads_each_a_few_times_and_not_all_for_every_one(
     first = [chain_of(1, pen(namespace=f"acme/n{number}"))[0] for number in range(50)]
     with LmdbStore(tmp_path, LmdbStoreConfig(is_durable=False)) as store:
         store.apply(put(first))
-        monkeypatch.setattr(ledger, "unpack_head", noted)
+        monkeypatch.setattr(transaction, "unpack_head", noted)
         store.apply([Truncate(delta.header.chain, 0) for delta in first[1:]])
         assert store.newest_hlc() == first[0].header.hlc
         assert check(store) == ()
@@ -208,7 +208,9 @@ def test_a_cut_that_takes_nothing_reads_no_other_log(
 ) -> None:
     """Anybody's fork of a log that is not held here, or told again, asks for such a cut."""
     read: list[None] = []
-    monkeypatch.setattr(ledger.Ledger, "_newest_hlc", lambda self: read.append(None) or 0)
+    monkeypatch.setattr(
+        transaction.WriteTransaction, "_newest_hlc", lambda self: read.append(None) or 0
+    )
     held = chain_of(3)
     with LmdbStore(tmp_path) as store:
         store.apply(put(held))

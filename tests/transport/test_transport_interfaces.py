@@ -9,7 +9,7 @@ import trio
 import trio.testing
 from datagram_world import World
 
-from hive.node.datagrams import Datagrams
+from hive.node.network.datagrams import Datagrams
 from hive.transport import packets
 from hive.transport.addresses import Address
 from hive.transport.events import Dialled

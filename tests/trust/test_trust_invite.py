@@ -28,12 +28,7 @@ from hive.trust.invite import (
     write_invite,
 )
 from hive.trust.records import DAY_MS
-from hive.trust.secrets_at_rest import (
-    RANDOM_PASSPHRASE,
-    open_secret,
-    seal_secret,
-    stretch,
-)
+from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE, open_secret, seal_secret, stretch
 
 FED = build()
 SECRET = b"s" * 32

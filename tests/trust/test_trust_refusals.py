@@ -36,12 +36,7 @@ from hive.trust.chain import STEPS
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import identity_of, org_inception
 from hive.trust.keys import ED25519, PublicKey
-from hive.trust.records import (
-    IssuerRecord,
-    NodeRecord,
-    RootKey,
-    SealEntry,
-)
+from hive.trust.records import IssuerRecord, NodeRecord, RootKey, SealEntry
 from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted, Reason, TrustRefusal, Unknown
 from hive.wire.ids import FederationId, Inception

@@ -44,11 +44,7 @@ from hive.trust.records import (
     chain_digest,
 )
 from hive.trust.revocation import make_revocation
-from hive.trust.rotation import (
-    rotate_issuer,
-    rotate_node,
-    rotate_org,
-)
+from hive.trust.rotation import rotate_issuer, rotate_node, rotate_org
 from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import GOOD, Admitted, Reason, Sealed, Unknown
 from hive.wire import merkle

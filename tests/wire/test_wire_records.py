@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from strategies import of_record, of_shape
 
 import hive.custody
+import hive.federation
 import hive.memory
 import hive.node
 import hive.trust
@@ -37,14 +38,14 @@ from hive.wire.codec import (
 )
 from hive.wire.schema import Record
 
-PACKAGES = (hive.trust, hive.memory, hive.custody, hive.node)
+PACKAGES = (hive.trust, hive.memory, hive.custody, hive.federation, hive.node)
 SIGNED_MESSAGES = (PeerRecord, ProviderRecord, Statement)
 
 
 def all_records() -> list[type[Record]]:
     """Every record class of what is signed, kept in files or mailed."""
     for package in PACKAGES:
-        for found_module in pkgutil.iter_modules(package.__path__, f"{package.__name__}."):
+        for found_module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             importlib.import_module(found_module.name)
     prefixes = tuple(f"{package.__name__}." for package in PACKAGES)
     found: list[type[Record]] = []

@@ -10,13 +10,7 @@ from hypothesis import strategies as st
 
 from hive.errors import MalformedFrame
 from hive.wire import merkle
-from hive.wire.clock import (
-    HLC_AHEAD_MS_MAX,
-    hlc_at,
-    hlc_wall_us,
-    is_too_far_ahead,
-    next_hlc,
-)
+from hive.wire.clock import HLC_AHEAD_MS_MAX, hlc_at, hlc_wall_us, is_too_far_ahead, next_hlc
 from hive.wire.framing import FrameReader, frame
 from hive.wire.ids import Inception, digest, peer_id
 from hive.wire.randomness import Stream

@@ -32,8 +32,6 @@ from hive.errors import MalformedFrame, StateError
 from hive.protocol.discovery.bucket import ID_BITS, Bucket
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact
-from hive.protocol.discovery.errand import Probing, Purpose, Wish
-from hive.protocol.discovery.errands import Errands
 from hive.protocol.discovery.events import (
     ContactAlive,
     ContactDied,
@@ -51,21 +49,10 @@ from hive.protocol.discovery.events import (
     RefreshRequested,
     WithdrawRequested,
 )
-from hive.protocol.discovery.messages import (
-    REQUESTS,
-    Answer,
-    Ping,
-    Pong,
-    decode_message_untrusted,
-)
+from hive.protocol.discovery.messages import REQUESTS, Answer, Ping, Pong, decode_message_untrusted
 from hive.protocol.discovery.publications import Publications
-from hive.protocol.discovery.records import (
-    KEY_BYTES,
-    KeyBook,
-    Opened,
-    SignedRecord,
-    open_untrusted,
-)
+from hive.protocol.discovery.queries import Probing, Purpose, Queries, Wish
+from hive.protocol.discovery.records import KEY_BYTES, KeyBook, Opened, SignedRecord, open_untrusted
 from hive.protocol.discovery.rpc import Exchange, Rpc
 from hive.protocol.discovery.service import Keeping, Service, Verifications
 from hive.protocol.discovery.table import Table
@@ -102,7 +89,7 @@ class Discovery:
         self._rpc: Rpc[Purpose] = Rpc(config, stream)
         self._verifications = Verifications(config)
         self._service = Service(own, config, self.table, key_book, self._verifications, stream)
-        self._errands = Errands(
+        self._errands = Queries(
             own, config, self.table, self._rpc, key_book, self._verifications, self._service
         )
         self._probing: dict[PeerId, None] = {}

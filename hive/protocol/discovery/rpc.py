@@ -25,9 +25,9 @@ from dataclasses import dataclass, field
 from heapq import heappop, heappush
 from typing import Final, Generic, TypeVar
 
-from hive.protocol.bounded import BoundedMap
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.messages import Request, encode_message
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Send
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream

@@ -23,10 +23,10 @@ from typing import Final
 from kademlia.node import Node
 from kademlia.routing import RoutingTable
 
-from hive.protocol.bounded import BoundedMap
 from hive.protocol.discovery.bucket import ID_BITS, Bucket
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact
+from hive.protocol.limits.bounded import BoundedMap
 from hive.wire.ids import Inception, PeerId
 
 ORGS_MET_MAX: Final = 4_096

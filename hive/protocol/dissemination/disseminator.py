@@ -29,14 +29,7 @@ from hive.protocol.dissemination.events import (
     Pushed,
     ViewEffect,
 )
-from hive.protocol.dissemination.messages import (
-    CELL,
-    RING,
-    VIEW_MESSAGES,
-    Graft,
-    IHave,
-    Prune,
-)
+from hive.protocol.dissemination.messages import CELL, RING, VIEW_MESSAGES, Graft, IHave, Prune
 from hive.protocol.dissemination.plumtree import PlumTree
 from hive.protocol.dissemination.views import PartialView
 from hive.protocol.machine import Received, Send, Ticked, earliest

@@ -34,7 +34,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from hive.protocol.bounded import BoundedMap
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link, Trees, Views, shapes
 from hive.protocol.dissemination.events import (
@@ -57,6 +56,7 @@ from hive.protocol.dissemination.messages import (
 from hive.protocol.dissemination.missing import Missing
 from hive.protocol.dissemination.parcels import Counts, parcels
 from hive.protocol.dissemination.payloads import ANNOUNCED, Arriving, Origin, Payload, Payloads
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Send, earliest
 from hive.protocol.messages import PREFIX_COUNT_MAX
 from hive.wire.clock import MonotonicUs, Now

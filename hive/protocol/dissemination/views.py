@@ -21,7 +21,6 @@ from collections.abc import Sequence
 from typing import assert_never
 
 from hive.errors import MalformedFrame
-from hive.protocol.bounded import BoundedMap
 from hive.protocol.dissemination.config import ViewConfig
 from hive.protocol.dissemination.events import (
     LinkClosed,
@@ -48,6 +47,7 @@ from hive.protocol.dissemination.messages import (
     ViewMessage,
 )
 from hive.protocol.dissemination.places import Places, Seat
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Received, Ticked, earliest
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId

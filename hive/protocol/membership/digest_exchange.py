@@ -10,7 +10,6 @@ changes but by signed statements.
 from __future__ import annotations
 
 from hive.protocol.membership.cell import Cell
-from hive.protocol.membership.judge import Judge
 from hive.protocol.membership.messages import (
     BUCKET_DIGEST_BYTES,
     BUCKETS,
@@ -25,6 +24,7 @@ from hive.protocol.membership.messages import (
     Standing,
     Summary,
 )
+from hive.protocol.membership.statements import StatementHandler
 from hive.protocol.membership.view import Member, bucket_range
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
@@ -37,7 +37,7 @@ _LIVE = (Standing.ALIVE, Standing.SUSPECT)
 class DigestExchange:
     """Offers on a timer and answers; every answer is within the peer's budget."""
 
-    def __init__(self, cell: Cell, judge: Judge) -> None:
+    def __init__(self, cell: Cell, judge: StatementHandler) -> None:
         self._cell = cell
         self._judge = judge
         self._offers = 0

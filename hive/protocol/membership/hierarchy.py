@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import Final, assert_never
 
 from hive.errors import MalformedFrame
-from hive.protocol.bounded import BoundedMap
-from hive.protocol.budget import TokenBuckets
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.rate_limits import TokenBuckets
 from hive.protocol.machine import Received, Send, SignatureMade, Ticked, Verified, earliest
 from hive.protocol.membership.election import elect
 from hive.protocol.membership.events import (
@@ -22,7 +22,6 @@ from hive.protocol.membership.events import (
     Retired,
 )
 from hive.protocol.membership.messages import Standing
-from hive.protocol.membership.outlines import TELLINGS, Outlines, Said, Told, group_of
 from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.ring_messages import (
     InterestTold,
@@ -33,6 +32,7 @@ from hive.protocol.membership.ring_messages import (
     ring_message_from_untrusted,
 )
 from hive.protocol.membership.rings import Effects, HierarchyConfig, Rings, belongs
+from hive.protocol.membership.summaries import TELLINGS, GroupSummaries, Said, Told, group_of
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member
 from hive.wire.clock import MonotonicUs, Now
@@ -83,7 +83,7 @@ class Hierarchy:
     ) -> None:
         self.place = own.place
         self.cell = cell
-        self.outlines = Outlines()
+        self.outlines = GroupSummaries()
         self.change_count = 0
         """Grows with all news of a group: who is alive, speaks for whom, and wants what."""
         self._config = config

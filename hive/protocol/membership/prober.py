@@ -20,8 +20,8 @@ from dataclasses import dataclass, field
 from hive.protocol.membership.author import Author
 from hive.protocol.membership.cell import Cell
 from hive.protocol.membership.events import MemberAstray
-from hive.protocol.membership.judge import Judge
 from hive.protocol.membership.messages import Ack, Nack, Ping, PingRequest, Signed, Standing
+from hive.protocol.membership.statements import StatementHandler
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import Inception, PeerId
 
@@ -50,7 +50,7 @@ class _Probe:
 class Prober:
     """Whose turn it is, and the probe under way."""
 
-    def __init__(self, cell: Cell, judge: Judge, author: Author) -> None:
+    def __init__(self, cell: Cell, judge: StatementHandler, author: Author) -> None:
         self._cell = cell
         self._judge = judge
         self._author = author

@@ -49,7 +49,6 @@ from hive.protocol.membership.events import (
     MemberLeft,
     Retired,
 )
-from hive.protocol.membership.judge import Judge
 from hive.protocol.membership.messages import (
     Ack,
     Buckets,
@@ -66,6 +65,7 @@ from hive.protocol.membership.messages import (
 )
 from hive.protocol.membership.prober import Prober
 from hive.protocol.membership.relays import Relays
+from hive.protocol.membership.statements import StatementHandler
 from hive.protocol.membership.view import Member, View
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
@@ -92,7 +92,7 @@ class Swim:
         view = View(own.peer) if view is None else view
         self._cell = Cell(config, own, seed, incarnation, view, scope)
         self._author = Author(self._cell)
-        self._judge = Judge(self._cell, self._author)
+        self._judge = StatementHandler(self._cell, self._author)
         self._prober = Prober(self._cell, self._judge, self._author)
         self._relays = Relays(self._cell, self._author)
         self._exchange = DigestExchange(self._cell, self._judge)

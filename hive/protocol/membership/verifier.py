@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
-from hive.protocol.bounded import BoundedMap
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Token, Verify
 from hive.protocol.membership.cell import Cell
 from hive.protocol.membership.messages import SIGNED_LABEL, Signed

@@ -12,13 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from hive.protocol.membership.events import Introduction
-from hive.protocol.membership.messages import (
-    BUCKET_DIGEST_BYTES,
-    BUCKETS,
-    Entry,
-    Signed,
-    Standing,
-)
+from hive.protocol.membership.messages import BUCKET_DIGEST_BYTES, BUCKETS, Entry, Signed, Standing
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PEER_ID_BYTES, Digest, Inception, PeerId
 from hive.wire.randomness import Stream

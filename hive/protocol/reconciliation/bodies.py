@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Final
 
 from hive.memory.delta import Delta, Header
-from hive.protocol.bounded import in_turn
+from hive.protocol.limits.bounded import in_turn
 from hive.protocol.messages import WantDeltas
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.fetcher import Fetcher

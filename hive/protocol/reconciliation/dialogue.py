@@ -36,9 +36,9 @@ from hive.protocol.reconciliation.messages import (
     WantRoots,
     WantSymbols,
 )
+from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.replica import Replica
 from hive.protocol.reconciliation.session import Comparison, Session, session_key
-from hive.protocol.reconciliation.shelves import Shelves
 from hive.protocol.reconciliation.slices import Work
 from hive.protocol.reconciliation.turns import Turn
 from hive.protocol.reconciliation.windows import WindowsStep
@@ -56,7 +56,7 @@ class Dialogue:
         config: ReconciliationConfig,
         replica: Replica,
         fetcher: Fetcher,
-        shelves: Shelves,
+        shelves: Offers,
         org_of: Callable[[PeerId], bytes],
     ) -> None:
         self._config = config

@@ -65,11 +65,11 @@ from hive.protocol.reconciliation.messages import (
     WantChains,
     parse_untrusted,
 )
+from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.replica import Admissible, Replica
 from hive.protocol.reconciliation.server import Answer, Server
 from hive.protocol.reconciliation.session import Session, session_key
 from hive.protocol.reconciliation.settled import Settled
-from hive.protocol.reconciliation.shelves import Shelves
 from hive.protocol.reconciliation.slices import Jobs, Work
 from hive.trust.records import chain_digest
 from hive.wire.clock import MonotonicUs, Now
@@ -107,7 +107,7 @@ class Reconciler:
         self._fetcher = Fetcher(config, reader)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream)
         self._server = Server(config, self._replica)
-        self._shelves = Shelves(config, self._org_of)
+        self._shelves = Offers(config, self._org_of)
         self._dialogue = Dialogue(config, self._replica, self._fetcher, self._shelves, self._org_of)
         self._peers: dict[PeerId, int] = {}
         self._due: dict[PeerId, MonotonicUs] = {}

@@ -7,12 +7,7 @@ from typing import Final
 
 from hive.memory.log import Head
 from hive.protocol.ports import StoreReader
-from hive.protocol.reconciliation.digests import (
-    HEADS_COMPARED_MAX,
-    Digests,
-    short,
-    slot_digests,
-)
+from hive.protocol.reconciliation.digests import HEADS_COMPARED_MAX, Digests, short, slot_digests
 from hive.protocol.reconciliation.messages import (
     ROOT_COUNT_MAX,
     SHORT_BYTES,

@@ -10,9 +10,9 @@ from hive.memory.log import Held, State
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas, WantDeltas
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.messages import ChainRange, Pull, Served, WantChains
+from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.parcel import Parcel
 from hive.protocol.reconciliation.replica import Replica
-from hive.protocol.reconciliation.shelves import Shelves
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import DeltaId, Digest, PeerId
 
@@ -84,9 +84,7 @@ class Server:
             bytes_max -= len(each.delta.header_bytes) + len(each.delta.body)
         return held
 
-    def answer_pull(
-        self, peer: PeerId, want: Pull, shelves: Shelves, now_us: MonotonicUs
-    ) -> Answer:
+    def answer_pull(self, peer: PeerId, want: Pull, shelves: Offers, now_us: MonotonicUs) -> Answer:
         """What was laid out for the peer, from a place on, then how far that reached."""
         parcel, reached, given = Parcel(self._config, self._allowance(peer, now_us)), want.first, 0
         count = min(want.count, self._config.ask_deltas_max)

@@ -41,9 +41,9 @@ from hive.protocol.reconciliation.messages import (
     WantIds,
     WantSymbols,
 )
+from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.replica import Replica
 from hive.protocol.reconciliation.session import Dirty, Session
-from hive.protocol.reconciliation.shelves import Shelves
 from hive.protocol.reconciliation.short_ids import Numbers, is_among, pack, unpack_untrusted
 from hive.protocol.reconciliation.slices import Work
 from hive.wire.clock import MonotonicUs
@@ -66,7 +66,7 @@ class WindowsStep:
         config: ReconciliationConfig,
         replica: Replica,
         fetcher: Fetcher,
-        shelves: Shelves,
+        shelves: Offers,
         org_of: Callable[[PeerId], bytes],
     ) -> None:
         self._config = config

@@ -22,7 +22,6 @@ from test_discovery_hostile import collude
 
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Address, Contact, subnet_of
-from hive.protocol.discovery.errands import Errands
 from hive.protocol.discovery.events import ContactVerified
 from hive.protocol.discovery.messages import (
     Read,
@@ -32,6 +31,7 @@ from hive.protocol.discovery.messages import (
     decode_message_untrusted,
     encode_message,
 )
+from hive.protocol.discovery.queries import Queries
 from hive.protocol.discovery.reading import Reading
 from hive.protocol.discovery.records import SignedRecord, provider_key
 from hive.protocol.discovery.storage import StoreVerdict
@@ -143,7 +143,7 @@ def test_a_crowd_of_sybils_nearest_to_a_key_denies_less_than_one_percent(
 def test_without_region_and_diversity_the_larger_crowd_denies_every_read(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(Errands, "_thoroughness", lambda self, wish: None)
+    monkeypatch.setattr(Queries, "_thoroughness", lambda self, wish: None)
     world = World(62)
     assert share_read(world, world.settle(300), 150, 75) <= 0.1
 

@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import pointer_to
-from hive.protocol.discovery.errand import Querying
 from hive.protocol.discovery.events import Introduce
 from hive.protocol.discovery.lookup import Lookup
 from hive.protocol.discovery.messages import (
@@ -22,6 +21,7 @@ from hive.protocol.discovery.messages import (
     decode_message_untrusted,
     encode_message,
 )
+from hive.protocol.discovery.queries import Querying
 from hive.protocol.discovery.records import SignedRecord, provider_key
 from hive.protocol.machine import Received, Send, Verify
 from hive.wire.codec import encode

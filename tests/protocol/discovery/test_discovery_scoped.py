@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from discovery_world import WALL_START_US, Resident, World, signed
 
+from hive.protocol.connections.providers import name_digest
 from hive.protocol.discovery.contact import pointer_to
 from hive.protocol.discovery.events import PublishRequested, RecordFound, RecordRequested
 from hive.protocol.discovery.messages import (
@@ -16,7 +17,6 @@ from hive.protocol.discovery.messages import (
 from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
 from hive.protocol.discovery.scoped import TAG_BYTES, Scope, ScopedDiscovery
 from hive.protocol.machine import Received, Send, Token
-from hive.protocol.providers import name_digest
 from hive.transport.packets import PAYLOAD_BYTES_MAX
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream

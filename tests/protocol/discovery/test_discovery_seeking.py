@@ -10,12 +10,7 @@ from discovery_world import Resident, World, make_contact, peer_record
 
 from hive.protocol.discovery.contact import pointer_to
 from hive.protocol.discovery.events import ContactSuspected, PeerSought, RecordFound
-from hive.protocol.discovery.messages import (
-    Find,
-    Found,
-    decode_message_untrusted,
-    encode_message,
-)
+from hive.protocol.discovery.messages import Find, Found, decode_message_untrusted, encode_message
 from hive.protocol.machine import Received, Send, Token
 
 

@@ -12,29 +12,17 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from hive.errors import HiveError
-from hive.law.durability import LocalDurability
-from hive.law.epochs import OneEpoch
-from hive.law.rules import CapabilityRules
 from hive.memory.bodies import Body, ForgetBody, MemoryBody
 from hive.memory.delta import Delta, Header, Kind, Proof, commitment_of
 from hive.memory.log import State
 from hive.memory.receipt import Receipt, receipt_proofs
 from hive.memory.run import Run, alone
-from hive.protocol.budget import BudgetConfig, Budgets
-from hive.protocol.freshness import Freshness, FreshnessConfig
-from hive.protocol.ingress import (
-    STEPS,
-    Ingress,
-)
-from hive.protocol.intake import Intake
-from hive.protocol.judgement import (
-    Arrival,
-    IngressConfig,
-    Step,
-    View,
-)
-from hive.protocol.machine import Token, Verify
-from hive.protocol.outcomes import (
+from hive.policy.durability import LocalDurability
+from hive.policy.epochs import OneEpoch
+from hive.policy.rules import CapabilityRules
+from hive.protocol.ingress.checks import STEPS, Ingress
+from hive.protocol.ingress.deferred import DeferredConfig
+from hive.protocol.ingress.outcomes import (
     DeltaRefused,
     DeltasAdmitted,
     Output,
@@ -42,10 +30,14 @@ from hive.protocol.outcomes import (
     SignReceipt,
     StoreWrites,
 )
-from hive.protocol.pending import PendingStore
-from hive.protocol.quarantine import Quarantine
-from hive.protocol.quota import QuotaConfig, Shares
-from hive.protocol.waiting import WaitingConfig
+from hive.protocol.ingress.pipeline import IngressPipeline
+from hive.protocol.ingress.verdicts import Arrival, IngressConfig, Step, View
+from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
+from hive.protocol.limits.rate_limits import BudgetConfig, Budgets
+from hive.protocol.machine import Token, Verify
+from hive.protocol.state.freshness import Freshness, FreshnessConfig
+from hive.protocol.state.pending import PendingStore
+from hive.protocol.state.quarantine import Quarantine
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import Signed
 from hive.trust.issuing import state_freshness
@@ -56,8 +48,8 @@ from hive.trust.verdicts import Admitted, TrustRefusal
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, PeerId
-from simulations.federation import FOUNDED_MS, Federation
-from simulations.signatures import Verdicts
+from simulations.world.federation import FOUNDED_MS, Federation
+from simulations.world.signatures import Verdicts
 from tests.protocol.peer.peer_federation import EU, found, key
 
 SENDER = PeerId(b"s" * 20)
@@ -179,7 +171,7 @@ class Gate:
             budgets=Budgets(self.budget),
             freshness=Freshness(FreshnessConfig(), self.trust),
             quarantine=Quarantine(),
-            shares=Shares(self.quota, self.trust.org_of),
+            shares=StorageQuotas(self.quota, self.trust.org_of),
             epochs=OneEpoch(),
             law=self.law,
             durability=self.durability,
@@ -187,8 +179,8 @@ class Gate:
             writer_record=lambda: self.node.id,
         )
         counter = itertools.count(1)
-        self.intake = Intake(
-            Ingress(self.view, self.steps), WaitingConfig(), lambda: Token(next(counter))
+        self.intake = IngressPipeline(
+            Ingress(self.view, self.steps), DeferredConfig(), lambda: Token(next(counter))
         )
         self.verdicts = Verdicts()
         self.outputs: list[Output] = []

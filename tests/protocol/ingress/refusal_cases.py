@@ -17,15 +17,11 @@ from ingress_gate import ADMITTED_MS, SENDER, START_MS, Gate, Pen, with_step, wi
 from hive.memory.delta import Delta, Header, Proof, Undecoded
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import Alone, UndecodedRun
-from hive.protocol.budget import BudgetConfig, Home
-from hive.protocol.cuts import BIT_COUNT
-from hive.protocol.judgement import (
-    Judgement,
-    Step,
-    View,
-)
+from hive.protocol.ingress.verdicts import Judgement, Step, View
+from hive.protocol.limits.quota import QuotaConfig
+from hive.protocol.limits.rate_limits import BudgetConfig, Home
 from hive.protocol.ports import Truncate
-from hive.protocol.quota import QuotaConfig
+from hive.protocol.state.log_cuts import BIT_COUNT
 from hive.trust.capability import FOREVER_MS, RECALL, REMEMBER, Capability
 from hive.trust.chain import STEPS as TRUST_STEPS
 from hive.trust.envelope import Signed, sign_record
@@ -37,7 +33,7 @@ from hive.trust.state import TrustState
 from hive.trust.verdicts import Reason
 from hive.wire.codec import encode
 from hive.wire.ids import DeltaId, FederationId, Inception, PeerId, digest
-from simulations.federation import FOUNDED_MS
+from simulations.world.federation import FOUNDED_MS
 from tests.protocol.ingress.ingress_scripts import Script, run_of
 from tests.protocol.peer.peer_federation import EU, key
 

@@ -10,9 +10,9 @@ from hive.memory.delta import Delta
 from hive.memory.fork import fork_proof
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import alone
+from hive.protocol.ingress.local_batches import OWN_FLIGHTS_MAX, Boarding
+from hive.protocol.ingress.outcomes import Output, OwnConcluded, SignReceipt
 from hive.protocol.machine import Token, Verify
-from hive.protocol.outcomes import Output, OwnConcluded, SignReceipt
-from hive.protocol.own_flights import OWN_FLIGHTS_MAX, Boarding
 from tests.protocol.ingress.ingress_gate import START_MS, Gate, Pen
 from tests.protocol.ingress.ingress_scripts import Script, run_of
 

@@ -15,14 +15,12 @@ from hive.memory.run import alone
 from hive.protocol import events as ev
 from hive.protocol import refusals
 from hive.protocol.commands import Authored, Declined
-from hive.protocol.ingress import (
-    STEPS,
-)
+from hive.protocol.ingress.checks import STEPS
+from hive.protocol.ingress.deferred import DeferredConfig
+from hive.protocol.ingress.outcomes import DeltaRefused, Output
 from hive.protocol.machine import Token, Verify
-from hive.protocol.outcomes import DeltaRefused, Output
 from hive.protocol.refusals import Fault
-from hive.protocol.waiting import WaitingConfig
-from hive.store.faults import StoreFull
+from hive.store.errors import StoreFull
 from hive.store.memory_store import MemoryStore, MemoryStoreConfig
 from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord
@@ -244,7 +242,7 @@ def test_signatures_that_are_never_verified_hold_bounded_memory_and_blame_nobody
             self.refused += [o.refusal.reason.code for o in outputs if isinstance(o, DeltaRefused)]
 
     gate = Deaf()
-    gate.intake.waiting.config = WaitingConfig(verifying_bytes_max=10_000)
+    gate.intake.waiting.config = DeferredConfig(verifying_bytes_max=10_000)
     pen = gate.pen()
     for number in range(40):
         gate.send(pen.write(f"text {number}"))

@@ -12,10 +12,10 @@ from hive.memory.delta import Delta, Kind
 from hive.memory.fork import fork_proof
 from hive.memory.joined import Joined
 from hive.memory.log import State
-from hive.protocol.budget import BudgetConfig
+from hive.protocol.limits.quota import QuotaConfig
+from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.machine import Verify
 from hive.protocol.ports import PutRun
-from hive.protocol.quota import QuotaConfig
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, REMEMBER, Capability
 from hive.trust.records import SealEntry
 from tests.protocol.ingress.ingress_gate import START_MS, Gate, Pen

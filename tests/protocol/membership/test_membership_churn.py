@@ -9,12 +9,7 @@ from membership_network import SECOND, now_at
 from hive.protocol.machine import Send
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import LeaveRequested
-from hive.protocol.membership.messages import (
-    Gossip,
-    Ping,
-    Standing,
-    message_from_untrusted,
-)
+from hive.protocol.membership.messages import Gossip, Ping, Standing, message_from_untrusted
 from hive.protocol.membership.place import Level, Place
 from hive.wire.randomness import Stream
 

@@ -21,7 +21,6 @@ from hive.protocol.membership.events import (
     MemberSuspected,
     Retired,
 )
-from hive.protocol.membership.judge import Judge
 from hive.protocol.membership.messages import (
     BATCH_MAX,
     Ack,
@@ -33,6 +32,7 @@ from hive.protocol.membership.messages import (
     message_from_untrusted,
 )
 from hive.protocol.membership.prober import Prober
+from hive.protocol.membership.statements import StatementHandler
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member
 from hive.wire.clock import MonotonicUs, WallUs
@@ -276,7 +276,7 @@ def test_helpers_are_of_distinct_organisations() -> None:
     network = cell_of(60, orgs=6)
     swim = network.nodes["n0"].swim
     cell = Cell(LAN, network.nodes["n0"].identity.introduction, b"s", 1, swim.view)
-    prober = Prober(cell, Judge(cell, Author(cell)), Author(cell))
+    prober = Prober(cell, StatementHandler(cell, Author(cell)), Author(cell))
     orgs_of = {n.identity.peer: n.identity.introduction.org for n in network.nodes.values()}
     for node in network.nodes.values():
         helpers = prober._pick_helpers(node.identity.peer)

@@ -19,7 +19,6 @@ from hive.protocol.membership.author import Author
 from hive.protocol.membership.cell import Cell
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Joined, MemberDied, PeerUnknown, SelfRefuted
-from hive.protocol.membership.judge import Judge
 from hive.protocol.membership.messages import (
     INCARNATION_MAX,
     Ack,
@@ -33,6 +32,7 @@ from hive.protocol.membership.messages import (
     Standing,
     message_from_untrusted,
 )
+from hive.protocol.membership.statements import StatementHandler
 from hive.protocol.membership.swim import Swim
 
 LAN = SwimConfig.for_lan()
@@ -248,7 +248,7 @@ def test_one_org_brings_a_suspicion_to_its_shortest_only_where_it_is_alone(
     network.add_converged(24, orgs=orgs)
     node, victim = network.nodes["n1"], network.nodes["n3"].identity
     cell = Cell(network.config, node.identity.introduction, b"seed", 1, node.swim.view)
-    judge = Judge(cell, Author(cell))
+    judge = StatementHandler(cell, Author(cell))
     accusers = [network.nodes[f"n{number}"].identity for number in (0, 6, 12, 18)]
     lies = tuple(accuser.says(victim.peer, Standing.SUSPECT, 1) for accuser in accusers)
     judge.receive(accusers[0].peer, lies)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hive.trust.issuing import NODE_QUOTA, NodePlace
 from hive.trust.keys import Ed25519Key
-from simulations import federation
-from simulations.federation import Federation
+from simulations.world import federation
+from simulations.world.federation import Federation
 
 EU, US = (NodePlace(region, "zone-a", "cell-1") for region in ("eu", "us"))
 

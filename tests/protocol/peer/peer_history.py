@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from hive.memory.delta import Delta
 from hive.memory.fork import fork_proof
 from hive.protocol import events as ev
+from hive.protocol.config import PeerConfig
 from hive.protocol.dissemination.messages import ID_BYTES, Graft
 from hive.protocol.messages import Deltas, Forks, Records
-from hive.protocol.peer_config import PeerConfig
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import Signed, sign_record
@@ -19,7 +19,7 @@ from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.trust.rotation import rotate_agent
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.schema import Record
-from simulations.federation import FOUNDED_MS, Federation, Org
+from simulations.world.federation import FOUNDED_MS, Federation, Org
 from tests.protocol.ingress.ingress_gate import Pen
 from tests.protocol.peer.peer_federation import EU, US, found, key
 from tests.protocol.peer.peer_world import Node, World

@@ -11,19 +11,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from hive.errors import HiveError
-from hive.law.durability import LocalDurability
-from hive.law.epochs import OneEpoch
-from hive.law.rules import CapabilityRules
 from hive.memory.authoring import Draft
 from hive.memory.bodies import ForgetBody, MemoryBody
 from hive.memory.delta import Kind
+from hive.policy.durability import LocalDurability
+from hive.policy.epochs import OneEpoch
+from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Answer, Author, Command, Join, Recall
-from hive.protocol.ingress import STEPS
-from hive.protocol.judgement import Step
+from hive.protocol.config import PeerConfig, PeerPorts
+from hive.protocol.ingress.checks import STEPS
+from hive.protocol.ingress.verdicts import Step
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify
 from hive.protocol.peer import Peer
-from hive.protocol.peer_config import PeerConfig, PeerPorts
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import Signed
@@ -32,10 +32,10 @@ from hive.trust.keys import SigningKey
 from hive.trust.records import AgentRecord
 from hive.wire.clock import HOUR_US, MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import DeltaId, Inception, PeerId
-from simulations.federation import START_US, Federation, own_node, peer_record
-from simulations.nodes import Custody
-from simulations.signatures import Verdicts
-from simulations.world import matches
+from simulations.world.federation import START_US, Federation, own_node, peer_record
+from simulations.world.nodes import Custody
+from simulations.world.signatures import Verdicts
+from simulations.world.simulation import matches
 from tests.protocol.peer.peer_federation import found, key
 
 LATENCY_US = 5 * MILLISECOND_US

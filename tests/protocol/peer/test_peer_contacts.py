@@ -14,7 +14,7 @@ from hive.trust.envelope import parse_untrusted
 from hive.trust.keys import verify
 from hive.trust.records import NodeRecord
 from hive.wire.ids import PeerId
-from simulations.federation import Federation
+from simulations.world.federation import Federation
 from tests.protocol.peer.peer_federation import found, key
 from tests.protocol.peer.peer_world import Node, World
 

@@ -12,15 +12,15 @@ from hypothesis import strategies as st
 from hive.memory.log import State
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords
+from hive.protocol.config import PeerConfig
 from hive.protocol.messages import Deltas, Forks, Records
-from hive.protocol.peer_config import PeerConfig
 from hive.trust.records import SealEntry
 from hive.trust.rotation import rotate_agent
 from hive.trust.state import TrustConfig
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import Digest
 from hive.wire.schema import Record
-from simulations.federation import START_US
+from simulations.world.federation import START_US
 from tests.protocol.peer.peer_federation import EU, found, key
 from tests.protocol.peer.peer_history import (
     AT_MS,

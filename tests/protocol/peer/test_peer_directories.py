@@ -10,15 +10,15 @@ from collections import defaultdict
 
 import pytest
 
-from hive.law.rules import CapabilityRules
+from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
+from hive.protocol.connections.providers import ProviderConfig, Providers, name_digest
 from hive.protocol.discovery.messages import Read, encode_message
 from hive.protocol.discovery.records import provider_key
 from hive.protocol.discovery.scoped import Scope
-from hive.protocol.providers import ProviderConfig, Providers, name_digest
+from tests.protocol.peer.limits.test_peer_overload import Busy
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
-from tests.protocol.peer.test_peer_overload import Busy
 from tests.protocol.peer.test_peer_providers import (
     FULL,
     count_held,

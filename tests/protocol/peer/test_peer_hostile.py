@@ -17,10 +17,10 @@ from strategies import of_record
 
 from hive.errors import MalformedFrame
 from hive.protocol import events as ev
-from hive.protocol.budget import BudgetConfig
+from hive.protocol.config import PeerConfig
 from hive.protocol.dissemination.messages import Graft, IHave, Prune, Push
+from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.messages import MESSAGES, Deltas, Forks, Interest, Records
-from hive.protocol.peer_config import PeerConfig
 from hive.protocol.reconciliation import messages as reconciliation
 from hive.trust.envelope import sign_record
 from hive.trust.issuing import make_issuer

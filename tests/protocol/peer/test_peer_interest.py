@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.budget import BudgetConfig
 from hive.protocol.commands import Authored
+from hive.protocol.config import PeerConfig
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.events import FrameReceived, SendFrame
+from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.messages import PREFIX_COUNT_MAX, Interest
-from hive.protocol.peer_config import PeerConfig
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
 

@@ -6,15 +6,15 @@ really travels, in the names of its contacts, and affords them all.
 
 from __future__ import annotations
 
-from cli.bench.damage import Damage
-from cli.bench.nonsense import Nonsense
-from hive.law.rules import CapabilityRules
+from cli.bench.fixtures.mutation import Mutator
+from cli.bench.fixtures.random_messages import RandomMessages
+from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
-from hive.protocol.budget import BudgetConfig
+from hive.protocol.config import PeerConfig
 from hive.protocol.discovery.scoped import Scope
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
+from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.membership.place import Level
-from hive.protocol.peer_config import PeerConfig
 from hive.wire.randomness import Stream
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
@@ -31,8 +31,8 @@ class Babel(World):
 
     def __init__(self, seed: int) -> None:
         super().__init__(found("acme", "bell", threshold=1))
-        self.damage = Damage(Stream(seed.to_bytes(4, "big"), "nonsense"))
-        self.nonsense = Nonsense(self.damage, Scope(("eu",), lambda peer: None).tag)
+        self.damage = Mutator(Stream(seed.to_bytes(4, "big"), "nonsense"))
+        self.nonsense = RandomMessages(self.damage, Scope(("eu",), lambda peer: None).tag)
         self.agent = self.federation.orgs["acme"].agent("ann")
         alike = {"config": PATIENT, "law": LAW, "is_issuer": True, "agents": (self.agent,)}
         self.victim = self.add("acme", "victim", cell="rhine/a", **alike)

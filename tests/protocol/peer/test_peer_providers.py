@@ -12,19 +12,25 @@ from dataclasses import replace
 
 import pytest
 
-from hive.law.rules import CapabilityRules
 from hive.memory.log import State
+from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.commands import Authored
+from hive.protocol.config import PeerConfig
+from hive.protocol.connections.providers import (
+    ProviderConfig,
+    Providers,
+    Told,
+    name_digest,
+    prefixes_of,
+)
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.events import FoundRecord, RecordFound, RecordRequested
 from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
 from hive.protocol.discovery.scoped import Scope
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
-from hive.protocol.peer_config import PeerConfig
+from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.ports import PutDelta, Truncate
-from hive.protocol.providers import ProviderConfig, Providers, Told, name_digest, prefixes_of
-from hive.protocol.quota import QuotaConfig
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord

@@ -10,21 +10,21 @@ import io
 
 import pytest
 
-from hive.law.rules import CapabilityRules
+from hive.node.issuer.seals import heads_signed_by, seal_of
 from hive.node.logs import Log
-from hive.node.seals import heads_signed_by, seal_of
+from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Authored, Recalled
+from hive.protocol.config import PeerConfig
+from hive.protocol.connections.providers import name_digest
 from hive.protocol.discovery.records import provider_key
 from hive.protocol.membership.ring_messages import InterestTold
 from hive.protocol.messages import Deltas, Records
-from hive.protocol.peer_config import PeerConfig
-from hive.protocol.providers import name_digest
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.records import AgentRecord
 from hive.trust.revocation import RETIRED, make_revocation
 from hive.wire.ids import DeltaId, Inception, RecordId
-from simulations.federation import START_US
+from simulations.world.federation import START_US
 from tests.protocol.peer.peer_federation import US, found
 from tests.protocol.peer.peer_history import AT_MS, HOUR_MS, log, observer, pen, tell
 from tests.protocol.peer.peer_world import Node, World

@@ -11,9 +11,9 @@ import pytest
 
 from hive.protocol import events as ev
 from hive.protocol import refusals
+from hive.protocol.attestation.freshness_gossip import FreshnessGossip
 from hive.protocol.messages import Records, StatementsWanted, WantRevocations
 from hive.protocol.reconciliation.messages import Probe
-from hive.protocol.statements import Statements
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import FreshnessRecord
 from hive.wire.clock import SECOND_US
@@ -206,7 +206,7 @@ def test_tellers_that_withhold_an_issuer_starve_nobody(
     if is_twin:  # any news at all counts as the whole wave
         later = 15 * SECOND_US
         monkeypatch.setattr(
-            Statements,
+            FreshnessGossip,
             "_expect",
             lambda self, now, rest_us: setattr(self, "_misses_at", now.monotonic_us + later),
         )

@@ -8,14 +8,14 @@ from hive.memory.delta import Delta
 from hive.memory.log import State
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Authored, Declined
-from hive.protocol.ingress import STEPS
+from hive.protocol.ingress.checks import STEPS
 from hive.protocol.messages import Deltas
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.records import AgentRecord, SealEntry
 from hive.trust.rotation import rotate_agent
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
-from simulations.federation import FOUNDED_MS, Federation
+from simulations.world.federation import FOUNDED_MS, Federation
 from tests.protocol.peer.peer_federation import EU, found, key
 from tests.protocol.peer.peer_history import log, pen, revoked
 from tests.protocol.peer.peer_world import Node, World, three

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cli.bench.realm import Scribe, staffed
+from cli.bench.fixtures.federation import DeltaWriter, staffed
 from hive.memory.delta import Delta
 from hive.memory.log import Held, State
 from hive.memory.run import joined, parse_run_untrusted
@@ -14,7 +14,7 @@ from hive.protocol.reconciliation.parcel import Parcel
 
 def written(agent: str, count: int, together: int = 64) -> list[Delta]:
     realm, _ = staffed(2, 1)
-    return list(Scribe(realm, agent, "node-0").write(count, together))
+    return list(DeltaWriter(realm, agent, "node-0").write(count, together))
 
 
 def given(deltas: list[Delta], allowance: int = 1 << 30) -> tuple[list[int], list[Delta], Parcel]:

@@ -19,13 +19,7 @@ from hive.protocol.reconciliation.iblt import (
     peel,
     unpack_untrusted,
 )
-from hive.protocol.reconciliation.short_ids import (
-    Numbers,
-    is_among,
-    pack,
-    rows_of,
-    session_ids,
-)
+from hive.protocol.reconciliation.short_ids import Numbers, is_among, pack, rows_of, session_ids
 from hive.protocol.reconciliation.short_ids import unpack_untrusted as unpack_ids_untrusted
 
 KEY = bytes(range(16))

@@ -18,8 +18,8 @@ from hive.protocol.reconciliation.messages import (
     WantChains,
     parse_untrusted,
 )
+from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.replica import ALL_SLOTS
-from hive.protocol.reconciliation.shelves import Shelves
 from hive.protocol.reconciliation.turns import Turn
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import DeltaId, Digest
@@ -164,7 +164,7 @@ def test_one_organisation_that_never_ends_its_comparisons_leaves_windows_to_othe
 
 def test_whoever_has_many_shelves_ends_nobody_elses() -> None:
     config = ReconciliationConfig()
-    shelves = Shelves(config, bytes)
+    shelves = Offers(config, bytes)
     id, now_us = DeltaId(Digest(b"i" * 32)), MonotonicUs(0)
     shelves.lay_out(peer(1), b"s" * 8, "bell/notes", id, now_us)
     for number in range(2 * config.shelves_max):

@@ -1,0 +1,1 @@
+"""Sub-commands and helpers of `hive simulate`."""

@@ -1,0 +1,77 @@
+"""Shrinks and reports a seed that violated a guarantee."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from hive.errors import StateError
+
+from ..progress import bar
+from .options import module
+
+SHRINK_S: Final = 30
+
+shrink_option: Final = click.option(
+    "--shrink",
+    "shrink_s",
+    type=click.IntRange(min=0),
+    default=SHRINK_S,
+    show_default=True,
+    metavar="SECONDS",
+    help="Shrink the first seed that fails, for so much processor time, into a case file of this "
+    "folder; 0 never.",
+)
+
+
+def shrink_to(target: Path, case: Any, seconds: int) -> dict[str, Any]:
+    """Writes the smallest case that was found, and says what it is.
+
+    StateError: the case breaks no promise.
+    """
+    target.parent.mkdir(parents=True, exist_ok=True)
+    shrinking = module("sweeps.shrinking")
+    with bar("runs", 0) as advance:
+        shrinker = shrinking.Shrinker(case, seconds_max=seconds, on_run=lambda _: advance(1))
+        shrunk = shrinker.shrink()
+    target.write_text(shrunk.case.to_json(), encoding="utf-8")
+    return {
+        "promise": shrunk.promise,
+        "runs": shrunk.run_count,
+        "faults": [repr(fault) for fault in shrunk.case.faults],
+        "deeds": len(shrunk.case.deeds),
+        "is_whole": shrunk.is_whole,
+        "case": str(target),
+        "replay": shlex.join(["hive", "simulate", "replay", str(target)]),
+    }
+
+
+def shrink_finding(case: Any, seconds: int) -> dict[str, Any] | None:
+    """The same for a seed of a run or sweep, beside whoever asks; None where it is not wanted or
+    does not come about: what was found is told all the same."""
+    if not seconds:
+        return None
+    target = Path(f"{case.scenario.name}-{case.seed}.small.json")
+    try:
+        return shrink_to(target, case, seconds)
+    except StateError:
+        why = "it broke nothing when it was run again, so it has two histories (P14)"
+    except KeyboardInterrupt:
+        why = "interrupted"
+    except OSError as error:
+        why = f"{target}: {error.strerror}"
+    click.echo(f"seed {case.seed} was not shrunk: {why}", err=True)
+    return None
+
+
+def text_of(smallest: dict[str, Any]) -> str:
+    """What people read of a smallest case."""
+    text = [f"{smallest['promise']} still breaks with {len(smallest['faults'])} faults"]
+    text += [f"  {fault}" for fault in smallest["faults"]]
+    if not smallest["is_whole"]:
+        text.append("interrupted: the smallest so far is kept")
+    text.append(f"replay: {smallest['replay']}")
+    return "\n".join(text)

@@ -1,0 +1,152 @@
+"""`hive simulate kernel`: compiled equivalents of the state machines, for very large runs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+import click
+
+from ..command import command, group
+from ..output import FAILED
+from ..session import Session
+from .options import cell_option, expect_rows, module, rows_option, seed_option, workers_option
+
+MILLION: Final = 1_000_000
+
+Handler = TypeVar("Handler", bound=Callable[..., Any])
+
+_LOSS: Final = click.option("--loss", type=click.FloatRange(0, 1), default=0.0, show_default=True)
+_BESIDE_REAL: Final = click.option(
+    "--beside-real", is_flag=True, help="Run the real machines too and compare."
+)
+
+
+def _one_in(name: str, usual: int, what: str) -> Callable[[Handler], Handler]:
+    """An option that says of how many members one has a fault."""
+    kind = click.IntRange(min=0)
+    return click.option(name, type=kind, default=usual, show_default=True, metavar="N", help=what)
+
+
+@group("kernel", example="hive simulate kernel membership --peers 1000000")
+def kernel() -> None:
+    """Run the compiled twin of a machine, whose history equals the shipped machine's to the bit.
+
+    It needs the extra `[kernels]` and compiles for a minute or two at its first run. The exit code
+    is 1 where the histories differ, or where one outgrows what the twin covers.
+    """
+
+
+def _end(session: Session, report: Any, rows: Path | None) -> None:
+    """Says what came out, and keeps it where asked."""
+    row = report.as_row()
+    if rows is not None:
+        module("runs.rows").keep_row(rows, row)
+    session.emit(row, report.text())
+    if not report.is_equal:
+        click.get_current_context().exit(FAILED)
+
+
+@command("membership", example="hive simulate kernel membership --peers 1000000", has_home=False)
+@click.option("--peers", type=click.IntRange(min=2), default=10_000, show_default=True)
+@click.option("--seconds", type=click.IntRange(1, 1_800), default=60, show_default=True)
+@cell_option
+@_LOSS
+@_one_in("--crash-every", 125, "Of each cell one member in N crashes; 0 none.")
+@_one_in("--slow-every", 0, "One member in N stands still now and then; 0 none.")
+@_one_in("--half-connected-every", 0, "One member in N loses half of what it sends; 0 none.")
+@_one_in("--liar-every", 0, "One member in N accuses the living, one at a time; 0 none.")
+@seed_option
+@workers_option
+@_BESIDE_REAL
+@rows_option
+def membership(
+    session: Session,
+    peers: int,
+    seconds: int,
+    cell: int,
+    loss: float,
+    crash_every: int,
+    slow_every: int,
+    half_connected_every: int,
+    liar_every: int,
+    seed: int,
+    workers: int,
+    beside_real: bool,
+    rows: Path | None,
+) -> None:
+    """Run cells of the compiled twin of membership, under loss, crashes, standstills and lies.
+
+    Cells begin settled and do not talk to each other.
+    """
+    expect_rows(rows)
+    config = module("components.membership_trace").SettledConfig(
+        peer_count=peers,
+        cell_size=min(cell, peers),
+        loss_ppm=round(loss * MILLION),
+        crash_every=crash_every,
+        slow_every=slow_every,
+        half_connected_every=half_connected_every,
+        liar_every=liar_every,
+    )
+    runs = module("experiments.membership_kernel")
+    _end(session, runs.run_twin(config, seed, seconds, workers, is_beside_real=beside_real), rows)
+
+
+@command(
+    "dissemination", example="hive simulate kernel dissemination --peers 100000", has_home=False
+)
+@click.option("--peers", type=click.IntRange(min=10), default=1_000, show_default=True)
+@click.option("--deltas", type=click.IntRange(1, 246), default=40, show_default=True)
+@click.option("--authors", type=click.IntRange(min=1), default=20, show_default=True)
+@click.option(
+    "--at-once",
+    type=click.IntRange(min=1),
+    default=1,
+    show_default=True,
+    help="Deltas written at one moment.",
+)
+@click.option(
+    "--every-ms",
+    type=click.IntRange(min=1),
+    default=300,
+    show_default=True,
+    help="Between two such moments.",
+)
+@_LOSS
+@seed_option
+@_BESIDE_REAL
+@rows_option
+def dissemination(
+    session: Session,
+    peers: int,
+    deltas: int,
+    authors: int,
+    at_once: int,
+    every_ms: int,
+    loss: float,
+    seed: int,
+    beside_real: bool,
+    rows: Path | None,
+) -> None:
+    """Run a cell of the compiled twin of dissemination, and print its figures beside their goals.
+
+    The cell's views are at rest; ten deltas of the first author make the tree and are not counted.
+    `--loss` is of frames, as a full outbox drops them.
+    """
+    expect_rows(rows)
+    config = module("components.overlay").GroveConfig(
+        peer_count=peers,
+        delta_count=deltas,
+        author_count=authors,
+        at_once=at_once,
+        interval_us=1_000 * every_ms,
+        loss_ppm=round(loss * MILLION),
+    )
+    runs = module("experiments.dissemination_kernel")
+    _end(session, runs.run_trees_twin(config, seed, is_beside_real=beside_real), rows)
+
+
+for _each in (membership, dissemination):
+    kernel.add_command(_each)

@@ -1,0 +1,41 @@
+"""Options shared by the `hive simulate` commands, and lazy loading of the simulator."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+SEED_END: Final = 1 << 64
+"""Worlds take seeds of 64 bits."""
+_ROOT: Final = (__package__ or "").removesuffix("cli.simulation")
+
+
+def module(name: str) -> Any:
+    """A module of the simulations, which only these commands load."""
+    return import_module(f"{_ROOT}simulations.{name}")
+
+
+def expect_rows(path: Path | None) -> None:
+    """Before a long run: whether its row can be appended. ConfigError: it holds other things."""
+    if path is not None:
+        module("runs.rows").drop_torn_line(path)
+
+
+seed_option: Final = click.option(
+    "--seed", type=click.IntRange(0, SEED_END - 1), default=0, show_default=True
+)
+cell_option: Final = click.option(
+    "--cell", type=click.IntRange(2, 512), default=125, show_default=True
+)
+workers_option: Final = click.option(
+    "--workers", type=click.IntRange(min=1), default=2, show_default=True
+)
+rows_option: Final = click.option(
+    "--rows",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="Append the run as a line of JSON, for `report`.",
+)

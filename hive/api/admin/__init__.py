@@ -1,0 +1,1 @@
+"""Operator operations on identities: agents, invites, rotation and revocation."""

@@ -1,0 +1,136 @@
+"""Creates invites and rotates keys."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any
+
+import trio
+
+from hive.api.admin.agents import admit_own, capabilities_of
+from hive.errors import ConfigError, NotPermitted, StateError
+from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
+from hive.node import clocks
+from hive.node.home import AGENT_PREFIX, NODE
+from hive.node.identity.records import upcoming_datagram_key
+from hive.node.identity.rotation import (
+    Member,
+    begun,
+    end_former_generations,
+    member,
+    signed_by_issuer,
+)
+from hive.node.issuer.seals import heads_signed_by, seal_of
+from hive.node.node import Node
+from hive.node.placement import CELL, ZONE, require_place
+from hive.node.views import View
+from hive.trust.envelope import Signed
+from hive.trust.issuing import NodePlace
+from hive.trust.keys import SEED_BYTES, PublicKey
+from hive.trust.revocation import RETIRED, ROTATED
+from hive.trust.rotation import next_generation
+
+
+async def invite(
+    node: Node,
+    kind: str,
+    name: str,
+    region: str,
+    zone: str,
+    cell: str,
+    capabilities: Sequence[Mapping[str, Any]],
+    hours: int,
+) -> View:
+    """An invite, kept in the ledger before it is shown; an empty zone or cell binds nobody."""
+    if kind not in ("node", "agent"):
+        raise ConfigError(f"{kind!r} cannot be invited", hint="node or agent")
+    if not node.whereabouts.doors:
+        raise StateError("this node listens nowhere", hint="start it first: `hive up`")
+    region = region or node.peer.core.own.region
+    require_place(NodePlace(region, zone or ZONE, cell or CELL))
+    wanted = capabilities_of(capabilities)
+    text, ledger = node.desk.invite(
+        kind=kind,
+        name=name,
+        region=region,
+        zone=zone,
+        cell=cell,
+        capabilities=wanted,
+        addresses=node.whereabouts.doors,
+        hours=hours,
+    )
+    node.store.apply([ledger])
+    return {"invite": text, "name": name, "kind": kind, "hours": hours}
+
+
+async def rotate(node: Node, name: str, ssh_key: str = "") -> View:
+    """The committed key takes over and commits to another; then the old generation ends.
+
+    `ssh_key` names the key after the next one where the agent's keys lie in an ssh-agent.
+    """
+    key_name = NODE if name == NODE else AGENT_PREFIX + name
+    old = member(node, key_name)
+    if old is None:
+        raise StateError(f"no key {name!r} here", hint="`node`, or an agent of `hive agent list`")
+    _require_rotatable(node, name, old)
+    heads = heads_signed_by(node.store, old.record)
+    seal_of(node.store, heads)  # raises where the old key could never end
+    outside = node.signers.outside if key_name in node.signers.outside.names() else None
+    revealed = (outside or node.keyring).next_signer(key_name)
+    following = await _following(node, name, key_name, ssh_key)
+    make = partial(
+        next_generation,
+        old=old,
+        key=revealed.public,
+        next_digest=following.digest,
+        now_ms=clocks.read().wall_us // 1_000,
+        datagram_key=upcoming_datagram_key(node.keyring) if name == NODE else b"",
+    )
+    node.signers.refresh()
+    node.store.apply([begun(node.store, key_name, old.record.generation + 1)])
+    reply = await signed_by_issuer(node, old.record, revealed, make)
+    await admit_own(node, reply.records)
+    if outside:
+        outside.promote(key_name, following)
+    else:
+        node.keyring.promote(key_name)
+    node.signers.refresh()
+    if name == NODE:
+        node.take_up(reply.leaf)
+    standing = await end_former_generations(node)
+    return {
+        "name": name,
+        "key": revealed.public.octets.hex(),
+        "is_old_key_ended": key_name not in standing,
+    }
+
+
+def _require_rotatable(node: Node, name: str, old: Signed[Member]) -> None:
+    chain = node.peer.core.trust.chain_of(old.id)
+    ended = node.peer.core.trust.ended_by(chain) if chain else None
+    if ended is not None and ended.reason == RETIRED:
+        raise NotPermitted(
+            f"{name!r} was retired, for ever", hint="choose a new name: it begins anew"
+        )
+    if ended is not None and ended.reason == ROTATED:
+        raise NotPermitted(f"this key of {name!r} was rotated away", hint=ROTATED_AWAY)
+    if chain is not None and chain.issuer in revoked_issuers(node.peer.core.trust):
+        raise NotPermitted(f"the issuer of {name!r} was revoked", hint=ENROL_ANEW)
+
+
+async def _following(node: Node, name: str, key_name: str, ssh_key: str) -> PublicKey:
+    """The key after the next one: staged here, or named in the ssh-agent."""
+    outside = node.signers.outside
+    if key_name not in outside.names():
+        if ssh_key:
+            raise ConfigError(f"the key {name!r} lies in no ssh-agent", hint="leave --ssh-key out")
+        return node.keyring.stage(key_name, clocks.entropy(SEED_BYTES))
+    if not ssh_key:
+        raise ConfigError(
+            f"the keys of {name!r} lie in an ssh-agent", hint="name the one after next: --ssh-key"
+        )
+    following = (await trio.to_thread.run_sync(outside.find, ssh_key)).public
+    if following in (outside.entry(key_name).public, outside.entry(key_name).following):
+        raise ConfigError(f"{ssh_key!r} was committed to before", hint="make another key")
+    return following

@@ -1,0 +1,264 @@
+"""Revokes with the issuer's key, or proposes a revocation for several signers.
+
+The seal names the head of each of the subject's logs on this node; deltas up to there stay valid. A
+proposal is signed in a ceremony, and any node can admit the result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Final, TypeAlias, cast
+
+from hive.api.admin.agents import admit_own
+from hive.custody.signer import HeldKey
+from hive.errors import ConfigError, NotPermitted, StateError
+from hive.federation.ceremony import propose_revocation
+from hive.federation.file import issuers_of, newest, orgs_of, what_rests_under
+from hive.memory.log import Head
+from hive.node import clocks
+from hive.node.issuer.seals import all_heads, heads_signed_by, seal_of
+from hive.node.node import Node
+from hive.node.views import View
+from hive.trust.envelope import Signed, sign_record
+from hive.trust.keys import PublicKey
+from hive.trust.records import (
+    AgentRecord,
+    IssuerRecord,
+    NodeRecord,
+    OrgRecord,
+    RevocationRecord,
+    RootRecord,
+    SealEntry,
+)
+from hive.trust.revocation import make_revocation
+from hive.wire.ids import Inception, RecordId
+
+REASONS: Final = ("compromised", "retired", "forked")
+MEMBER, ISSUER, ORG = KINDS = ("member", "issuer", "org")
+KEEPERS, HOLDERS = SIGNERS = ("keepers", "holders")
+
+Ended: TypeAlias = AgentRecord | NodeRecord | IssuerRecord | OrgRecord
+
+
+# What stays good.
+
+
+def _heads_of(node: Node, subject: Ended) -> list[Head]:
+    """The logs that the end of the subject reaches: what it signed, or what rests on it."""
+    if isinstance(subject, AgentRecord | NodeRecord):
+        return heads_signed_by(node.store, subject)
+    inception = Inception(subject.inception)
+    return [head for head in all_heads(node.store) if _rests_on(node, head, inception)]
+
+
+def _rests_on(node: Node, head: Head, inception: Inception) -> bool:
+    """Whether a log's author or writer hangs below an issuer or organisation, or may do so."""
+    trust, held = node.peer.core.trust, node.store.delta(head.delta)
+    leaf = trust.chain_of(RecordId(held.delta.header.leaf)) if held else None
+    chains = (leaf, trust.node_chain(head.writer))
+    return any(chain is None or inception in (chain.issuer, chain.org) for chain in chains)
+
+
+# At once.
+
+
+async def revoke(node: Node, name: str, reason: str, *, is_dry_run: bool) -> View:
+    """Ends an agent or node of this organisation, named by name or inception."""
+    _require_reason(reason)
+    subject = _member(node, name)
+    signer, held = signer_for(node, subject)
+    seal = seal_of(node.store, _heads_of(node, subject))
+    revocation = _revocation(subject, signer.id, reason, seal)
+    shown = {**_shown(subject, revocation), "stops_here": _what_stops_here(node, subject)}
+    if is_dry_run:
+        return shown
+    signed = sign_record(revocation, held)
+    await admit_own(node, [signed.to_bytes()])
+    return {"revocation": signed.id.hex(), **shown}
+
+
+def _what_stops_here(node: Node, subject: AgentRecord | NodeRecord) -> list[str]:
+    """What this home needs the subject for."""
+    if subject.inception == node.peer.core.own.inception:
+        stops = ["writing at this node, whoever the agent"]
+        if node.desk.is_open:
+            stops.append("issuing and renewing for the organisation's other nodes, at this one")
+        return stops
+    is_own = node.settings.agent in (subject.name, subject.inception.hex())
+    return ["writing and recalling at this node, unless another agent is named"] if is_own else []
+
+
+def signer_for(
+    node: Node, subject: AgentRecord | NodeRecord
+) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], HeldKey]:
+    """Who ends a member here; raises `NotPermitted` where nobody does."""
+    found = node.desk.signer_for(subject)
+    if found is None:
+        raise node.desk.closed or NotPermitted(
+            "this node holds no valid issuer key",
+            hint="do this on the node where your organisation's issuer key lives; without one "
+            "its keepers revoke together: `hive org revoke`",
+        )
+    return found
+
+
+def _require_reason(reason: str) -> None:
+    if reason not in REASONS:
+        raise ConfigError(f"{reason!r} is no reason", hint=f"one of {', '.join(REASONS)}")
+
+
+def _revocation(
+    subject: Ended, signer: RecordId, reason: str, seal: Sequence[SealEntry]
+) -> RevocationRecord:
+    return make_revocation(
+        federation=subject.federation,  # type: ignore[arg-type]
+        org=Inception(subject.inception if isinstance(subject, OrgRecord) else subject.org),
+        signer_record=signer,
+        subject=Inception(subject.inception),
+        generation=subject.generation,
+        reason=reason,
+        at_ms=clocks.read().wall_us // 1_000,
+        seal=seal,
+    )
+
+
+def _shown(subject: Ended, revocation: RevocationRecord) -> View:
+    return {
+        "subject": subject.inception.hex(),
+        "kind": subject.LABEL,
+        "name": "" if isinstance(subject, IssuerRecord) else subject.name,
+        "generation": subject.generation,
+        "sealed_chains": len(revocation.seal),
+    }
+
+
+# Proposed.
+
+
+@dataclass(frozen=True, slots=True)
+class _Voice:
+    """Who signs a revocation: the record whose keys count, and these keys."""
+
+    record: RecordId
+    keys: tuple[PublicKey, ...]
+    threshold: int
+
+
+def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_nothing: bool) -> View:
+    """The proposal that keepers of this organisation, or holders of the root, sign by mail."""
+    _require_reason(reason)
+    if kind not in KINDS or by not in SIGNERS:
+        raise ConfigError(
+            f"{kind!r} by {by!r} cannot be revoked",
+            hint=f"{', '.join(KINDS)}; by {' or '.join(SIGNERS)}",
+        )
+    subject = _FINDERS[kind](node, name)
+    voice = _voice(node, subject, by)
+    seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject))
+    revocation = _revocation(subject, voice.record, reason, seal)
+    evidence = what_rests_under(node.peer.core.trust, [voice.record, _record_of(node, subject)])
+    return {
+        "proposal": propose_revocation(revocation, voice.keys, evidence).decode("ascii"),
+        "signatures_needed": voice.threshold,
+        **_shown(subject, revocation),
+    }
+
+
+def _member(node: Node, name: str) -> AgentRecord | NodeRecord:
+    """The newest generation of whoever bears a name or inception in this organisation."""
+    trust, org = node.peer.core.trust, node.peer.core.own.org
+    found: dict[bytes, AgentRecord | NodeRecord] = {}
+    for kind in (AgentRecord, NodeRecord):
+        for signed in trust.records_of(kind):
+            record = signed.record
+            assert isinstance(record, AgentRecord | NodeRecord)
+            if record.org != org or name not in (record.name, record.inception.hex()):
+                continue
+            before = found.get(record.inception)
+            if before is None or record.generation >= before.generation:
+                found[record.inception] = record
+    hint = "see `hive agent list` and `hive peers` for names; inceptions are hexadecimal"
+    return cast("AgentRecord | NodeRecord", _only(list(found.values()), name, hint))
+
+
+def _issuer_named(node: Node, name: str) -> IssuerRecord:
+    """An issuer of this organisation that stands: by its inception, or the only one."""
+    trust, own = node.peer.core.trust, node.peer.core.own.org
+    names = [org.record.name for org in orgs_of(trust) if org.record.inception == own]
+    standing = []
+    for issuer in newest(issuers_of(trust)):
+        chain = trust.chain_of(issuer.id)
+        if issuer.record.org == own and chain is not None and not trust.is_revoked(chain):
+            standing.append(issuer.record)
+    if name not in names:
+        standing = [record for record in standing if record.inception.hex() == name]
+    hint = f"an issuer goes by its organisation's name, {', '.join(names)}, unless it was revoked"
+    return cast("IssuerRecord", _only(standing, name, hint))
+
+
+def _org_named(node: Node, name: str) -> OrgRecord:
+    """An organisation of the federation, by name or inception."""
+    orgs = [org.record for org in newest(orgs_of(node.peer.core.trust))]
+    found = [org for org in orgs if name in (org.name, org.inception.hex())]
+    hint = f"organisations are {', '.join(org.name for org in orgs)}"
+    return cast("OrgRecord", _only(found, name, hint))
+
+
+_FINDERS: Final[dict[str, Callable[[Node, str], Ended]]] = {
+    MEMBER: _member,
+    ISSUER: _issuer_named,
+    ORG: _org_named,
+}
+
+
+def _only(found: Sequence[Ended], name: str, hint: str) -> Ended:
+    if len(found) == 1:
+        return found[0]
+    if found:
+        known = ", ".join(record.inception.hex() for record in found)
+        raise StateError(
+            f"{len(found)} identities called {name!r}", hint=f"name one by its inception: {known}"
+        )
+    raise StateError(f"nobody called {name!r} can be revoked here", hint=hint)
+
+
+def _record_of(node: Node, subject: Ended) -> RecordId:
+    """The id of the record that was found."""
+    records = node.peer.core.trust.records_of(type(subject))
+    return next(signed.id for signed in records if signed.record == subject)
+
+
+def _voice(node: Node, subject: Ended, by: str) -> _Voice:
+    if by == HOLDERS:
+        return _holders(node, subject)
+    trust, own = node.peer.core.trust, node.peer.core.own.org
+    if own not in (subject.inception, getattr(subject, "org", b"")):
+        raise NotPermitted(
+            "your organisation's keepers end only what is theirs",
+            hint="another organisation is ended by the root's holders: `--by holders`",
+        )
+    org = next(org for org in newest(orgs_of(trust)) if org.record.inception == own)
+    _require_living(org)
+    return _Voice(org.id, org.record.keys, org.record.threshold)
+
+
+def _holders(node: Node, subject: Ended) -> _Voice:
+    root = node.peer.core.trust.root
+    if root is None or not isinstance(subject, OrgRecord):
+        raise NotPermitted(
+            "the root's holders end whole organisations only",
+            hint="an organisation's keepers end what is theirs: `--by keepers`",
+        )
+    _require_living(root)
+    keys = tuple(entry.key for entry in root.record.keys)
+    return _Voice(root.id, keys, root.record.threshold)
+
+
+def _require_living(signer: Signed[OrgRecord] | Signed[RootRecord]) -> None:
+    """A revocation is dated within the life of the record whose keys sign it."""
+    if clocks.read().wall_us // 1_000 > signer.record.not_after_ms:
+        raise StateError(
+            f"the {signer.record.LABEL} record of {signer.record.name} ended",
+            hint="renew it first: `hive org propose --renew`, or `hive found renew` for a root",
+        )

@@ -1,0 +1,149 @@
+"""Exports deltas with their proofs as evidence bundles, in parts of bounded size."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+import trio
+
+from hive.errors import ConfigError, StateError
+from hive.memory.bundle import (
+    DELTA_COUNT_MAX,
+    FILE_BYTES_MAX,
+    cited_records,
+    needed_records,
+    parse_bundle_untrusted,
+    write_bundle,
+)
+from hive.memory.delta import Delta
+from hive.memory.log import Held, State
+from hive.node.node import Node
+from hive.node.views import View, as_of_now
+from hive.protocol.ports import StoreReader
+from hive.wire.ids import DeltaId
+
+PAGE_COUNT: Final = 128
+"""Deltas of a log that are read at once, and stay together."""
+BYTES_MAX: Final = FILE_BYTES_MAX // 2
+"""Of the deltas in one part: the records that they rest on want room too."""
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """Some of a namespace, log by log.
+
+    `following` is where the next part begins, "" behind the last one. `damaged_count` is how many
+    are left out because the disk changed them, `forgets` what took back some of them.
+    """
+
+    held: tuple[Held, ...]
+    following: str
+    damaged_count: int
+    forgets: tuple[Held, ...] = ()
+
+
+def part_of(reader: StoreReader, namespace: str, place: str = "") -> Part:
+    """What fits into one bundle from a place on; "" is the beginning.
+
+    Raises `ConfigError` for what is no place.
+    """
+    chain, first = _parsed(place)
+    found: list[Held] = []
+    forgets: list[Held] = []
+    bytes_count = damaged_count = 0
+    for head in (head for head in reader.heads(namespace) if head.chain >= chain):
+        for at in range(first if head.chain == chain else 1, head.sequence + 1, PAGE_COUNT):
+            page = reader.chain_slice(head.chain, at, PAGE_COUNT)
+            beside = forgets_of(reader, page)
+            bytes_count += sum(len(held.delta.to_bytes()) for held in (*page, *beside))
+            count = sum(map(len, (found, forgets, page, beside)))
+            if count > DELTA_COUNT_MAX or bytes_count > BYTES_MAX:
+                place = f"{head.chain.hex()}:{at}"
+                return Part(tuple(found), place, damaged_count, tuple(forgets))
+            found += page
+            forgets += beside
+            damaged_count += min(PAGE_COUNT, head.sequence + 1 - at) - len(page)
+    return Part(tuple(found), "", damaged_count, tuple(forgets))
+
+
+def forgets_of(reader: StoreReader, named: Sequence[Held]) -> list[Held]:
+    """What took these back, one forget for each that was forgotten: without it nobody who reads a
+    bundle could tell an erased text from one that somebody left out."""
+    found: dict[DeltaId, Held] = {}
+    for target in (each.delta for each in named if each.state is State.FORGOTTEN):
+        binding = (each for each in reader.forgets_of(target.id) if each.binds(target.header))
+        kept = (reader.delta(each.forgetting) for each in binding)
+        forget = next((each for each in kept if each is not None and each.delta.body), None)
+        if forget is not None:
+            found[forget.delta.id] = forget
+    return list(found.values())
+
+
+def _parsed(place: str) -> tuple[bytes, int]:
+    chain, _, first = place.partition(":")
+    try:
+        return bytes.fromhex(chain), max(1, int(first or 1))
+    except ValueError:
+        raise ConfigError(f"{place!r} is no place", hint="give `next` of the part before") from None
+
+
+async def export(node: Node, named: Sequence[Held], namespace: str | None, place: str) -> View:
+    """A bundle of the deltas named and of a part of a namespace, and where its next part begins.
+
+    What takes time is done beside the event loop.
+    """
+    part = Part((), "", 0)
+    if namespace is not None:
+        read = partial(part_of, node.store, namespace, place)
+        part = await trio.to_thread.run_sync(read)
+    once = {each.delta.id: each for each in (*named, *part.held)}
+    below = _below(node.store, namespace)
+    if not once:
+        holding = f", such as {below[0]}" if below else ""
+        raise StateError(
+            "nothing to export", hint=f"name ids, or a namespace that holds some{holding}"
+        )
+    expiry = node.peer.stores.expiry
+    whole = (*once.values(), *part.forgets, *forgets_of(node.store, named))
+    made = await _bundle(node, [as_of_now(expiry, each).delta for each in whole])
+    return {
+        "bundle": base64.b64encode(made).decode("ascii"),
+        "count": len(once),
+        "damaged": part.damaged_count,
+        "next": part.following,
+        "below": below,
+        "residency": {
+            held.delta.header.namespace: list(held.delta.header.residency)
+            for held in whole
+            if held.delta.header.residency
+        },
+    }
+
+
+def _below(reader: StoreReader, namespace: str | None) -> list[str]:
+    """The namespaces below one: they may be meant for others, and are exported by their names."""
+    if namespace is None:
+        return []
+    return [name for name in reader.namespaces() if name.startswith(f"{namespace}/")]
+
+
+async def _bundle(node: Node, deltas: Sequence[Delta]) -> bytes:
+    """The evidence for some deltas: every record their chains rest on, and what concerns them."""
+    chains = {delta.header.chain for delta in deltas}
+    forks = [proof for proof in node.peer.core.quarantine.proofs() if proof.chain in chains]
+    cited = await trio.to_thread.run_sync(cited_records, deltas, forks)
+    needed = needed_records(node.peer.core.trust, cited, node.store.record)
+    return await trio.to_thread.run_sync(write_bundle, needed, deltas, forks)
+
+
+def opened(untrusted: bytes) -> tuple[tuple[bytes, ...], dict[DeltaId, bytes]]:
+    """The records and delta envelopes of a bundle, still to be judged."""
+    found = parse_bundle_untrusted(untrusted)
+    return (
+        tuple(signed.to_bytes() for signed in found.records),
+        {delta.id: delta.to_bytes() for delta in found.deltas},
+    )

@@ -1,0 +1,1 @@
+"""Offline ceremonies that found, extend and renew a federation by exchanging files."""

@@ -1,0 +1,301 @@
+"""Renews a node's records at half their lifetime, or late if they have expired.
+
+A node with the issuer key renews locally; others ask their organisation's nodes.
+
+If one keyring holds the only root, organisation and issuer keys, as on a laptop, those records are
+renewed too. Each new root reveals the key that the previous one committed to. Two keys alternate,
+so a key backup stays usable, and the switch is completed later if a crash interrupts it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final, TypeVar, cast
+
+import trio
+
+from hive.custody.file import FileKeyring
+from hive.custody.signer import CustodyUnavailable, MissingKey, Signer
+from hive.federation.file import issuers_of, newest, orgs_of
+from hive.federation.renewal import ending
+from hive.node import clocks
+from hive.node.home import AGENT_PREFIX, ISSUER, ORG, ROOT, software_key
+from hive.node.identity.records import agent_renewal, agent_search, is_deaf, is_due, node_renewal
+from hive.node.issuer.messages import RenewalLetter
+from hive.node.signers import Signers
+from hive.protocol.core import Core
+from hive.trust.checks import has_begun
+from hive.trust.envelope import Signed, sign_record
+from hive.trust.issuing import renew_issuer
+from hive.trust.keys import SEED_BYTES, PublicKey
+from hive.trust.records import (
+    DAY_MS,
+    ISSUER_LIFE_MS,
+    ORG_LIFE_MS,
+    ROOT_LIFE_MS,
+    AgentRecord,
+    IssuerRecord,
+    NodeRecord,
+    OrgRecord,
+    RootKey,
+    RootRecord,
+)
+from hive.trust.roots import next_root
+from hive.trust.rotation import renew_org
+from hive.wire.ids import Inception, RecordId
+from hive.wire.schema import Record
+
+RIVAL_COUNT_MAX: Final = 4_096
+"""Dates that are tried, a millisecond apart; each clock that was ahead before doubles the tries."""
+
+T = TypeVar("T", OrgRecord, IssuerRecord)
+
+
+class SoloRenewal:
+    """What a node rests on, renewed where its own keyring can."""
+
+    def __init__(self, core: Core, keyring: FileKeyring) -> None:
+        self._core = core
+        self._keyring = keyring
+
+    def renewed(self, now_ms: int) -> list[bytes]:
+        """The records that are due, those they rest on first; the store is still to admit them."""
+        root = self._core.trust.root
+        if root is None:
+            return []
+        orgs = [
+            org
+            for org in newest(orgs_of(self._core.trust), now_ms)
+            if org.record.inception == self._core.own.org
+        ]
+        is_ahead = not has_begun(root.record, now_ms)
+        is_ahead = is_ahead and any(has_begun(org.record, now_ms) for org in orgs)
+        roots = self._root(root, now_ms, is_ahead=is_ahead)
+        made: list[Signed[OrgRecord]] = []
+        for org in orgs:
+            made += self._org(roots[-1] if roots else root, org, now_ms)
+        issuers: list[Signed[IssuerRecord]] = []
+        for org in (made or orgs)[-1:]:
+            issuers += self._issuer(org, now_ms)
+        return [
+            *(signed.to_bytes() for signed in roots),
+            *(signed.to_bytes() for signed in made),
+            *(signed.to_bytes() for signed in issuers),
+        ]
+
+    # Root.
+
+    def _root(
+        self, root: Signed[RootRecord], now_ms: int, *, is_ahead: bool
+    ) -> list[Signed[RootRecord]]:
+        """R(k+1) where this keyring alone may make it and half of R(k)'s life is over.
+
+        At once where a clock that was ahead dated R(k) later than what lives under the one before.
+        """
+        if not self._is_ours(root.record):
+            return []
+        own, revealed = root.record.keys[0], self._keyring.next_signer(ROOT)
+        if own.key == revealed.public:
+            self._stage_present()
+            self._keyring.promote(ROOT)
+            revealed = self._keyring.next_signer(ROOT)
+        if revealed.public.digest not in root.record.next_digests:
+            return []  # lost: what the root signs is renewed as long as it lives
+        if not is_ahead and not _is_due(root.record, root.record.not_after_ms, now_ms):
+            return []
+        rival = self._rival_of(root, now_ms) if is_ahead else None
+        if rival is not None:
+            return [rival]
+        following = self._stage_present()
+        successor = next_root(
+            root,
+            keys=(RootKey(own.holder, revealed.public),),
+            threshold=1,
+            next_digests=(following.digest,),
+            next_threshold=1,
+            not_before_ms=now_ms,
+        )
+        return [sign_record(successor, self._keyring.signer(ROOT), revealed)]
+
+    def _rival_of(self, root: Signed[RootRecord], now_ms: int) -> Signed[RootRecord] | None:
+        """The first root from ahead once more, dated now: of two with one number the smaller id
+        reigns, so that nobody need take in the other, whose time has not come."""
+        before = self._core.trust.signed(RecordId(root.record.previous))
+        while before is not None and not has_begun(before.record, now_ms):
+            root = cast("Signed[RootRecord]", before)
+            before = self._core.trust.signed(RecordId(root.record.previous))
+        held = (self._keyring.signer(ROOT), self._keyring.next_signer(ROOT))
+        wanted = [root.record.keys[0].key, *(each.key for each in _keys_of(before))]
+        if before is None or not all(key in [each.public for each in held] for key in wanted):
+            return None
+        for earlier_ms in range(RIVAL_COUNT_MAX):
+            at_ms = now_ms - earlier_ms
+            end_ms = at_ms + ROOT_LIFE_MS
+            record = replace(root.record, not_before_ms=at_ms, not_after_ms=end_ms)
+            if record.id_of(record.to_body()) < root.id:
+                return sign_record(record, *held)
+        return None
+
+    def _stage_present(self) -> PublicKey:
+        """The key that signs now will follow the next one."""
+        return self._keyring.stage(ROOT, software_key(self._keyring.signer(ROOT)).seed)
+
+    def _is_ours(self, root: RootRecord) -> bool:
+        """Whether the root has one key and this keyring holds it."""
+        if ROOT not in self._keyring.names() or len(root.keys) > 1 or root.next_threshold > 1:
+            return False
+        held = (self._keyring.signer(ROOT), self._keyring.next_signer(ROOT))
+        return any(root.keys[0].key == each.public for each in held)
+
+    # What the root signs, and what that signs.
+
+    def _org(
+        self, root: Signed[RootRecord], org: Signed[OrgRecord], now_ms: int
+    ) -> list[Signed[OrgRecord]]:
+        end_ms = min(now_ms + ORG_LIFE_MS, root.record.not_after_ms)
+        if not self._is_ours(root.record) or not self._is_worthwhile(org, end_ms, now_ms):
+            return []
+        held = (self._keyring.signer(ROOT), self._keyring.next_signer(ROOT))
+        signer = next(each for each in held if each.public == root.record.keys[0].key)
+        return [sign_record(renew_org(root, org, not_before_ms=now_ms), signer)]
+
+    def _issuer(self, org: Signed[OrgRecord], now_ms: int) -> list[Signed[IssuerRecord]]:
+        names = self._keyring.names()
+        if ISSUER not in names or ORG not in names or org.record.threshold > 1:
+            return []
+        own, signer = self._keyring.signer(ISSUER).public, self._keyring.signer(ORG)
+        end_ms = min(now_ms + ISSUER_LIFE_MS, org.record.not_after_ms)
+        return [
+            renew_issuer(org, (signer,), each, not_before_ms=now_ms)
+            for each in newest(issuers_of(self._core.trust), now_ms)
+            if each.record.key == own
+            and signer.public in org.record.keys
+            and self._is_worthwhile(each, end_ms, now_ms)
+        ]
+
+    def _is_worthwhile(self, signed: Signed[T], end_ms: int, now_ms: int) -> bool:
+        """Whether it is due, by the end of all it rests on, and would live longer than it does."""
+        chain = self._core.trust.chain_of(signed.id)
+        ends_ms = chain.not_after_ms if chain else now_ms
+        return end_ms > ends_ms and _is_due(signed.record, ends_ms, now_ms)
+
+
+def _keys_of(root: Signed[Record] | None) -> tuple[RootKey, ...]:
+    return root.record.keys if root is not None and isinstance(root.record, RootRecord) else ()
+
+
+def _is_due(record: RootRecord | OrgRecord | IssuerRecord, ends_ms: int, now_ms: int) -> bool:
+    return now_ms >= (record.not_before_ms + ends_ms) // 2
+
+
+CHECK_INTERVAL_S: Final = 60
+
+
+class RecordRenewal:
+    """Looks at this node's own records and has them renewed."""
+
+    def __init__(self, core: Core, signers: Signers, keyring: FileKeyring) -> None:
+        self._core = core
+        self._signers = signers
+        self._keyring = keyring
+        self._household = SoloRenewal(core, keyring)
+        self._warned_on = 0
+
+    async def due_letters(self, *, is_leaf_missing: bool = False) -> list[RenewalLetter]:
+        """What must be renewed now, the node first; also a node whose TLS leaf is lost."""
+        now_ms = clocks.read().wall_us // 1_000
+        letters = []
+        own = self._core.trust.signed(self._core.own.record)
+        if (
+            own is not None
+            and isinstance(own.record, NodeRecord)
+            and (
+                is_leaf_missing
+                or is_due(own.record, now_ms)
+                or is_deaf(self._keyring, own.record)
+                or self._is_outlived(own)
+            )
+        ):
+            letters.append(node_renewal(self._keyring, own.id))
+        for name, signed in self.agents().items():
+            if is_due(signed.record, now_ms) or self._is_outlived(signed):
+                letters += await self._signed(name, partial(agent_renewal, record=signed.id))
+        return letters
+
+    async def searches(self) -> list[RenewalLetter]:
+        """Letters that ask for agents whose keys were brought here without their records."""
+        known = self.agents()
+        absent = [name for name in self._signers.publics(AGENT_PREFIX) if name not in known]
+        return [letter for name in absent for letter in await self._signed(name, agent_search)]
+
+    async def _signed(
+        self, name: str, make: Callable[[Signer], RenewalLetter]
+    ) -> list[RenewalLetter]:
+        """An agent's letter; none where its custodian does not answer: later is soon enough."""
+        try:
+            return [await trio.to_thread.run_sync(make, self._signers.named(AGENT_PREFIX + name))]
+        except (CustodyUnavailable, MissingKey):
+            return []
+
+    def _is_outlived(self, signed: Signed[Any]) -> bool:
+        """Whether what it rests on ends before it does, while a newer record of that lives on."""
+        chain = self._core.trust.chain_of(signed.id)
+        if chain is None or chain.not_after_ms >= signed.record.not_after_ms:
+            return False
+        issuers = self._core.trust.records_of(IssuerRecord)
+        chains = [self._core.trust.chain_of(issuer.id) for issuer in issuers]
+        ends_ms = [each.not_after_ms for each in chains if each and each.issuer == chain.issuer]
+        parent = self._core.trust.signed(chain.record_ids[-2])
+        if parent is not None and isinstance(parent.record, NodeRecord):
+            newest = self._core.trust.node_chain(Inception(parent.record.inception))
+            ends_ms = [newest.not_after_ms] if newest else []
+        return max(ends_ms, default=0) > chain.not_after_ms
+
+    def agents(self) -> dict[str, Signed[AgentRecord]]:
+        """The newest record of every agent whose key this node can sign with."""
+        found: dict[str, Signed[AgentRecord]] = {}
+        for name, key in self._signers.publics(AGENT_PREFIX).items():
+            newest = self._newest_agent(key)
+            if newest is not None:
+                found[name] = newest
+        return found
+
+    def _newest_agent(self, key: PublicKey) -> Signed[AgentRecord] | None:
+        now_ms = clocks.read().wall_us // 1_000
+        found = [
+            (self._core.trust.precedence(signed, now_ms), order, signed)
+            for order, signed in enumerate(self._core.trust.bearers_of(key))
+            if isinstance(signed.record, AgentRecord)
+        ]
+        return cast("Signed[AgentRecord]", max(found)[2]) if found else None
+
+    def finish_rotations(self) -> None:
+        """Takes up the agents' new generations that were granted before a process here stopped.
+
+        While a node runs a rotation does this itself. Keys outside wait for it to be said again.
+        """
+        held = self._keyring.names()
+        for name in self._signers.publics(AGENT_PREFIX):
+            key_name = AGENT_PREFIX + name
+            if key_name not in held:
+                continue
+            upcoming = self._newest_agent(self._keyring.next_signer(key_name).public)
+            if upcoming is not None and upcoming.record.generation:
+                self._keyring.stage(key_name, clocks.entropy(SEED_BYTES))
+                self._keyring.promote(key_name)
+        self._signers.refresh()
+
+    def renew_household(self) -> list[bytes]:
+        """New root, org and issuer records where this keyring alone may make them, once due."""
+        return self._household.renewed(clocks.read().wall_us // 1_000)
+
+    def warnings(self) -> list[tuple[str, int]]:
+        """What people have to renew, by its kind, and in how many days it ends; once a day."""
+        now_ms = clocks.read().wall_us // 1_000
+        if now_ms // DAY_MS == self._warned_on:
+            return []
+        self._warned_on = now_ms // DAY_MS
+        found = ending(self._core.trust, self._core.own.record, now_ms)
+        return [(record.LABEL, (end_ms - now_ms) // DAY_MS) for record, end_ms in found]

@@ -1,0 +1,119 @@
+"""Gives a copied or restored store a new node identity before it writes.
+
+Sharing an identity with the original would fork its logs, so the copy asks its issuer for a record
+under fresh keys. Until then it is read-only and offline. After a crash it asks again.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final, Protocol
+
+import trio
+
+from hive.custody.file import FileKeyring
+from hive.custody.keyfile import write_private
+from hive.errors import HiveError, NotPermitted, TransportError
+from hive.node import clocks
+from hive.node.home import NODE, Home
+from hive.node.identity.records import FreshKeys, rebirth, settled_here, upcoming_datagram_key
+from hive.node.identity.rotation import NOTHING_BEGUN, Rotating, member, signed_by_issuer
+from hive.node.issuer.client import ask_for_renewal
+from hive.node.issuer.messages import RenewalLetter, RenewalReply
+from hive.node.issuer.service import NO_INVITES
+from hive.trust.envelope import parse_untrusted
+from hive.trust.rotation import next_generation
+
+RETRY_S: Final = 5
+DEADLINE_S: Final = 5
+
+
+class Copy(Rotating, Protocol):
+    """What of a node matters here."""
+
+    home: Home
+    keyring: FileKeyring
+    stop: trio.Event
+    is_reborn: bool
+
+
+async def be_reborn(node: Copy, *, is_online: bool) -> bool:
+    """Asks for the new identity and takes it up; the node must be opened anew then."""
+    if not await _holds_its_record(node, is_online=is_online):
+        return False
+    fresh = FreshKeys.draw()
+    letter = rebirth(node.keyring, node.peer.core.own.record, fresh)
+    reply = await _granted(node, letter, is_online=is_online)
+    if reply is None or not reply.records:
+        return False
+    await node.admit(reply.records)
+    made = parse_untrusted(reply.records[-1])
+    if getattr(made.record, "key", None) != fresh.node.public:
+        node.log.write("warning", "rebirth_refused", reason="the answer is for another key")
+        return False
+    if node.peer.core.trust.signed(made.id) is None:
+        node.log.write("warning", "rebirth_refused", reason="the new record does not verify")
+        return False
+    fresh.replace_those_of(node.keyring)
+    if reply.leaf:
+        write_private(node.home.leaf, reply.leaf)
+    node.store.apply([*settled_here(node.home), NO_INVITES, NOTHING_BEGUN])
+    node.log.write("warning", "new_identity", reason="the store is a copy or was restored")
+    return True
+
+
+async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
+    """Whether the record of this node's key is here; brought, or made again, where the store was
+    put back and is older than the key's rotation."""
+    old, held = member(node, NODE), node.keyring.signer(NODE)
+    if old is None or old.record.key == held.public:
+        return True
+    if not is_online and not node.desk.is_open:
+        return False
+    make = partial(
+        next_generation,
+        old=old,
+        key=held.public,
+        next_digest=node.keyring.next_signer(NODE).public.digest,
+        now_ms=clocks.read().wall_us // 1_000,
+        datagram_key=upcoming_datagram_key(node.keyring),
+    )
+    try:
+        reply = await signed_by_issuer(node, old.record, held, make)
+    except (NotPermitted, TransportError) as error:
+        node.log.write("warning", "rebirth_unanswered", reason=str(error))
+        return False
+    await node.admit(reply.records)
+    return node.peer.core.own.key == held.public
+
+
+async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> RenewalReply | None:
+    """What the own desk or one of the organisation's nodes says; None where nobody grants."""
+    heard = ["this process does not go online; run `hive up`"]
+    if node.desk.is_open:
+        reply, _ = node.desk.renew(letter)
+        if not reply.refusal:
+            return reply
+        heard = [reply.refusal]
+    elif is_online:
+        granted, errors = await ask_for_renewal(
+            node.kin_addresses(), letter, node.admits, DEADLINE_S
+        )
+        if granted is not None:
+            return granted
+        heard = [str(error) for error in errors]
+    node.log.write("warning", "rebirth_unanswered", reason=heard)
+    return None
+
+
+async def await_rebirth(node: Copy) -> None:
+    """Asks again and again; when it is granted the node stops, to be opened anew."""
+    while True:
+        await trio.sleep(RETRY_S)
+        try:
+            node.is_reborn = await be_reborn(node, is_online=True)
+        except HiveError as error:
+            node.log.write("error", "rebirth_failed", reason=str(error), hint=error.hint)
+        if node.is_reborn:
+            node.stop.set()
+            return

@@ -1,0 +1,181 @@
+"""Rotates the keys of this node and its agents to their pre-committed successors.
+
+The issuer countersigns two records: first the new generation, then the revocation that seals the
+old one. An interruption between them loses nothing, and each renewal pass retries the second.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Final, Protocol, TypeAlias, cast
+
+import trio
+
+from hive.custody.signer import CustodyUnavailable, Signer
+from hive.errors import HiveError, NotPermitted, StateError, TransportError
+from hive.federation.file import issuers_of, newest
+from hive.node import clocks
+from hive.node.home import AGENT_PREFIX, NODE
+from hive.node.identity.renewal import RecordRenewal
+from hive.node.identity.sessions import Sessions
+from hive.node.issuer.client import ask_for_renewal, ungranted
+from hive.node.issuer.cosigning import end_of
+from hive.node.issuer.messages import RenewalReply, RotationLetter
+from hive.node.issuer.seals import heads_signed_by, seal_of
+from hive.node.issuer.service import IssuerService
+from hive.node.logs import Log
+from hive.node.runtime.driver import Driver
+from hive.node.signers import Signers
+from hive.protocol.peer import Peer
+from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.store.lmdb.store import LmdbStore
+from hive.trust.envelope import Signed, sign_record
+from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
+from hive.trust.rotation import end_of_former
+from hive.wire.ids import Inception, RecordId
+
+ROTATED_META: Final = "rotated"
+NOTHING_BEGUN: Final = PutMeta(ROTATED_META, b"")
+"""For a copy: it may lack logs that the former key signed, and its seal would cut them."""
+
+Member: TypeAlias = NodeRecord | AgentRecord
+
+
+class Rotating(Protocol):
+    """What of a node matters here."""
+
+    peer: Peer
+    store: LmdbStore
+    desk: IssuerService
+    driver: Driver
+    signers: Signers
+    sessions: Sessions
+    upkeep: RecordRenewal
+    log: Log
+
+    def kin_addresses(self) -> list[str]:
+        """Where nodes of this organisation answer streams."""
+
+    async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]:
+        """Takes records through the peer's door."""
+
+    async def admits(self, envelopes: Sequence[bytes]) -> bool:
+        """The same, of a chain of records; whether the last of them is good."""
+
+
+async def signed_by_issuer(
+    node: Rotating,
+    subject: Member,
+    key: Signer,
+    make: Callable[[RecordId], Member | RevocationRecord],
+) -> RenewalReply:
+    """What `make` gives for an issuer's record, signed by that issuer and by the revealed key.
+
+    Raises `NotPermitted` where it is refused, `TransportError` where no issuer is reached.
+    """
+    here = node.desk.signer_for(subject)
+    if here is not None:
+        record = make(here[0].id)
+        signers = (here[1],) if isinstance(record, RevocationRecord) else (here[1], key)
+        signed = await trio.to_thread.run_sync(sign_record, record, *signers)
+        return RenewalReply((signed.to_bytes(),), b"", "")
+    heard: list[HiveError] = [node.desk.closed] if node.desk.closed else []
+    for issuer in _living_issuers(node):
+        record = make(issuer)
+        letter = await trio.to_thread.run_sync(_letter, record, key)
+        ended = subject if isinstance(record, RevocationRecord) else None
+        admits = partial(_admits, node, ended)
+        reply, errors = await ask_for_renewal(node.kin_addresses(), letter, admits)
+        if reply is not None:
+            return reply
+        heard += errors
+    raise ungranted("the issuer did not sign", heard)
+
+
+async def _admits(node: Rotating, ended: Member | None, envelopes: Sequence[bytes]) -> bool:
+    """Whether records are good, and end the generation before `ended`, where that is the wish:
+    whoever answers may say any revocation."""
+    is_good = await node.admits(envelopes)
+    return is_good and (ended is None or end_of(node.peer.core.trust, ended) is not None)
+
+
+def _letter(record: Member | RevocationRecord, key: Signer) -> RotationLetter:
+    body = record.to_body()
+    return RotationLetter(key.public, body, key.sign(record.LABEL, record.id_of(body)))
+
+
+def _living_issuers(node: Rotating) -> list[RecordId]:
+    """The newest records of this organisation's issuers that may sign now."""
+    core, now = node.peer.core, clocks.read()
+    found = [each for each in newest(issuers_of(core.trust)) if each.record.org == core.own.org]
+    return [each.id for each in found if core.live_chain(each.id, now) is not None]
+
+
+def member(node: Rotating, key_name: str) -> Signed[Member] | None:
+    """The newest record of this node, or of an agent whose key lies here."""
+    if key_name != NODE:
+        found = node.upkeep.agents().get(key_name.removeprefix(AGENT_PREFIX))
+        return cast("Signed[Member] | None", found)
+    own = node.peer.core.trust.signed(node.peer.core.own.record)
+    return cast("Signed[Member] | None", own)
+
+
+# The end of the former generation.
+
+
+def begun(reader: StoreReader, name: str, generation: int) -> PutMeta:
+    """Remembers, until it is done, that what stands before a key's new generation is to end.
+
+    Nobody else may end it: another store may lack some of its logs, and a seal would cut them.
+    """
+    return _kept({**_begun(reader), name: generation})
+
+
+def _kept(waiting: Mapping[str, int]) -> PutMeta:
+    lines = [f"{name} {generation}" for name, generation in waiting.items()]
+    return PutMeta(ROTATED_META, "\n".join(lines).encode())
+
+
+def _begun(reader: StoreReader) -> dict[str, int]:
+    return noted(reader, ROTATED_META, _parse_begun) or {}
+
+
+def _parse_begun(note: bytes) -> dict[str, int]:
+    lines = note.decode().splitlines()
+    return {name: int(generation) for name, generation in map(str.split, lines)}
+
+
+async def end_former_generations(node: Rotating) -> tuple[str, ...]:
+    """Ends what was replaced here and still stands; the names of the keys where it could not."""
+    ended = [each for each in _begun(node.store).items() if await _is_ended(node, *each)]
+    if ended:
+        standing = (each for each in _begun(node.store).items() if each not in ended)
+        node.store.apply([_kept(dict(standing))])
+    return tuple(_begun(node.store))
+
+
+async def _is_ended(node: Rotating, name: str, generation: int) -> bool:
+    new, trust = member(node, name), node.peer.core.trust
+    if new is None or new.record.generation < generation:
+        return False  # it is being taken up, or was not granted
+    if end_of(trust, new.record) is not None:
+        return True
+    try:
+        await _end_former(node, name, new)
+    except (StateError, NotPermitted, TransportError, CustodyUnavailable) as error:
+        node.log.write("warning", "former_key_stands", key=name, reason=str(error))
+    return end_of(trust, new.record) is not None
+
+
+async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> None:
+    """Seals the former generation behind its last write: from now on only the new one signs."""
+    if Inception(new.record.inception) in node.peer.recordkeeping.sessions:
+        agent = cast("Signed[AgentRecord]", new)
+        await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)
+    await node.driver.settled()
+    seal = seal_of(node.store, heads_signed_by(node.store, new.record))
+    now_ms = clocks.read().wall_us // 1_000
+    make = partial(end_of_former, new=new.record, seal=seal, now_ms=now_ms)
+    reply = await signed_by_issuer(node, new.record, node.signers.named(name), make)
+    await node.admit(reply.records)

@@ -1,0 +1,89 @@
+"""Session keys: software keys, valid for up to an hour, that sign for a slow agent key.
+
+The agent's key signs only the session record. A session is renewed at half its lifetime under a new
+key, and the old one signs until the new one is admitted. If renewal fails, the session is used
+until it expires, and then the agent's key is asked for each delta.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
+
+import trio
+
+from hive.custody.file import FileKeyring
+from hive.custody.signer import CustodyUnavailable
+from hive.errors import StateError
+from hive.node import clocks
+from hive.node.home import AGENT_PREFIX, SESSION_PREFIX, make_pair
+from hive.node.logs import Log
+from hive.node.signers import Signers
+from hive.protocol.attestation.record_sync import RecordSync
+from hive.protocol.core import Core
+from hive.trust.envelope import Signed
+from hive.trust.issuing import issue_session
+from hive.trust.keys import SEED_BYTES
+from hive.trust.records import AgentRecord, SessionRecord
+from hive.wire.ids import Inception
+
+
+class Sessions:
+    """The session keys of a node's agents."""
+
+    def __init__(
+        self,
+        core: Core,
+        kept: RecordSync,
+        signers: Signers,
+        keyring: FileKeyring,
+        admits: Callable[[Sequence[bytes]], Awaitable[bool]],
+        log: Log,
+    ) -> None:
+        """`admits` takes records through the peer's door, and says whether the last is good."""
+        self._core = core
+        self._kept = kept
+        self._signers = signers
+        self._keyring = keyring
+        self._admits = admits
+        self._log = log
+
+    async def open(self, name: str, agent: Signed[AgentRecord]) -> Signed[SessionRecord]:
+        """A new session in the place of the last; raises `StateError` where it is refused."""
+        key_name, parent = SESSION_PREFIX + name, self._signers.named(AGENT_PREFIX + name)
+        if key_name not in self._keyring.names():
+            make_pair(self._keyring, key_name)
+            self._signers.refresh()
+        make = partial(
+            issue_session,
+            agent,
+            parent,
+            key=self._keyring.next_signer(key_name).public,
+            not_before_ms=clocks.read().wall_us // 1_000,
+        )
+        made = await trio.to_thread.run_sync(make)
+        if not await self._admits([made.to_bytes()]):
+            raise StateError(f"a session of {name!r} was refused", hint="see `hive doctor`")
+        if self._keyring.next_signer(key_name).public == made.record.key:
+            self._keyring.stage(key_name, clocks.entropy(SEED_BYTES))
+            self._keyring.promote(key_name)
+            self._signers.refresh()
+        return made
+
+    async def renew(self, agents: Mapping[str, Signed[AgentRecord]]) -> None:
+        """New sessions for agents with keys outside whose last one is half over."""
+        for name, agent in agents.items():
+            if AGENT_PREFIX + name not in self._signers.outside.names() or not self._is_due(agent):
+                continue
+            try:
+                await self.open(name, agent)
+            except (CustodyUnavailable, StateError) as error:
+                self._log.write("warning", "session_not_renewed", agent=name, reason=str(error))
+
+    def _is_due(self, agent: Signed[AgentRecord]) -> bool:
+        now = clocks.read()
+        if self._core.live_chain(agent.id, now) is None:
+            return False
+        last = self._kept.sessions.get(Inception(agent.record.inception))
+        chain = self._core.live_chain(last, now) if last else None
+        return chain is None or now.wall_us // 1_000 * 2 >= chain.not_before_ms + chain.not_after_ms

@@ -1,0 +1,1 @@
+"""The issuer service, which enrols and renews nodes and agents, and its client."""

@@ -1,0 +1,52 @@
+"""Keeps an agent's records under one signer for as long as that signer is valid.
+
+A node can revoke only what it signed, so a record from a second signer would let a stolen key
+outlive the revocation.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hive.errors import NotPermitted
+from hive.federation.file import issuers_of
+from hive.node.signers import Signers
+from hive.trust.envelope import Signed
+from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
+from hive.trust.state import TrustState
+from hive.wire.ids import Inception, RecordId
+
+LEAVING_MS: Final = 3_600_000
+"""A node is renewed at half its life: one that has so little left is gone, and its agents stay."""
+
+
+def require_same_parent(
+    trust: TrustState,
+    agent: Signed[AgentRecord],
+    parent: IssuerRecord | NodeRecord,
+    now_ms: int,
+) -> None:
+    """Raises `NotPermitted` where somebody else who still stands renews this agent."""
+    signed = trust.signed(RecordId(agent.record.parent_record))
+    above = signed.record if signed else None
+    if not isinstance(above, NodeRecord):
+        if isinstance(parent, NodeRecord):
+            raise NotPermitted("its issuer renews it, and no node")
+        return  # any issuer's word reaches all of its organisation
+    node = (
+        None
+        if above.inception == parent.inception
+        else trust.node_chain(Inception(above.inception))
+    )
+    if node is not None and node.is_valid_at(now_ms + LEAVING_MS) and not trust.is_revoked(node):
+        raise NotPermitted(f"the node {node.name} issued it, and renews it while it stands")
+
+
+def ended_issuer(trust: TrustState, signers: Signers) -> NotPermitted | None:
+    """What to say where an issuer's key is held and its record does not count now."""
+    if not any(signers.holds(issuer.record.key.digest) for issuer in issuers_of(trust)):
+        return None
+    return NotPermitted(
+        "the record of the issuer whose key lies here does not count now",
+        hint="on the node that holds it `hive doctor` says why, and what to do",
+    )

@@ -1,0 +1,102 @@
+"""Sends requests to an issuer from a node that has no usable TLS certificate.
+
+The stream is anonymous and the server is not trusted: enrolment is encrypted with the invite's
+secret, and renewed records must verify against our root.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+
+import trio
+
+from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
+from hive.node.issuer.messages import RenewalLetter, RenewalReply, RotationLetter
+from hive.transport.addresses import parse_address
+from hive.transport.contexts import TlsContexts
+from hive.transport.stream_config import StreamConfig
+from hive.transport.streams import TlsStreams
+from hive.trust.envelope import parse_untrusted
+
+DEADLINE_S: Final = 20
+
+
+class _NobodyKnown:
+    """The book of an errand: it knows no node and no issuer."""
+
+    def node(self, inception: object, record_id: object) -> None:
+        """Nobody."""
+        return
+
+    def issuer_anchors(self) -> tuple[bytes, ...]:
+        """None."""
+        return ()
+
+
+async def exchange(address: str, payload: bytes, deadline_s: float = DEADLINE_S) -> bytes:
+    """Says one frame to whoever is there and gives the untrusted answer."""
+    streams = TlsStreams(StreamConfig(), TlsContexts(None, ()), _NobodyKnown())
+    try:
+        with trio.fail_after(deadline_s):
+            stream = await streams.dial_unsafe_for_enrolment(parse_address(address))
+            try:
+                await stream.send(payload)
+                untrusted = await stream.receive()
+            finally:
+                with trio.CancelScope(shield=True):
+                    await stream.abort()
+    except trio.TooSlowError:
+        raise TransportError(f"{address}: no answer in time") from None
+    except HiveError as error:
+        raise TransportError(f"{address}: {error}") from None
+    if not untrusted:
+        raise TransportError(f"{address}: closed without an answer")
+    return untrusted
+
+
+async def ask_for_renewal(
+    addresses: Sequence[str],
+    letter: RenewalLetter | RotationLetter,
+    admits: Callable[[Sequence[bytes]], Awaitable[bool]],
+    deadline_s: float = DEADLINE_S,
+) -> tuple[RenewalReply | None, list[HiveError]]:
+    """The first reply that grants something, and why those asked before it did not.
+
+    What is not what the letter asks for, or does not verify (`admits`), grants nothing: so whoever
+    answers first with other things keeps nobody from the issuer.
+    """
+    heard: list[HiveError] = []
+    for address in addresses:
+        try:
+            untrusted = await exchange(address, letter.to_body(), deadline_s)
+            reply = RenewalReply.from_body_untrusted(untrusted)
+        except (TransportError, MalformedFrame) as error:
+            heard.append(error)
+            continue
+        if _grants(reply, letter) and await admits(reply.records):
+            return reply, heard
+        heard.append(NotPermitted(f"{address}: {reply.refusal or 'no record of the key'}"))
+    return None, heard
+
+
+def ungranted(what: str, heard: Sequence[HiveError]) -> HiveError:
+    """The error of who asked in vain: somebody refused, or nobody who could grant it was there."""
+    said = f"{what}: {'; '.join(map(str, heard)) or 'no node that could is known'}"
+    refusals = [each for each in heard if isinstance(each, NotPermitted)]
+    if refusals:
+        hint = refusals[0].hint or "who runs your organisation's issuer decides"
+        return NotPermitted(said, hint=hint)
+    return TransportError(
+        said, hint="the node with your organisation's issuer key must be up and reachable"
+    )
+
+
+def _grants(reply: RenewalReply, letter: RenewalLetter | RotationLetter) -> bool:
+    """Whether the reply ends in what the letter asks for."""
+    if reply.refusal or not reply.records:
+        return False
+    try:
+        return letter.is_granted_by(parse_untrusted(reply.records[-1]))
+    except MalformedFrame:
+        return False

@@ -1,0 +1,161 @@
+"""Countersigns key rotations for the organisation's other nodes.
+
+The requester must hold the pre-committed key and stay within the renewal rate limit. Revoked
+identities cannot rotate, because a stolen keyring contains that key too. The signature is checked
+before the seal is decoded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, cast
+
+from hive.custody.signer import HeldKey
+from hive.errors import NotPermitted, StateError
+from hive.node import clocks
+from hive.node.home import software_key
+from hive.node.issuer.messages import RenewalReply, RotationLetter
+from hive.node.issuer.seals import heads_signed_by, seal_of
+from hive.node.issuer.service import REVIVAL_HINT, IssuerService
+from hive.trust.checks import has_begun
+from hive.trust.envelope import Signature, Signed, countersign, sign_record
+from hive.trust.keys import is_sound, verify
+from hive.trust.links import signer_id_of
+from hive.trust.records import (
+    SEAL_ENTRY_COUNT_MAX,
+    AgentRecord,
+    IssuerRecord,
+    NodeRecord,
+    RevocationRecord,
+    SealEntry,
+)
+from hive.trust.rotation import end_of_former, next_generation
+from hive.trust.state import TrustState
+from hive.trust.tls import issue_leaf
+from hive.wire.ids import Digest, RecordId
+from hive.wire.schema import Record, label_of_untrusted
+
+LATE_MS_MAX: Final = 600_000
+"""How long ago a new generation may begin: the day's allowance counts beginnings."""
+
+
+def countersigned(desk: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
+    """The reply, and the new record's envelope where one was made."""
+    is_end = label_of_untrusted(letter.body) == RevocationRecord.LABEL
+    make = _end_of_former if is_end else _next_generation
+    return desk.answer(letter.kind, lambda: make(desk, letter))
+
+
+def end_of(trust: TrustState, new: NodeRecord | AgentRecord) -> RecordId | None:
+    """The revocation that ended the generation before this one, where there is one.
+
+    Anybody may sign one that names it: what counts is whether the former record is ended.
+    """
+    former = trust.recalled(RecordId(new.previous)) if new.previous else None
+    while former is not None and getattr(former.record, "generation", 0) == new.generation:
+        former = trust.recalled(RecordId(getattr(former.record, "previous", b"")))
+    chain = trust.chain_of(former.id) if former else None
+    ended = trust.ended_by(chain) if chain else None
+    return ended.revocation if ended else None
+
+
+def _next_generation(desk: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
+    is_node = label_of_untrusted(letter.body) == NodeRecord.LABEL
+    kind: type[NodeRecord] | type[AgentRecord] = NodeRecord if is_node else AgentRecord
+    record = kind.from_body_untrusted(letter.body)
+    subject = record.id_of(letter.body)
+    _require_signed(letter, subject, kind.LABEL)
+    known = desk.newest_of(letter.key, desk.org)
+    if known is not None:
+        return RenewalReply(desk.path_to(known), desk.leaf_for(known), ""), b""
+    old = _standing(desk, RecordId(record.previous))
+    _require_successor(letter, record, old)
+    now_ms = clocks.read().wall_us // 1_000
+    if record.not_before_ms < now_ms - LATE_MS_MAX:
+        raise NotPermitted("it begins in the past", hint="compare the clocks of both nodes")
+    if not has_begun(record, now_ms):  # nobody would hold it, and no revocation would name it
+        raise NotPermitted("it begins in the future", hint="compare the clocks of both nodes")
+    desk.allowance.require(record, now_ms, is_rebirth=False)
+    issuer, held = _issuer_of(desk, record)
+    revealed = Signature(letter.key.digest, letter.signature)
+    proposed = Signed(record, letter.body, (revealed,), RecordId(subject))
+    made = countersign(proposed, held).to_bytes()
+    leaf = b""
+    if isinstance(record, NodeRecord):
+        leaf = issue_leaf(record, issuer.record, software_key(held))
+    return RenewalReply((*desk.path_to(issuer.id), made), leaf, ""), made
+
+
+def _standing(desk: IssuerService, record: RecordId) -> Signed[Record]:
+    """A record of this organisation that nobody revoked."""
+    signed, chain = desk.trust.signed(record), desk.trust.chain_of(record)
+    if signed is None or chain is None:
+        raise StateError("the record before it is not known here")
+    if chain.org != desk.org:
+        raise NotPermitted("the record is another organisation's")
+    if desk.trust.is_revoked(chain):
+        raise NotPermitted("it was revoked", hint=REVIVAL_HINT)
+    return signed
+
+
+def _require_successor(
+    letter: RotationLetter, record: NodeRecord | AgentRecord, old: Signed[Record]
+) -> None:
+    """Raises where a record is not what the one before becomes under the revealed key."""
+    if type(record) is not type(old.record) or record != next_generation(
+        RecordId(signer_id_of(record) or b""),
+        cast("Signed[NodeRecord]", old),
+        key=letter.key,
+        next_digest=record.next_key_digest,
+        now_ms=record.not_before_ms,
+        datagram_key=getattr(record, "datagram_key", b""),
+    ):
+        raise NotPermitted("a rotation changes keys and dates, and nothing else")
+
+
+def _end_of_former(desk: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
+    found = desk.newest_of(letter.key, desk.org)
+    new = desk.trust.signed(found) if found else None
+    if new is None or not isinstance(new.record, NodeRecord | AgentRecord):
+        raise StateError("no member of this organisation has this key")
+    _require_signed(letter, RevocationRecord.id_of(letter.body), RevocationRecord.LABEL)
+    known = end_of(desk.trust, new.record)
+    before = desk.trust.signed(known) if known else None
+    if before is not None:
+        return RenewalReply((before.to_bytes(),), b"", ""), b""
+    record = RevocationRecord.from_body_untrusted(letter.body)
+    signer = RecordId(record.signer_record)
+    if record != end_of_former(signer, new.record, record.seal, record.at_ms):
+        raise NotPermitted("a rotation ends the generation before, and nothing else")
+    _, held = _issuer_of(desk, record)
+    seal = _with_what_is_held(desk, new.record, record.seal)
+    made = sign_record(end_of_former(signer, new.record, seal, record.at_ms), held).to_bytes()
+    return RenewalReply((made,), b"", ""), made
+
+
+def _with_what_is_held(
+    desk: IssuerService, new: NodeRecord | AgentRecord, seal: Sequence[SealEntry]
+) -> list[SealEntry]:
+    """The seal and what this node holds beyond it, so that a stolen keyring takes no log away."""
+    found = {entry.chain: entry for entry in seal}
+    for entry in seal_of(desk.reader, heads_signed_by(desk.reader, new)):
+        if entry.chain not in found or found[entry.chain].last_sequence < entry.last_sequence:
+            found[entry.chain] = entry
+    if len(found) > SEAL_ENTRY_COUNT_MAX:
+        raise StateError(f"{len(found)} logs would stay good, more than a seal lists")
+    return list(found.values())
+
+
+def _require_signed(letter: RotationLetter, subject: Digest, label: str) -> None:
+    if not is_sound(letter.key) or not verify(letter.key, label, subject, letter.signature):
+        raise NotPermitted("the request is not signed by the key that it reveals")
+
+
+def _issuer_of(
+    desk: IssuerService, record: NodeRecord | AgentRecord | RevocationRecord
+) -> tuple[Signed[IssuerRecord], HeldKey]:
+    """The issuer that a record names, where it lives and its key is here."""
+    found = desk.issuer(signer_id_of(record) or b"")
+    if found is None:
+        raise NotPermitted("this node does not hold the key of the issuer that it names")
+    return found

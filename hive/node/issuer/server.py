@@ -1,0 +1,72 @@
+"""Serves enrolment and renewal requests on streams, persisting the result before replying."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+
+import trio
+
+from hive.errors import MalformedFrame
+from hive.node.issuer.cosigning import countersigned
+from hive.node.issuer.messages import EnrolmentLetter, RenewalLetter, RenewalReply, RotationLetter
+from hive.node.issuer.service import IssuerService
+from hive.node.logs import Log
+from hive.store.lmdb.store import LmdbStore
+from hive.transport.frames import FrameStream
+from hive.wire.schema import label_of_untrusted
+
+
+class IssuerServer:
+    """One desk behind the streams of its node; `admit` takes records through the peer's door."""
+
+    def __init__(
+        self,
+        desk: IssuerService,
+        store: LmdbStore,
+        admit: Callable[[Sequence[bytes]], Awaitable[object]],
+        log: Log,
+    ) -> None:
+        self._desk = desk
+        self._store = store
+        self._admit = admit
+        self._log = log
+
+    async def serve(self, stream: FrameStream, untrusted: bytes) -> bool:
+        """Answers paperwork, which only anonymous streams bring; True where the frame was some."""
+        if not stream.is_anonymous:
+            return False
+        try:
+            match label_of_untrusted(untrusted):
+                case EnrolmentLetter.LABEL:
+                    await self._enrol(stream, EnrolmentLetter.from_body_untrusted(untrusted))
+                case RenewalLetter.LABEL:
+                    renewal = RenewalLetter.from_body_untrusted(untrusted)
+                    await self._reply(stream, *self._desk.renew(renewal))
+                case RotationLetter.LABEL:
+                    rotation = RotationLetter.from_body_untrusted(untrusted)
+                    await self._reply(stream, *countersigned(self._desk, rotation))
+                case _:
+                    return False
+        except MalformedFrame as error:
+            self._log.write("info", "paperwork_malformed", reason=str(error))
+        return True
+
+    async def _reply(self, stream: FrameStream, reply: RenewalReply, record: bytes) -> None:
+        self._tell_refusals("renewal_letter_refused")
+        if record:
+            await self._admit([record])
+        await stream.send(reply.to_body())
+
+    async def _enrol(self, stream: FrameStream, letter: EnrolmentLetter) -> None:
+        reply, ledger, record = self._desk.enrol(letter)
+        self._tell_refusals("enrolment_refused")
+        if ledger is not None:
+            await trio.to_thread.run_sync(self._store.apply, [ledger])
+        if record:
+            await self._admit([record])
+        await stream.send(reply.to_body())
+
+    def _tell_refusals(self, event: str) -> None:
+        for refusal in self._desk.refusals:
+            self._log.write("warning", event, reason=refusal)
+        self._desk.refusals.clear()

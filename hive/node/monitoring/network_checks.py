@@ -1,0 +1,105 @@
+"""Doctor checks for isolation, version mismatches, full cells and unsuitable LAN settings."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+from typing import Final
+
+from hive.node import clocks
+from hive.node.logs import UPGRADE_HINT, described
+from hive.node.node import Node
+from hive.node.views import View
+from hive.transport.addresses import is_numeric
+from hive.trust.records import NodeRecord
+
+ADDRESSES_SHOWN_MAX: Final = 4
+
+
+def findings(node: Node) -> list[View]:
+    """Every finding about others, in no order."""
+    return [*_alone(node), *_apart(node), *_crowded(node), *_exposed(node)]
+
+
+def _alone(node: Node) -> list[View]:
+    """A node that runs, has others, and reaches none of them; not one whose own record does not
+    count now, from which the same follows."""
+    core = node.peer.core
+    counts = core.live_chain(core.own.record, clocks.read()) is not None
+    is_online = node.driver.datagrams is not None
+    if not (counts and is_online and node.peer.introductions.is_alone):
+        return []
+    greeted = node.acquaintances.greeted
+    if not greeted and not _knows_others(node):
+        return []
+    return [
+        {
+            "code": "alone",
+            "step": 0,
+            "severity": "warning",
+            "cause": "This node reaches no other: what is written here stays here meanwhile.",
+            "remedy": "Check the network and its firewalls, and whether the others run. Where they "
+            "moved, name one: `bootstrap` in config.toml, or `hive up --bootstrap HOST:PORT`.",
+            "detail": f"greeted: {', '.join(greeted[:ADDRESSES_SHOWN_MAX]) or 'nobody is named'}",
+        }
+    ]
+
+
+def _knows_others(node: Node) -> bool:
+    """Whether the federation has other nodes whose records are good now."""
+    core, now = node.peer.core, clocks.read()
+    nodes = [core.live_chain(each.id, now) for each in core.trust.records_of(NodeRecord)]
+    return any(chain is not None and chain.identity != core.own.inception for chain in nodes)
+
+
+def _apart(node: Node) -> list[View]:
+    apart = None if node.driver.datagrams is None else node.driver.datagrams.apart
+    if apart is None:
+        return []
+    return [
+        {
+            "code": "versions_apart",
+            "step": 0,
+            "severity": "info",
+            "cause": "A node speaks no protocol version that this one does, and was refused.",
+            "remedy": f"{UPGRADE_HINT[0].upper()}{UPGRADE_HINT[1:]}.",
+            "detail": described(apart),
+        }
+    ]
+
+
+def _crowded(node: Node) -> list[View]:
+    cell = node.peer.hierarchy.cell
+    if not cell.is_full:
+        return []
+    return [
+        {
+            "code": "cell_full",
+            "step": 0,
+            "severity": "warning",
+            "cause": "The cell of this node is full: whoever else joins it is watched by nobody.",
+            "remedy": "Give further nodes another cell: `hive join --cell CLUSTER/CELL`.",
+            "detail": f"{len(cell.view)} members, {cell.view.live_count} of them live",
+        }
+    ]
+
+
+def _exposed(node: Node) -> list[View]:
+    if node.settings.network != "lan":
+        return []
+    known = list(node.peer.introductions.known.items())
+    hosts = {each.endpoint.host for _, each in known if each.is_reached}
+    public = sorted(host for host in hosts if is_numeric(host) and ip_address(host).is_global)
+    if not public:
+        return []
+    return [
+        {
+            "code": "lan_in_public",
+            "step": 0,
+            "severity": "warning",
+            "cause": "This node has peers at public addresses but the settings of one site: a "
+            "single subnet may fill its tables and streams, and its timeouts expect short ways.",
+            "remedy": 'Unless they all stand on one site, set `network = "internet"` in '
+            "config.toml of every node of this cell, and restart them.",
+            "detail": f"{len(public)} public: {', '.join(public[:ADDRESSES_SHOWN_MAX])}",
+        }
+    ]

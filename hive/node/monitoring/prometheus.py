@@ -1,0 +1,374 @@
+"""A node's metrics in the Prometheus text format.
+
+Names are `hive_<component>_<quantity>` with a unit, and counters end in `_total`. Label values come
+from fixed sets, never from peers.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import asdict, dataclass
+from typing import Final
+
+from hive.federation.renewal import ends_of
+from hive.node import clocks
+from hive.node.node import Node
+from hive.protocol import events as ev
+from hive.protocol.membership.cell import Tally
+from hive.protocol.membership.place import Level
+from hive.protocol.refusals import REASONS
+from hive.protocol.state.freshness import NEVER_US
+from hive.transport.events import Drop
+from hive.transport.streams import StreamEnd
+
+Labels = tuple[tuple[str, str], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class MetricFamily:
+    """One metric: `kind` is counter or gauge; samples by their labels."""
+
+    name: str
+    kind: str
+    help: str
+    samples: tuple[tuple[Labels, int | float], ...]
+
+    def text(self) -> str:
+        """Its lines."""
+        lines = [f"# HELP {self.name} {_help(self.help)}", f"# TYPE {self.name} {self.kind}"]
+        lines += [f"{self.name}{_labels(labels)} {value}" for labels, value in self.samples]
+        return "\n".join(lines) + "\n"
+
+
+def _help(text: str) -> str:
+    return text.replace("\\", r"\\").replace("\n", r"\n")
+
+
+def _labels(labels: Labels) -> str:
+    if not labels:
+        return ""
+    pairs = ('{}="{}"'.format(name, _help(value).replace('"', r"\"")) for name, value in labels)
+    return "{" + ",".join(pairs) + "}"
+
+
+def one(name: str, kind: str, help: str, value: int | float) -> MetricFamily:
+    """A metric without labels."""
+    return MetricFamily(name, kind, help, (((), value),))
+
+
+def by(name: str, kind: str, help: str, label: str, counts: Mapping[str, int]) -> MetricFamily:
+    """A metric by one label."""
+    samples = (((((label, key),)), count) for key, count in sorted(counts.items()))
+    return MetricFamily(name, kind, help, tuple(samples))
+
+
+def by_both(
+    name: str,
+    kind: str,
+    help: str,
+    labels: tuple[str, str],
+    counts: Mapping[str, Mapping[str, int]],
+) -> MetricFamily:
+    """A metric by two labels."""
+    first, second = labels
+    samples = tuple(
+        (((first, outer), (second, inner)), count)
+        for outer, found in sorted(counts.items())
+        for inner, count in sorted(found.items())
+    )
+    return MetricFamily(name, kind, help, samples)
+
+
+def exposition(node: Node) -> str:
+    """Every family of every machine."""
+    return "".join(family.text() for part in _PARTS for family in part(node))
+
+
+def _ingress(node: Node) -> Iterator[MetricFamily]:
+    metrics = node.metrics
+    refused = tuple(
+        ((("step", str(reason.step)), ("reason", code)), metrics.refused[code])
+        for code, reason in REASONS.items()
+    )
+    yield MetricFamily(
+        "hive_ingress_refused_total",
+        "counter",
+        "What ingress refused, by step and reason.",
+        refused,
+    )
+    admitted = {name: metrics.counts[f"deltas_admitted_{name}"] for name in ("own", "peers")}
+    yield by(
+        "hive_ingress_admitted_total", "counter", "Deltas admitted, by origin.", "origin", admitted
+    )
+    forks = len(node.peer.core.quarantine.proofs())
+    yield one("hive_ingress_forks", "gauge", "Proven forks kept.", forks)
+
+
+def _waiting(node: Node) -> Iterator[MetricFamily]:
+    waiting = len(node.peer.intake.waiting)
+    yield one("hive_waiting_arrivals", "gauge", "Arrivals that wait for a missing piece.", waiting)
+    orphans = node.peer.recordkeeping.orphan_count
+    yield one(
+        "hive_recordkeeping_orphans", "gauge", "Records that wait for the one above them.", orphans
+    )
+    drafts = node.peer.authorship.queued_count
+    yield one("hive_authorship_drafts", "gauge", "Own drafts that wait for their flight.", drafts)
+
+
+def _costs(node: Node) -> Iterator[MetricFamily]:
+    core, now_us = node.peer.core, clocks.read().monotonic_us
+    known = [peer for peer, _ in node.peer.introductions.known.items()]
+    yield by(
+        "hive_budget_accounts",
+        "gauge",
+        "Accounts of peers, organisations and subnets.",
+        "of",
+        core.budgets.account_counts,
+    )
+    shunned = sum(core.budgets.is_shunned(peer, now_us) for peer in known)
+    yield one("hive_budget_shunned", "gauge", "Contacts that are not served for a while.", shunned)
+    left = min((core.budgets.left_permille(peer, now_us) for peer in known), default=1_000)
+    yield one("hive_budget_left_permille", "gauge", "What the neediest contact has left.", left)
+    totals = [count.bytes_count for _, count in core.shares.totals()]
+    shares = {"guaranteed": core.shares.guaranteed_bytes, "largest": max(totals, default=0)}
+    yield by("hive_quota_bytes", "gauge", "Shares of the store, by organisation.", "share", shares)
+    yield one("hive_quota_orgs", "gauge", "Organisations that take part of the store.", len(totals))
+
+
+def _membership(node: Node) -> Iterator[MetricFamily]:
+    hierarchy, news = node.peer.hierarchy, node.metrics.counts
+    states = ("alive", "suspect", "dead", "left", "introduced")
+    swims = {level.name.lower(): hierarchy.group(level) for level in _GROUPS}
+    members = {name: Counter(dict.fromkeys(states, 0)) for name in swims}
+    for name, swim in swims.items():
+        view = swim.view if swim else ()
+        members[name].update(member.standing.name.lower() for member in view)
+    labels = ("level", "state")
+    yield by_both("hive_membership_members", "gauge", "Members, by group.", labels, members)
+    told = {
+        name: news[f"members_{name}"] for name in ("alive", "suspect", "dead", "left", "reaped")
+    }
+    yield by("hive_membership_news_total", "counter", "Changes of state.", "state", told)
+    yield by_both(
+        "hive_membership_dropped_total",
+        "counter",
+        "What membership dropped, by reason; a ring begins anew when it is entered.",
+        ("level", "reason"),
+        {name: (swim.tally if swim else Tally()).as_dict() for name, swim in swims.items()},
+    )
+    health = {name: swim.health_score if swim else 0 for name, swim in swims.items()}
+    yield by("hive_membership_health", "gauge", "Local health; 0 is well.", "level", health)
+
+
+def _hierarchy(node: Node) -> Iterator[MetricFamily]:
+    hierarchy = node.peer.hierarchy
+    speaks = {"cell": int(hierarchy.is_super_peer), "cluster": int(hierarchy.is_region_peer)}
+    yield by("hive_hierarchy_speaks", "gauge", "1 where this node speaks for it.", "for", speaks)
+    rings = {level.name.lower(): int(hierarchy.is_in_ring(level)) for level in _GROUPS[1:]}
+    yield by("hive_hierarchy_rings", "gauge", "1 where this node is in the ring.", "level", rings)
+
+
+def _introduction(node: Node) -> Iterator[MetricFamily]:
+    known = [each for _, each in node.peer.introductions.known.items()]
+    states = {
+        "known": len(known),
+        "reached": sum(each.is_reached and not each.is_dead for each in known),
+        "complete": sum(each.record is not None for each in known),
+    }
+    yield by("hive_introduction_contacts", "gauge", "Contacts, by what is known.", "state", states)
+
+
+def _discovery(node: Node) -> Iterator[MetricFamily]:
+    discovery = node.peer.discovery
+    yield one("hive_discovery_contacts", "gauge", "Contacts in the table.", len(discovery.table))
+    yield by(
+        "hive_discovery_directory_contacts",
+        "gauge",
+        "Contacts in the DHT of each admissible set that this node lies in.",
+        "regions",
+        {
+            "+".join(each.scope.regions) or "*": len(each.discovery.table)
+            for each in node.peer.neighbours.directories.values()
+        },
+    )
+    finished = discovery.finished_count
+    yield one(
+        "hive_discovery_errands_total", "counter", "Lookups, reads and writes ended.", finished
+    )
+    yield by(
+        "hive_discovery_events_total",
+        "counter",
+        "What went wrong or was repeated.",
+        "event",
+        asdict(discovery.counts),
+    )
+
+
+def _providers(node: Node) -> Iterator[MetricFamily]:
+    names, counts = Counter[str](), Counter[str]()
+    for each in node.peer.neighbours.providers:
+        names.update(provided=len(each.provided), sought=len(each.sought))
+        counts.update(asdict(each.counts))
+    yield by("hive_providers_names", "gauge", "Names served, and names sought.", "what", names)
+    yield by(
+        "hive_providers_events_total",
+        "counter",
+        "Records signed and withdrawn, reads, and holders found.",
+        "event",
+        counts,
+    )
+
+
+def _replication(node: Node) -> Iterator[MetricFamily]:
+    replication = node.peer.replication
+    disseminator = replication.disseminator
+    views = {"cell": disseminator.cell, "ring": disseminator.ring}
+    yield by_both(
+        "hive_dissemination_neighbours",
+        "gauge",
+        "Peers in the partial views.",
+        ("view", "part"),
+        {
+            name: {
+                "active": len(view.active),
+                "passive": len(view.passive),
+                "outlook": len(view.outlooks),
+            }
+            for name, view in views.items()
+        },
+    )
+    yield by(
+        "hive_dissemination_events_total",
+        "counter",
+        "What trees carried, pruned, grafted and dropped.",
+        "event",
+        replication.push_counts,
+    )
+    yield by(
+        "hive_reconciliation_events_total",
+        "counter",
+        "What was refused, dropped or timed out.",
+        "event",
+        replication.reconciler.counters,
+    )
+    received = node.metrics.counts["deltas_reconciled"]
+    yield one(
+        "hive_reconciliation_received_total", "counter", "Deltas that comparing brought.", received
+    )
+
+
+def _trust(node: Node) -> Iterator[MetricFamily]:
+    core, counts = node.peer.core, node.metrics.counts
+    outcomes = {name: counts[f"records_{name}"] for name in ("admitted", "refused")}
+    yield by("hive_trust_records_total", "counter", "Trust records heard.", "outcome", outcomes)
+    asked = {name: counts[f"renewals_{name}"] for name in ("granted", "refused")}
+    yield by("hive_trust_renewals_total", "counter", "Letters to the desk.", "outcome", asked)
+    known = core.trust.revocation_index
+    yield one("hive_trust_revocations", "gauge", "Revocations known.", known)
+    now = clocks.read()
+    left = {
+        record.LABEL: (end_ms * 1_000 - now.wall_us) // 1_000_000
+        for record, end_ms in ends_of(core.trust, core.own.record, now.wall_us // 1_000)
+    }
+    yield by("hive_trust_left_seconds", "gauge", "Until what this rests on ends.", "record", left)
+    age_us = core.freshness.age_us(now)
+    age_s = -1.0 if age_us >= NEVER_US else age_us / 1e6
+    yield one("hive_freshness_age_seconds", "gauge", "Age of what is known of revocations.", age_s)
+
+
+def _inbox(node: Node) -> Iterator[MetricFamily]:
+    inbox = node.driver.inbox
+    yield one("hive_transport_inbox_events", "gauge", "Events that wait for the peer.", len(inbox))
+    yield one(
+        "hive_transport_inbox_drops_total",
+        "counter",
+        "Datagrams dropped unread because this node was behind.",
+        inbox.dropped_count,
+    )
+
+
+def _transport(node: Node) -> Iterator[MetricFamily]:
+    datagrams, links = node.driver.datagrams, node.driver.links
+    if datagrams is not None:
+        drops = datagrams.machine.drops
+        yield by(
+            "hive_transport_datagrams_total",
+            "counter",
+            "Datagrams, by direction.",
+            "direction",
+            {"in": datagrams.heard_count, "out": datagrams.sent_count},
+        )
+        yield by(
+            "hive_transport_datagram_bytes_total",
+            "counter",
+            "Bytes of datagrams, by direction.",
+            "direction",
+            {"in": datagrams.heard_bytes, "out": datagrams.sent_bytes},
+        )
+        yield by(
+            "hive_transport_said_bytes_total",
+            "counter",
+            "Payloads sent in datagrams, by what they are about.",
+            "kind",
+            {name: datagrams.said_bytes[kind] for kind, name in _KINDS.items()},
+        )
+        yield by(
+            "hive_transport_datagram_drops_total",
+            "counter",
+            "Datagrams dropped, by reason.",
+            "reason",
+            {reason.value: drops[reason] for reason in Drop},
+        )
+    if links is not None:
+        resting = links.resting_count
+        states = {"open": len(links.peers) - resting, "resting": resting}
+        yield by(
+            "hive_transport_links",
+            "gauge",
+            "Links to peers, over a stream or not.",
+            "state",
+            states,
+        )
+        yield by(
+            "hive_transport_stream_drops_total",
+            "counter",
+            "Frames and streams given up, by reason.",
+            "reason",
+            links.drops,
+        )
+    yield by(
+        "hive_transport_stream_ends_total",
+        "counter",
+        "Accepted streams that ended early, by reason.",
+        "reason",
+        {end.value: node.streams.ends[end] for end in StreamEnd},
+    )
+
+
+def _store(node: Node) -> Iterator[MetricFamily]:
+    usage = node.store.usage()
+    bytes_by = {"used": usage.bytes_used, "max": usage.bytes_max}
+    yield by("hive_store_bytes", "gauge", "The store's file and its cap.", "what", bytes_by)
+    ended = node.peer.stores.expiry.dropped_count
+    yield one("hive_expiry_bodies_total", "counter", "Bodies that came to their end.", ended)
+    yield one("hive_store_rows_total", "counter", "Rows ever written.", node.store.last_row())
+    spaces: Iterable[str] = node.store.namespaces()
+    yield one("hive_store_namespaces", "gauge", "Namespaces held.", len(tuple(spaces)))
+
+
+_KINDS: Final = {
+    ev.MEMBERSHIP: "membership",
+    ev.DISCOVERY: "discovery",
+    ev.SCOPED_DISCOVERY: "scoped_discovery",
+    ev.INTRODUCTION: "introduction",
+    ev.DISSEMINATION: "dissemination",
+    ev.CLUSTER_RING: "cluster_ring",
+    ev.REGION_RING: "region_ring",
+    ev.SMALL_TALK: "small_talk",
+}
+_GROUPS: Final = (Level.CELL, Level.CLUSTER, Level.REGION)
+_PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
+    *(_ingress, _waiting, _costs, _membership, _hierarchy, _introduction, _discovery, _providers),
+    *(_replication, _trust, _inbox, _transport, _store),
+)

@@ -1,0 +1,479 @@
+"""Builds the status, peer, metrics and doctor reports."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, replace
+from typing import Any, Final
+
+from hive.errors import StoreError
+from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_issuers
+from hive.memory.delta import DELTA_BYTES_MAX, Kind
+from hive.memory.fork import ForkProof
+from hive.node import clocks
+from hive.node.monitoring import network_checks
+from hive.node.monitoring.topology import state_of
+from hive.node.node import Node
+from hive.node.views import View
+from hive.protocol import refusals
+from hive.protocol.core import Core
+from hive.protocol.ports import PutMeta
+from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.refusals import Reason
+from hive.protocol.state.freshness import NEVER_US
+from hive.store.lmdb.consistency import check
+from hive.transport.addresses import format_address
+from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord, RootRecord
+from hive.trust.revocation import ROTATED
+from hive.wire.clock import HLC_AHEAD_MS_MAX
+from hive.wire.ids import Digest, PeerId, RecordId
+
+DAY_MS: Final = 86_400_000
+SHARES_SHOWN_MAX: Final = 64
+TRIAL_META: Final = "trial"
+NO_AGENT: Final = "This node has no agent, so nobody can write or recall here."
+_SEVERITIES: Final = ("error", "warning", "info")
+
+
+def freshness_age_ms(core: Core) -> int | None:
+    """How old the knowledge of revocations is; None where nothing was heard since the start."""
+    age_us = core.freshness.age_us(clocks.read())
+    return None if age_us >= NEVER_US else age_us // 1_000
+
+
+def held(node: Node) -> Digest:
+    """One digest over all that is held, the same on every replica; reads the whole time index."""
+    return replica_digest(node.store, node.store.namespaces())
+
+
+def status(node: Node, held: Digest) -> View:
+    """How the node is."""
+    core, now = node.peer.core, clocks.read()
+    usage, root = node.store.usage(), core.trust.root
+    own = core.trust.signed(core.own.record)
+    record = own.record if own is not None else None
+    return {
+        "node": {
+            "name": core.own.name,
+            "peer": core.own.peer.hex(),
+            "region": core.own.region,
+            "zone": record.zone if isinstance(record, NodeRecord) else "",
+            "cell": core.own.cell,
+            "org": _org_name(core),
+            "custody_class": node.keyring.custody_class,
+            "record_ends_ms": record.not_after_ms if isinstance(record, NodeRecord) else 0,
+            "address": format_address(node.address) if node.address else "",
+            "is_copy": node.is_copy,
+            "issues": node.desk.is_open,
+        },
+        "federation": {
+            "id": core.federation.hex(),
+            "root": root.record.number if root else None,
+            "revocations": core.trust.revocation_index,
+        },
+        "freshness": {
+            "age_ms": freshness_age_ms(core),
+            "is_fresh": core.freshness.is_fresh(now),
+            "is_clock_ahead": core.freshness.is_clock_ahead(now),
+        },
+        "implementations": {
+            "step 7 (epochs and lease)": node.peer.view.epochs.name,
+            "step 8 (freshness)": "statements of the issuers that the root names, no rail",
+            "step 12 (law)": node.peer.view.law.name,
+            "step 13 (durability)": node.peer.view.durability.name,
+            "time": "attested by admitting node",
+        },
+        "store": {
+            "bytes_used": usage.bytes_used,
+            "bytes_max": usage.bytes_max,
+            "is_warning": usage.is_warning,
+            "last_row": node.store.last_row(),
+            "namespaces": list(node.store.namespaces()),
+            "interest": list(node.peer.replication.disseminator.interest),
+            "residency": {
+                prefix: list(regions)
+                for prefix, regions in sorted(node.settings.residencies.items())
+            },
+            "retention_days": {
+                prefix: ms // DAY_MS for prefix, ms in sorted(node.settings.lives_ms.items())
+            },
+            "damaged_entries": node.store.damaged_count,
+            "bodies_ended": node.peer.stores.expiry.dropped_count,
+            "guaranteed_bytes": core.shares.guaranteed_bytes,
+            "shares": _shares(core),
+        },
+        "recall": {"row": node.projector.followed_row},
+        "peers": {"connected": len(core.connected), "known": len(node.peer.introductions.known)},
+        "providers": _provided_and_sought(node),
+        "forks": len(core.quarantine.proofs()),
+        "replica_digest": held.hex(),
+    }
+
+
+def _provided_and_sought(node: Node) -> View:
+    """Over all directories: at how many peers each name served lies, and the names sought."""
+    provided: Counter[str] = Counter()
+    for each in node.peer.neighbours.providers:
+        provided.update(each.provided)
+    sought = {name for each in node.peer.neighbours.providers for name in each.sought}
+    return {"provided": dict(provided), "sought": sorted(sought)}
+
+
+def _provided_by(node: Node, peer: PeerId) -> list[str]:
+    return sorted({name for each in node.peer.neighbours.providers for name in each.names_of(peer)})
+
+
+def _shares(core: Core) -> list[View]:
+    """What each organisation takes of the store, the largest first."""
+    names = {}
+    for signed in core.trust.records_of(OrgRecord):
+        assert isinstance(signed.record, OrgRecord)
+        names[signed.record.inception] = signed.record.name
+    largest = sorted(core.shares.totals(), key=lambda share: -share[1].bytes_count)
+    return [
+        {
+            "org_name": names.get(org, ""),
+            "bytes": count.bytes_count,
+            "logs": count.logs,
+            "entities": count.entities,
+        }
+        for org, count in largest[:SHARES_SHOWN_MAX]
+    ]
+
+
+def _org_name(core: Core) -> str:
+    chain = core.trust.chain_of(core.own.record)
+    return chain.org_name if chain else ""
+
+
+def peers(node: Node) -> list[View]:
+    """Every contact with its state."""
+    budgets, now_us = node.peer.core.budgets, clocks.read().monotonic_us
+    listed = []
+    for peer, known in node.peer.introductions.known.items():
+        listed.append(
+            {
+                "peer": peer.hex(),
+                "name": known.chain.name,
+                "org_name": known.chain.org_name,
+                "region": known.chain.region,
+                "state": state_of(node, peer),
+                "address": format_address((known.endpoint.host, known.endpoint.port)),
+                "version": known.version,
+                "stream": peer in node.peer.core.connected,
+                "health_permille": budgets.health(peer),
+                "provides": _provided_by(node, peer),
+                "is_shunned": budgets.is_shunned(peer, now_us),
+            }
+        )
+    return listed
+
+
+def metrics(node: Node) -> View:
+    """Counters of every part."""
+    found: dict[str, Any] = node.metrics.snapshot()
+    found["reconciliation"] = dict(node.peer.replication.reconciler.counters)
+    found["waiting"] = len(node.peer.intake.waiting)
+    found["inbox"] = {"events": len(node.driver.inbox), "drops": node.driver.inbox.dropped_count}
+    found["discovery"] = {
+        "errands_finished": node.peer.discovery.finished_count,
+        **asdict(node.peer.discovery.counts),
+    }
+    if node.driver.links is not None:
+        found["stream_drops"] = dict(node.driver.links.drops)
+    if node.driver.datagrams is not None:
+        drops = node.driver.datagrams.machine.drops
+        found["datagram_drops"] = {reason.value: count for reason, count in drops.items()}
+    found["stream_ends"] = {end.value: count for end, count in node.streams.ends.items()}
+    return found
+
+
+def fork_view(core: Core, proof: ForkProof) -> View:
+    """A proven fork, for people."""
+    header = proof.first.header
+    leaf = core.trust.chain_of(RecordId(header.leaf))
+    return {
+        "author": header.author.hex(),
+        "author_name": leaf.name if leaf else "",
+        "org_name": leaf.org_name if leaf else "",
+        "namespace": header.namespace,
+        "sequence": header.sequence,
+        "first": proof.first.id.hex(),
+        "second": proof.second.id.hex(),
+        "kind": Kind(header.kind).name.lower(),
+    }
+
+
+def doctor(node: Node) -> View:
+    """Every finding, worst first; `refuses_writes` where this node admits nothing now."""
+    findings = [
+        *ending_findings(node.peer.core, clocks.read().wall_us // 1_000),
+        *_write_findings(node),
+        *_store_findings(node),
+        *_other_findings(node),
+    ]
+    findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))
+    refuses = any(finding["severity"] == "error" for finding in findings)
+    return {"refuses_writes": refuses, "findings": findings}
+
+
+def _finding(severity: str, reason: Reason, detail: str) -> View:
+    return {
+        "code": reason.code,
+        "step": reason.step,
+        "severity": severity,
+        "cause": reason.cause,
+        "remedy": reason.remedy,
+        "detail": detail,
+    }
+
+
+def _write_findings(node: Node) -> list[View]:
+    core, now = node.peer.core, clocks.read()
+    found = _clock_findings(core, now.wall_us // 1_000)
+    if found:
+        return found  # all else follows from it
+    if core.freshness.is_clock_ahead(now):
+        found.append(_finding("error", refusals.CLOCK_AHEAD, ""))
+    if not core.freshness.is_fresh(now):
+        found.append(_finding("error", refusals.NOT_FRESH, core.freshness.described(now)))
+    if core.live_chain(core.own.record, now) is None:
+        reason = _ended_by(core, core.own.record, refusals.WRITER_NOT_VALID)
+        found.append(_finding("error", reason, f"the node {core.own.name}"))
+    for inception, record in node.peer.recordkeeping.agents.items():
+        signed, chain = core.trust.signed(record), core.live_chain(record, now)
+        name = signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
+        is_default = node.settings.agent in (name, inception.hex())
+        severity = "error" if is_default else "warning"
+        if chain is None:
+            reason = _ended_by(core, record, refusals.LEAF_NOT_VALID)
+            found.append(_finding(severity, reason, f"the agent {name}"))
+        elif core.quarantine.has_author(inception, chain.generation):
+            found.append(_finding(severity, refusals.QUARANTINED, f"the agent {name}"))
+    found += _agent_findings(node)
+    if node.is_copy:
+        found.append(
+            {
+                "code": "copied_store",
+                "step": 11,
+                "severity": "error",
+                "cause": "This store was restored or copied; the original may have signed more.",
+                "remedy": "Run `hive up` where your organisation's issuer is reachable.",
+                "detail": "",
+            }
+        )
+    return found
+
+
+def _clock_findings(core: Core, now_ms: int) -> list[View]:
+    """Whether the own records begin later than it is by this clock, as after a dead battery."""
+    chain = core.trust.chain_of(core.own.record)
+    ahead_ms = chain.not_before_ms - now_ms if chain else 0
+    if ahead_ms <= HLC_AHEAD_MS_MAX:
+        return []
+    return [
+        {
+            "code": "clock_behind",
+            "step": 6,
+            "severity": "error",
+            "cause": "By this machine's clock this node's records have not begun: the clock is "
+            "behind, or was ahead when they were signed.",
+            "remedy": "Synchronise this machine's clock (NTP); nothing else needs mending.",
+            "detail": f"they begin in {ahead_ms // 60_000} minutes",
+        }
+    ]
+
+
+def _agent_findings(node: Node) -> list[View]:
+    """Whether there is nobody to write here, or not the one whom the settings name."""
+    core, agents, wanted = node.peer.core, node.peer.recordkeeping.agents, node.settings.agent
+    records = [core.trust.signed(record) for record in agents.values()]
+    names = [getattr(signed.record, "name", "") for signed in records if signed is not None]
+    names += [inception.hex() for inception in agents]
+    if wanted in names or (agents and not wanted):
+        return []
+    remedy = agent_remedy(node)
+    cause = NO_AGENT
+    if wanted:
+        cause = f"The settings name the agent {wanted!r}, which is not here."
+        remedy = f"set `agent` in config.toml to one of `hive agent list`, or {remedy}"
+    return [
+        {
+            "code": "no_agent",
+            "step": 5,
+            "severity": "error" if wanted else "info",
+            "cause": cause,
+            "remedy": f"{remedy[0].upper()}{remedy[1:]}.",
+            "detail": "",
+        }
+    ]
+
+
+def agent_remedy(node: Node) -> str:
+    """How this node comes by an agent: only some may issue."""
+    if node.desk.agent_parent() is not None:
+        return "issue one: `hive agent issue NAME`"
+    return (
+        "have one invited, `hive invite NAME --kind agent --allow PREFIX=remember,recall -o FILE` "
+        "at the node that holds your organisation's issuer key, then `hive agent join FILE` here"
+    )
+
+
+def _ended_by(core: Core, record: RecordId, otherwise: Reason) -> Reason:
+    """Why a record counts no more: a revocation, which no renewal mends, or the reason given."""
+    chain = core.trust.chain_of(record)
+    if chain is None or not core.trust.is_revoked(chain):
+        return otherwise
+    if chain.issuer in revoked_issuers(core.trust):
+        remedy = f"Its issuer or organisation was revoked, and {ENROL_ANEW}."
+        return replace(refusals.REVOKED, remedy=remedy)
+    ended = core.trust.ended_by(chain)
+    if ended is not None and ended.reason == ROTATED:
+        return replace(refusals.REVOKED, remedy=f"{ROTATED_AWAY[0].upper()}{ROTATED_AWAY[1:]}.")
+    return refusals.REVOKED
+
+
+REMEDIES: Final[Mapping[str, str]] = {
+    RootRecord.LABEL: "Let its holders sign its successor; each begins with "
+    "`hive found succeed --dir DIR --federation FILE -o CARD`.",
+    OrgRecord.LABEL: "Let the root's holders renew it: "
+    "`hive org propose --renew NAME --federation FILE -o PROPOSAL`. Where they did, this node was "
+    "away: `hive org admit FILE`.",
+    IssuerRecord.LABEL: "Renew it with the founder's keys: `hive org renew --dir DIR`. "
+    "Where that was done, a node that was away hears of it once it runs: `hive up`.",
+}
+
+
+def ending_findings(core: Core, now_ms: int) -> list[View]:
+    """What this node rests on and has less than a quarter of its life left."""
+    found = []
+    for record, end_ms in ending(core.trust, core.own.record, now_ms):
+        remedy = REMEDIES[record.LABEL].replace("NAME", getattr(record, "name", ""))
+        days = (end_ms - now_ms) // DAY_MS
+        has_ended = days < 0
+        found.append(
+            {
+                "code": f"{record.LABEL}_ending",
+                "step": 6,
+                "severity": "error" if has_ended else "warning",
+                "cause": "Everything below this record ends with it.",
+                "remedy": remedy,
+                "detail": "it ended" if has_ended else f"{days} days left",
+            }
+        )
+    return found
+
+
+def _store_findings(node: Node) -> list[View]:
+    usage, found = node.store.usage(), []
+    if usage.bytes_used >= usage.bytes_max:
+        found.append(_finding("error", refusals.STORE_FULL, f"{usage.bytes_used} bytes used"))
+    elif usage.is_warning:
+        detail = f"{usage.bytes_used * 100 // usage.bytes_max} % used"
+        found.append(_finding("warning", refusals.STORE_FULL, detail))
+    found += _disk_findings(node)
+    found += _residency_findings(node)
+    found += _aside_findings(node)
+    disagreeing = check(node.store)
+    found += _damage_findings([each.text for each in disagreeing if each.table == "log"])
+    found += [
+        {
+            "code": "inconsistent",
+            "step": 13,
+            "severity": "error",
+            "cause": f"The table {each.table} disagrees with the log.",
+            "remedy": "Stop the node and restore the store from a verified backup.",
+            "detail": each.text,
+        }
+        for each in disagreeing[:10]
+        if each.table != "log"
+    ]
+    return found
+
+
+def _damage_findings(faults: Sequence[str]) -> list[View]:
+    """What the disk changed is passed over: everything else is still read and written."""
+    if not faults:
+        return []
+    return [
+        {
+            "code": "damaged_entries",
+            "step": 13,
+            "severity": "warning",
+            "cause": "The disk changed entries of the log. They are passed over.",
+            "remedy": "Look after the disk, and restore the store from a verified backup.",
+            "detail": f"{len(faults)} found, the first: {faults[0]}",
+        }
+    ]
+
+
+def _residency_findings(node: Node) -> list[View]:
+    """What a rule that came later forbids this node to hold: what is here does not leave alone."""
+    core = node.peer.core
+    outside = [n for n in node.store.namespaces() if not core.may_hold(core.own.peer, n)]
+    if not outside:
+        return []
+    return [
+        {
+            "code": "held_outside_residency",
+            "step": 5,
+            "severity": "warning",
+            "cause": "What lies here may lie in other regions only; nobody recalls it.",
+            "remedy": "Let a new node with an empty store take this one's place.",
+            "detail": ", ".join(outside[:8]),
+        }
+    ]
+
+
+def _aside_findings(node: Node) -> list[View]:
+    """Else who forgets something believes that this disk has it no more."""
+    replaced = node.home.replaced_stores
+    if not replaced:
+        return []
+    return [
+        {
+            "code": "replaced_stores",
+            "step": 13,
+            "severity": "warning",
+            "cause": "A restore left stores here, with all that was forgotten since.",
+            "remedy": "Remove these folders once nothing of them is missed.",
+            "detail": ", ".join(map(str, replaced)),
+        }
+    ]
+
+
+def _disk_findings(node: Node) -> list[View]:
+    """What the disk says to a write as large as a delta may be; it is taken back at once."""
+    try:
+        for value in (bytes(DELTA_BYTES_MAX), b""):
+            node.store.apply([PutMeta(TRIAL_META, value)])
+    except StoreError as error:
+        found = _finding("error", refusals.STORE_FAILED, str(error))
+        return [found | {"remedy": f"{error.hint[:1].upper()}{error.hint[1:]}."}]
+    return []
+
+
+def _defect_findings(node: Node) -> list[View]:
+    count = node.metrics.counts["events_failed"]
+    if not count:
+        return []
+    return [
+        {
+            "code": "defect",
+            "step": 0,
+            "severity": "warning",
+            "cause": "Hive failed inside over what a peer sent or a user asked, and went on.",
+            "remedy": "Report the lines `event_failed` of the node's log, and restart it.",
+            "detail": f"{count} times since this process began",
+        }
+    ]
+
+
+def _other_findings(node: Node) -> list[View]:
+    found = [*network_checks.findings(node), *_defect_findings(node)]
+    for code, reason in refusals.REASONS.items():
+        count = node.metrics.refused[code]
+        if count and reason is not refusals.DUPLICATE:
+            found.append(_finding("info", reason, f"{count} times since this process began"))
+    return found

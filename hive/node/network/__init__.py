@@ -1,0 +1,1 @@
+"""Connects a peer to datagram and stream transports."""

@@ -1,0 +1,184 @@
+"""Addresses to try at start: bootstrap settings, DNS names and previously seen peers.
+
+Only names from the operator are resolved. They are resolved again periodically and whenever nobody
+is reachable, so seeds can move without a restart. Every address must still authenticate.
+
+The file `peers` in the home lists one address per line. It may be deleted, edited or copied;
+invalid lines are skipped.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+import trio
+
+from hive.errors import ConfigError
+from hive.node.home import Home
+from hive.node.logs import Log
+from hive.protocol.connections.handshake import KnownPeer
+from hive.protocol.limits.bounded import in_turn
+from hive.protocol.peer import Peer
+from hive.protocol.ports import PutMeta, StoreReader, Write
+from hive.transport.addresses import Address, format_address, is_numeric, parse_seed
+
+RESOLVE_TIMEOUT_S: Final = 5
+NAMES_INTERVAL_S: Final = 600
+"""Between two looks at whether a name stands for somebody new."""
+GREETED_COUNT_MAX: Final = 1_024
+ADDRESSES_PER_NAME_MAX: Final = 16
+PEERS_MAX: Final = 64
+_FILE_BYTES_MAX: Final = 64 * 1024
+
+
+class PeerCache:
+    """Addresses to begin with; `seeds` are the configured ones as numbers, as last resolved."""
+
+    def __init__(self, home: Home, bootstrap: Sequence[str], log: Log) -> None:
+        self._home = home
+        self._log = log
+        self._configured = [parse_seed(text) for text in bootstrap]
+        self._resolved: dict[Address, tuple[Address, ...]] = {}
+        self._greeted: dict[Address, None] = {}
+        self._asked_at = 0.0
+
+    @property
+    def seeds(self) -> tuple[Address, ...]:
+        """Configured addresses; a name counts as what it resolved to last."""
+        found: list[Address] = []
+        for each in self._configured:
+            found += [each] if is_numeric(each[0]) else self._resolved.get(each, ())
+        return tuple(dict.fromkeys(found))
+
+    @property
+    def greeted(self) -> tuple[str, ...]:
+        """For people: the configured addresses, each name that stands for nobody marked, and the
+        peers of the last run."""
+        is_known = {at: is_numeric(at[0]) or at in self._resolved for at in self._configured}
+        marked = [format_address(at) + " (unresolved)" * (not is_known[at]) for at in is_known]
+        return tuple(dict.fromkeys((*marked, *map(format_address, self.remembered()))))
+
+    async def gather(self) -> tuple[Address, ...]:
+        """Everybody to greet: seeds with their names asked anew, then the peers of last time."""
+        self._resolved |= await self._answers()
+        self._note(self.seeds)
+        return tuple(dict.fromkeys((*self.seeds, *self.remembered())))
+
+    async def gather_anew(self) -> tuple[Address, ...]:
+        """The same where it is time to ask and a name stands for somebody who was not greeted yet,
+        else nobody. `seeds` stay: by them a node that has peers knows its own address."""
+        if trio.current_time() < self._asked_at + NAMES_INTERVAL_S:
+            return ()
+        answers = await self._answers()
+        found = [each for answer in answers.values() for each in answer]
+        if all(each in self._greeted for each in found):
+            return ()
+        self._note(found)
+        return tuple(dict.fromkeys((*found, *self.seeds, *self.remembered())))
+
+    def _note(self, greeted: Iterable[Address]) -> None:
+        self._greeted = dict.fromkeys([*self._greeted, *greeted][-GREETED_COUNT_MAX:])
+
+    async def _answers(self) -> dict[Address, tuple[Address, ...]]:
+        """What names stand for by now; none of those that nobody knows."""
+        self._asked_at, answers = trio.current_time(), dict[Address, tuple[Address, ...]]()
+        async with trio.open_nursery() as nursery:
+            for each in self._configured:
+                if not is_numeric(each[0]):
+                    nursery.start_soon(self._resolve, each, answers)
+        return answers
+
+    async def _resolve(self, named: Address, into: dict[Address, tuple[Address, ...]]) -> None:
+        host, port = named
+        try:
+            with trio.fail_after(RESOLVE_TIMEOUT_S):
+                answers = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM)
+        except (OSError, UnicodeError, trio.TooSlowError) as error:
+            self._log.write("warning", "name_unresolved", name=host, reason=str(error) or "timeout")
+            return
+        found = dict.fromkeys((str(answer[4][0]), port) for answer in answers)
+        numeric = [address for address in found if is_numeric(address[0])]
+        into[named] = tuple(numeric[:ADDRESSES_PER_NAME_MAX])
+
+    def remembered(self) -> list[Address]:
+        """The peers of the last run."""
+        try:
+            with self._home.peers.open("rb") as file:
+                text = file.read(_FILE_BYTES_MAX).decode("utf-8", "replace")
+        except OSError:
+            return []
+        return parsed(text.splitlines())[:PEERS_MAX]
+
+    def remember(self, peers: Iterable[Address]) -> None:
+        """Keeps peers for the next start; where nobody is known the file stays as it is."""
+        lines = [format_address(peer) for peer in peers][:PEERS_MAX]
+        if not lines:
+            return
+        partial = self._home.peers.with_suffix(".partial")
+        try:
+            partial.write_text("\n".join(lines) + "\n", encoding="utf-8")
+            partial.replace(self._home.peers)
+        except OSError as error:
+            self._log.write("warning", "peers_not_kept", reason=str(error))
+
+
+def parsed(lines: Iterable[str]) -> list[Address]:
+    """Those of the lines that are numeric addresses."""
+    found: list[Address] = []
+    for line in lines:
+        try:
+            address = parse_seed(line.strip())
+        except ConfigError:
+            continue
+        if is_numeric(address[0]):
+            found.append(address)
+    return found
+
+
+KIN_META: Final = "kin"
+ADDRESS_COUNT_MAX: Final = 64
+
+
+class OrgPeers:
+    """Addresses of peers, and of those of them that are our own organisation's."""
+
+    def __init__(self, peer: Peer, reader: StoreReader, acquaintances: PeerCache) -> None:
+        self._peer = peer
+        self._reader = reader
+        self._acquaintances = acquaintances
+
+    def addresses(self, own: tuple[str, int] | None) -> list[str]:
+        """Where nodes of this organisation answer streams; where they were last, and bootstrap."""
+        seeds = map(format_address, self._acquaintances.seeds)
+        found = dict.fromkeys((*self._known(), *self._lines(KIN_META), *seeds))
+        left_out = format_address(own) if own else ""
+        return [address for address in found if address != left_out]
+
+    def remembered(self, own: tuple[str, int] | None) -> list[Write]:
+        """The addresses of complete contacts and of our own organisation, for the next start."""
+        met = (each.endpoint for each in self._contacts())
+        former = self._peer.neighbours.greetings.former
+        self._acquaintances.remember((at.host, at.port) for at in (*met, *former))
+        kin = list(dict.fromkeys((*self._known(), *self.addresses(own))))
+        return [PutMeta(KIN_META, "\n".join(kin[:ADDRESS_COUNT_MAX]).encode())]
+
+    def _known(self) -> list[str]:
+        own = self._peer.core.own
+        return [
+            format_address((each.endpoint.host, each.record.addresses[0].tls_port))
+            for each in self._contacts()
+            if each.record is not None and each.chain.org == own.org
+        ]
+
+    def _contacts(self) -> list[KnownPeer]:
+        """Complete contacts, the living first, one of each organisation in turn."""
+        known = [each for _, each in self._peer.introductions.known.items() if each.record]
+        live = [each for each in known if each.is_reached and not each.is_dead]
+        gone = [each for each in known if each.is_dead or not each.is_reached]
+        return [each for part in (live, gone) for each in in_turn(part, lambda of: of.chain.org)]
+
+    def _lines(self, name: str) -> list[str]:
+        kept = self._reader.meta(name) or b""
+        return kept.decode("utf-8", "replace").splitlines()

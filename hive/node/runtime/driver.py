@@ -1,0 +1,470 @@
+"""The event loop that feeds a peer and performs its effects: store, then send, then reply.
+
+A `Store` goes to the writer thread, and the effects after it run once it is durable. If it fails
+they are dropped and the peer gets `StoreFailed`. Large signature batches go to worker threads. The
+loop waits only for an event or a deadline, never for a peer, disk or thread.
+
+A full inbox or a busy writer applies backpressure to streams, so local writes queue behind little
+of a flood.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple, Protocol
+
+import trio
+
+from hive.errors import HiveError
+from hive.node import clocks
+from hive.node.logs import Log
+from hive.node.metrics import Metrics
+from hive.node.network.datagrams import Datagrams
+from hive.node.network.links import Links
+from hive.node.runtime.alarm import Alarm
+from hive.node.runtime.inbox import Inbox
+from hive.node.runtime.indexer import Indexer
+from hive.node.runtime.scheduling import Scheduler
+from hive.node.runtime.workers import INLINE_COUNT_MAX, Verifiers, check_all
+from hive.node.signers import Named, Signers
+from hive.protocol import events as ev
+from hive.protocol.commands import Answer, Command, Recall
+from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify, earliest
+from hive.protocol.peer import Peer
+from hive.protocol.ports import DropBody, PutForget, Row, StoreReader, Truncate, Write, delta_count
+from hive.store.errors import DiskFull, StoreFull
+from hive.wire.clock import SECOND_US, Now
+from hive.wire.ids import PeerId
+
+QUEUE_COUNT_MAX: Final = 4_096
+QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
+"""Frames that wait for the peer; a frame may have megabytes."""
+YIELD_EVERY: Final = 32
+YIELD_AFTER_US: Final = 2_000
+"""Events and time in a row before other tasks have their turn: whoever brings a user's command or
+the disk's word waits no longer than that and one event, however many frames of peers wait."""
+UNSTORED_DELTAS_MAX: Final = 192
+"""Deltas on their way to the disk before further frames wait: three full receipts. More gives
+throughput, and delays own writes by some 10 µs each."""
+YIELD_TICKS: Final = 3
+"""Turns of the others then: the disk's word is heard in one, the answer goes out in the next."""
+
+
+class WritableStore(StoreReader, Protocol):
+    """A store that takes writes from any thread."""
+
+    def submit(self, writes: Sequence[Write], done: Callable[[HiveError | None], None]) -> None:
+        """Queues writes that stand or fall together; `done(None)` once they are durable."""
+
+
+class Driver:
+    """Runs one peer."""
+
+    def __init__(
+        self,
+        peer: Peer,
+        store: WritableStore,
+        signers: Signers,
+        projector: Indexer,
+        *,
+        metrics: Metrics,
+        log: Log,
+    ) -> None:
+        self.peer = peer
+        self.store = store
+        self.signers = signers
+        self.projector = projector
+        self.metrics = metrics
+        self.log = log
+        self.datagrams: Datagrams | None = None
+        self.links: Links | None = None
+        self.issuers_changed: Callable[[], None] = lambda: None
+        self._verifiers = Verifiers()
+        self.inbox = Inbox()
+        self._precedence = Scheduler()
+        self._alarm = Alarm()
+        self._is_at_work = False
+        self._readers: dict[PeerId, trio.Event] = {}
+        self._requests: dict[ev.RequestId, _Waiting] = {}
+        self._last_request = 0
+        self._unstored_count = 0
+        self._nursery: trio.Nursery | None = None
+        self._token: trio.lowlevel.TrioToken | None = None
+
+    # Events.
+
+    def post(self, event: ev.Event) -> None:
+        """Queues an event for the peer."""
+        self.inbox.put(event)
+        if not self._is_at_work:
+            self._alarm.ring()
+
+    def attend(self, bring: Callable[[], None]) -> None:
+        """Runs what brings events, and does them at once where the loop sleeps: to wake it costs as
+        much as to take a datagram, and an answer in time spares it the wake-up for asking again."""
+        if not self._alarm.has_sleeper:
+            bring()
+            return
+        self._is_at_work = True
+        try:
+            bring()
+            now = self._work()
+            self._let_in()
+        finally:
+            self._is_at_work = False
+        if self.inbox.has_next():
+            self._alarm.ring()
+        else:
+            self._alarm.move(self._due_us(now), now.monotonic_us)
+
+    async def has_room(self, sender: PeerId) -> None:
+        """Waits while the queue is full and holds what this sender's stream brought.
+
+        So a flood is not read on, and whoever sends little does not wait for it.
+        """
+        while self._is_full(1) and self.inbox.has_frames_of(sender):
+            await self._readers.setdefault(sender, trio.Event()).wait()
+
+    def _is_full(self, part: int) -> bool:
+        """Whether more than all of the queue is taken; with `part` 2 more than half."""
+        count_max, bytes_max = QUEUE_COUNT_MAX // part, QUEUE_BYTES_MAX // part
+        return len(self.inbox) > count_max or self.inbox.bytes_count > bytes_max
+
+    def _let_in(self) -> None:
+        """Readers go on whose own frames are done, and all once half of the queue is."""
+        if not self._readers:
+            return
+        is_short = not self._is_full(2)
+        done = [each for each in self._readers if is_short or not self.inbox.has_frames_of(each)]
+        for sender in done:
+            self._readers.pop(sender).set()
+
+    async def ask(self, command: Command) -> Answer:
+        """Puts a user's command to the peer and waits for the answer.
+
+        A request is under way until the peer answers it, also where nobody waits any more.
+        """
+        self._last_request += 1
+        request = ev.RequestId(self._last_request)
+        waiting = self._requests[request] = _Waiting(is_reading=isinstance(command, Recall))
+        self._precedence.begin()
+        asked_at_us = clocks.read().monotonic_us
+        try:
+            self.post(ev.Asked(request, command))
+            return await waiting.answer()
+        finally:
+            self._precedence.end(asked_at_us, clocks.read().monotonic_us)
+
+    async def settled(self) -> None:
+        """Waits until all writes that were asked before are answered: they are durable then."""
+        for waiting in tuple(self._requests.values()):
+            if not waiting.is_reading:  # a first recall may take minutes
+                await waiting.over()
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Drives the peer until cancelled."""
+        self._token = trio.lowlevel.current_trio_token()
+        async with trio.open_nursery() as nursery:
+            self._nursery = nursery
+            self.projector.begun_by(self._follow_store)
+            self.post(Ticked())
+            task_status.started()
+            del task_status  # it would keep the starter's nursery
+            try:
+                while True:
+                    await self._turn()
+            finally:
+                self._nursery = None
+
+    async def _turn(self) -> None:
+        now = self._work()
+        self._let_in()
+        self._tick_due(now)
+        now = clocks.read()
+        if self.inbox.has_next(with_streams=self._takes_frames(now)):
+            for _ in range(YIELD_TICKS):
+                await trio.lowlevel.checkpoint()
+        else:
+            await self._alarm.sleep(self._due_us(now), now.monotonic_us)
+
+    def _work(self) -> Now:
+        """Hands the peer what waits, for so many events or so long; gives the time after that."""
+        now = clocks.read()
+        until_us = now.monotonic_us + YIELD_AFTER_US
+        for _ in range(YIELD_EVERY):
+            event = self.inbox.take(with_streams=self._takes_frames(now)) if self.inbox else None
+            if event is None:
+                break
+            self._handle(event, now)
+            now = clocks.read()
+            if isinstance(event, ev.FrameReceived):
+                size, is_behind = len(event.untrusted_payload), self.projector.is_behind
+                self._precedence.took_frame(size, now.monotonic_us, is_behind=is_behind)
+            if now.monotonic_us >= until_us:
+                break
+        return now
+
+    def _takes_frames(self, now: Now) -> bool:
+        has_idle_disk = self._unstored_count < UNSTORED_DELTAS_MAX
+        return has_idle_disk and self._precedence.frames_at_us <= now.monotonic_us
+
+    def _is_awaited(self) -> bool:
+        return self._precedence.is_claimed(clocks.read().monotonic_us)
+
+    def _tick_due(self, now: Now) -> None:
+        now_us = now.monotonic_us
+        deadline = self.peer.deadline
+        if deadline is None or deadline <= now_us:
+            self._handle(Ticked(), now)
+        if self.datagrams is not None:
+            due = self.datagrams.deadline
+            if due is not None and due <= now_us:
+                self.datagrams.tick()
+
+    def _due_us(self, now: Now) -> int:
+        """When there is something to do even if nothing comes, on the monotonic clock."""
+        now_us, frames_at_us = now.monotonic_us, self._precedence.frames_at_us
+        holds_frames = frames_at_us > now_us and self.inbox.has_next()
+        due_us = earliest(
+            self.peer.deadline,
+            self.datagrams.deadline if self.datagrams is not None else None,
+            frames_at_us if holds_frames else None,
+        )
+        return now_us + SECOND_US if due_us is None else due_us
+
+    def _handle(self, event: ev.Event, now: Now) -> None:
+        try:
+            effects = self.peer.handle(event, now)
+        except Exception as defect:
+            if not self._outlives(event, defect):
+                raise
+            return
+        self._perform(effects)
+
+    def _outlives(self, event: ev.Event, defect: Exception) -> bool:
+        """Whether the node goes on: without the word of a peer (P13), or a user's command. Without
+        what it waits for itself, of disk, keys and clock, nothing would be right any more."""
+        if isinstance(event, ev.Asked):
+            waiting = self._requests.pop(event.request, None)
+            if waiting is not None:
+                said = f"hive failed inside: {type(defect).__name__}"
+                waiting.fail(HiveError(said, hint="see the node's log, and report this"))
+        elif not isinstance(event, ev.FrameReceived | ev.DatagramOpened | ev.Greeted):
+            return False
+        reason = f"{type(defect).__name__}: {defect}"[:200]
+        self.log.write("error", "event_failed", kind=type(event).__name__, reason=reason)
+        self.metrics.counts["events_failed"] += 1
+        return True
+
+    # Effects.
+
+    def _perform(self, effects: Sequence[ev.Effect]) -> None:
+        for position, effect in enumerate(effects):
+            if isinstance(effect, ev.Store):
+                self._store(effect, effects[position + 1 :])
+                return
+            self._perform_one(effect)
+
+    def _store(self, effect: ev.Store, rest: Sequence[ev.Effect]) -> None:
+        """Hands writes to the writer thread; what stands behind them waits for the disk."""
+        erased = self._rows_to_erase(effect.writes)
+        self._unstored_count += delta_count(effect.writes)
+
+        def done(error: HiveError | None) -> None:
+            assert self._token is not None
+            try:
+                self._token.run_sync_soon(self._stored, effect, rest, erased, error)
+            except trio.RunFinishedError:
+                return
+
+        self.store.submit(effect.writes, done)
+
+    def _stored(
+        self,
+        effect: ev.Store,
+        rest: Sequence[ev.Effect],
+        erased: _Erased | None,
+        error: HiveError | None,
+    ) -> None:
+        self._unstored_count -= delta_count(effect.writes)
+        if self._nursery is None:  # the node has stopped, perhaps its store too
+            return
+        if error is not None:
+            self.log.write("error", "store_failed", reason=str(error), hint=error.hint)
+            is_full = isinstance(error, StoreFull) and not isinstance(error, DiskFull)
+            self.post(ev.StoreFailed(effect.token, is_full, str(error)))
+            return
+        self._perform(rest)
+        self.post(ev.Stored(effect.token))
+        self.projector.wake()
+        if erased is not None:
+            late = self.store.erased_rows(erased.last, sys.maxsize)
+            self._nursery.start_soon(self._forget, [*erased.rows, *late])
+
+    async def _forget(self, rows: list[int]) -> None:
+        try:
+            await self.projector.forget(rows)
+        except HiveError as error:
+            self.log.write("error", "projection_not_saved", reason=str(error))
+
+    def _rows_to_erase(self, writes: Sequence[Write]) -> _Erased | None:
+        """Rows that these writes take out of recall, looked up before they are gone."""
+        if not any(isinstance(write, PutForget | DropBody | Truncate) for write in writes):
+            return None
+        last, rows = self.store.last_row(), list[int]()
+        for write in writes:
+            match write:
+                case PutForget():
+                    held = self.store.delta(write.forget.target)
+                    if held is not None and write.forget.binds(held.delta.header):
+                        rows.append(held.row)
+                case DropBody():
+                    ended = self.store.delta(write.delta)
+                    if ended is not None and ended.delta.body:
+                        rows.append(ended.row)
+                case Truncate():
+                    rows += self.store.chain_rows(write.chain, write.last_sequence + 1)
+                case _:
+                    pass
+        return _Erased(rows, last)
+
+    def _perform_one(self, effect: ev.Effect) -> None:
+        match effect:
+            case ev.SendDatagram() | ev.SendFrame():  # nearly all: before every other question
+                self._perform_on_network(effect)
+            case Verify():
+                self._verify(effect)
+            case ev.SignAs():
+                self._sign(effect)
+            case ev.Search():
+                self._start(self._search, effect)
+            case ev.Reply():
+                waiting = self._requests.pop(effect.request, None)
+                if waiting is not None:
+                    waiting.give(effect.answer)
+            case ev.IssuersChanged():
+                self.issuers_changed()
+            case (
+                ev.Admitted()
+                | ev.RefusedNews()
+                | ev.MemberNews()
+                | ev.ForkNews()
+                | ev.TrustNews()
+                | ev.ReconciledNews()
+            ):
+                self.metrics.note(effect)
+                self.log.note(effect)
+            case _:
+                self._perform_on_network(effect)
+
+    def _perform_on_network(self, effect: ev.Effect) -> None:
+        if self.datagrams is not None and self.datagrams.perform(effect):
+            return
+        if self.links is None:
+            return
+        match effect:
+            case ev.SendFrame():
+                self.links.send(effect.receiver, effect.payload)
+            case ev.OpenStream():
+                self.links.open(effect)
+            case ev.CloseStream():
+                self.links.close(effect.peer)
+            case ev.TryStream():
+                self.links.attempt(effect.peer)
+            case ev.RetireContact():
+                self.links.retire(effect.peer)
+            case _:
+                pass
+
+    def _follow_store(self) -> None:
+        if self._nursery is not None:  # else the node has stopped
+            self._nursery.start_soon(self.projector.run, self._is_awaited)
+
+    def _start(self, task: Callable[..., object], *arguments: object) -> None:
+        assert self._nursery is not None
+        self._nursery.start_soon(task, *arguments)  # type: ignore[arg-type]
+
+    def _verify(self, effect: Verify) -> None:
+        if len(effect.checks) <= INLINE_COUNT_MAX:
+            self.post(Verified(effect.token, check_all(effect.checks)))
+        else:
+            self._start(self._verify_in_thread, effect)
+
+    async def _verify_in_thread(self, effect: Verify) -> None:
+        verdicts = await self._verifiers.verify(effect.checks)
+        self.post(Verified(effect.token, verdicts))
+
+    def _sign(self, effect: ev.SignAs) -> None:
+        named = self.signers.find(effect.key)
+        if named is None:
+            self.log.write("error", "key_missing", key=effect.key.hex())
+            self.post(SignatureMade(effect.token, b""))
+        elif named.is_fast:
+            signature = named.signer.sign(effect.label, effect.digest)
+            self.post(SignatureMade(effect.token, signature))
+        else:
+            self._start(self._sign_in_thread, named, effect)
+
+    async def _sign_in_thread(self, named: Named, effect: ev.SignAs) -> None:
+        try:
+            signature = await trio.to_thread.run_sync(
+                named.signer.sign, effect.label, effect.digest
+            )
+        except HiveError as error:
+            self.log.write("error", "signing_failed", key=named.name, reason=str(error))
+            signature = b""
+        self.post(SignatureMade(effect.token, signature))
+
+    async def _search(self, effect: ev.Search) -> None:
+        try:
+            hits, is_exact = await self.projector.search(
+                effect.text, effect.namespaces, effect.count, effect.is_exact
+            )
+        except HiveError as error:
+            waiting = self._requests.get(effect.request)
+            if waiting is not None:
+                waiting.fail(error)
+            hits, is_exact = (), False
+        self.post(ev.Searched(effect.request, hits, is_exact))
+
+
+class _Erased(NamedTuple):
+    """Rows that writes erase: those found beforehand, and whatever of theirs lies behind `last`.
+
+    What they erase may itself be on its way to the disk, and has no row yet.
+    """
+
+    rows: list[int]
+    last: Row
+
+
+class _Waiting:
+    """A request whose answer is awaited."""
+
+    __slots__ = ("_answer", "_event", "is_reading")
+
+    def __init__(self, *, is_reading: bool) -> None:
+        self.is_reading = is_reading
+        self._event = trio.Event()
+        self._answer: Answer | HiveError | None = None
+
+    def give(self, answer: Answer) -> None:
+        if self._answer is None:
+            self._answer = answer
+            self._event.set()
+
+    def fail(self, error: HiveError) -> None:
+        self._answer = error
+        self._event.set()
+
+    async def over(self) -> None:
+        """Waits for the answer, whatever it is."""
+        await self._event.wait()
+
+    async def answer(self) -> Answer:
+        await self._event.wait()
+        assert self._answer is not None
+        if isinstance(self._answer, HiveError):
+            raise self._answer
+        return self._answer

@@ -1,0 +1,64 @@
+"""Ingress step 12 without policies: capabilities and the configured residency decide."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from itertools import permutations
+
+from hive.errors import ConfigError
+from hive.memory.delta import Header
+from hive.trust.capability import covers_namespace
+
+
+class CapabilityRules:
+    """No policy beyond capabilities, which step 5 has already judged, and declared residency.
+
+    `residency` names the regions that may hold what lies under a prefix; every node of a
+    federation must be given the same. `lives_ms` says how long after its signed time a delta under
+    a prefix ends. Where prefixes nest, all of them bind; so the shortest life counts.
+    """
+
+    name = "capability rules only"
+
+    def __init__(
+        self,
+        residency: Mapping[str, tuple[str, ...]] | None = None,
+        lives_ms: Mapping[str, int] | None = None,
+    ) -> None:
+        self._residency = dict(residency or {})
+        self._lives_ms = dict(lives_ms or {})
+        for inner, outer in permutations(self._residency, 2):
+            if covers_namespace(outer, inner) and not self.regions(inner):
+                raise ConfigError(
+                    f"no region may hold {inner}: {outer} names none of its regions",
+                    hint="let the inner prefix name some of the outer one's regions",
+                )
+        if not all(self._residency.values()) or min(self._lives_ms.values(), default=1) < 1:
+            raise ConfigError("a rule without a region or a life", hint="leave the prefix out")
+
+    def denial(self, header: Header, kind: int, region: str) -> str:
+        """The reason code of a denial, or "" where the law permits; here always ""."""
+        return ""
+
+    def regions(self, namespace: str) -> tuple[str, ...]:
+        """The regions that may hold the namespace, sorted; empty: all."""
+        if not self._residency:  # asked for every delta and neighbour
+            return ()
+        bounds = [
+            regions
+            for prefix, regions in self._residency.items()
+            if covers_namespace(prefix, namespace)
+        ]
+        if not bounds:
+            return ()
+        return tuple(sorted(r for r in bounds[0] if all(r in bound for bound in bounds)))
+
+    def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
+        """Every answer of `regions` for the prefix or anything below it, once, sorted."""
+        below = [name for name in self._residency if covers_namespace(prefix, name)]
+        return tuple(sorted(dict.fromkeys(map(self.regions, (prefix, *below)))))
+
+    def life_ms(self, namespace: str) -> int:
+        """How long after its signed time a delta of the namespace ends; 0: never."""
+        lives = (ms for prefix, ms in self._lives_ms.items() if covers_namespace(prefix, namespace))
+        return min(lives, default=0)

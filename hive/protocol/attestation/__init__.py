@@ -1,0 +1,1 @@
+"""Spreads trust records, freshness statements and fork proofs between peers."""

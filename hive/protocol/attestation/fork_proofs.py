@@ -1,0 +1,180 @@
+"""Verifies, stores and forwards fork proofs (P5).
+
+A proof with unknown signing records waits for them, because it may be sent only once. A peer's
+proofs displace only its own earlier ones; the longest-silent sender makes room for new senders.
+
+A proof is void if a revocation removes one of its deltas: overwriting what a thief signed is not a
+fork. Revocations are permanent, so peers agree whichever arrives first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from hive.errors import MalformedFrame
+from hive.memory.fork import ForkProof, parse_fork_untrusted
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import ForkNews, SendFrame
+from hive.protocol.limits.bounded import BoundedMap, SharedMap
+from hive.protocol.machine import Check, Token, Verify
+from hive.protocol.messages import Forks, WantRecords
+from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.ports import PutFork, Truncate, Write
+from hive.protocol.state.quarantine import NOWHERE
+from hive.trust.records import RevocationRecord
+from hive.wire.clock import Now
+from hive.wire.ids import Digest, Inception, PeerId, RecordId
+
+GREETING_MAX: Final = 16
+"""Fork proofs told to a newly connected peer."""
+CHECKS_MAX: Final = 1_024
+"""Told proofs whose signatures are being checked; who told most loses its oldest first."""
+WAITING_OF_PEER_MAX: Final = 4 * GREETING_MAX
+"""Told proofs of one peer that wait for a leaf; the oldest is dropped first."""
+TELLERS_MAX: Final = 256
+"""Peers whose proofs wait; the oldest's are dropped first."""
+
+
+class ForkProofs:
+    """The part of a peer that deals with forks."""
+
+    def __init__(self, core: Core, stores: WriteQueue) -> None:
+        self._core = core
+        self._stores = stores
+        self._checks: SharedMap[Token, tuple[ForkProof, int, bytes]] = SharedMap(CHECKS_MAX, 1)
+        self._waiting: BoundedMap[PeerId, BoundedMap[Digest, tuple[ForkProof, RecordId]]]
+        self._waiting = BoundedMap(TELLERS_MAX)
+
+    def _may(self, peer: PeerId, proof: ForkProof) -> bool:
+        header = proof.first.header
+        return self._core.may_hold(peer, header.namespace, header.residency)
+
+    def greet(self, peer: PeerId) -> Effects:
+        """The proofs that a newly connected peer may know of; reconciliation tells the rest."""
+        proofs = [each for each in self._core.quarantine.proofs() if self._may(peer, each)]
+        told = tuple(proof.to_bytes() for proof in proofs[:GREETING_MAX])
+        return [SendFrame(peer, Forks(told).to_body())] if told else []
+
+    def apply(self, proof: ForkProof, generation: int, first_bad: int) -> Effects:
+        """A verified fork: kept, the log cut before its first bad position, everybody told."""
+        header = proof.first.header
+        writes: list[Write] = [
+            PutFork(proof.id, proof.chain, proof.sequence, generation, proof.to_bytes())
+        ]
+        writes += self._cut(proof, first_bad)
+        token = self._core.tokens.fresh()
+        effects: Effects = [self._stores.store(token, tuple(writes))]
+        payload = Forks((proof.to_bytes(),)).to_body()
+        effects += [
+            SendFrame(peer, payload) for peer in self._core.connected if self._may(peer, proof)
+        ]
+        author = Inception(header.author)
+        return [*effects, ForkNews(author, header.namespace, proof.sequence)]
+
+    def _cut(self, proof: ForkProof, first_bad: int) -> list[Write]:
+        if first_bad == NOWHERE:
+            return []
+        self._core.pending.truncate(proof.chain, first_bad - 1)
+        return [Truncate(proof.chain, first_bad - 1)]
+
+    def cuts_anew(self) -> list[Write]:
+        """The cuts of all kept proofs, for a store that may be older than some of them."""
+        proofs = self._core.quarantine.proofs()
+        return [cut for each in proofs for cut in self._cut(each, self._first_bad(each, NOWHERE))]
+
+    def told(self, message: Forks, sender: PeerId, now: Now) -> Effects:
+        """Proofs from a peer: each is verified by itself before it counts."""
+        effects: Effects = []
+        for untrusted in message.proofs:
+            try:
+                proof = parse_fork_untrusted(untrusted)
+            except MalformedFrame:
+                self._core.budgets.blame(sender, now.monotonic_us)
+                continue
+            effects += self._check(proof, sender)
+        return effects
+
+    def _check(self, proof: ForkProof, sender: PeerId) -> Effects:
+        if proof.first.header.federation != self._core.federation:
+            return []
+        if not self._may(self._core.own.peer, proof):
+            return []
+        checks, generations, org = [], [], b""
+        for delta in (proof.first, proof.second):
+            leaf = self._core.trust.chain_of(RecordId(delta.header.leaf))
+            subject = delta.signed_subject()
+            if leaf is None:
+                return self._wait(proof, RecordId(delta.header.leaf), sender)
+            if subject is None or leaf.identity != delta.header.author:
+                return []
+            key = leaf.key
+            checks.append(Check(key.algorithm, key.octets, *subject, delta.proof.signature))
+            generations.append(leaf.generation)
+            org = leaf.org
+        if generations[0] != generations[1]:
+            return []
+        if self.is_void(proof) or not self._core.quarantine.is_news(proof, generations[0], org):
+            return []
+        token = self._core.tokens.fresh()
+        teller = self._core.budgets.org_of(sender)
+        self._checks.put(teller, token, (proof, generations[0], org))
+        return [Verify(self._core.tokens.route("fork", token), tuple(checks))]
+
+    def is_void(self, proof: ForkProof) -> bool:
+        """Whether a revocation takes away one of the two deltas."""
+        trust = self._core.trust
+        for delta in (proof.first, proof.second):
+            leaf = trust.chain_of(RecordId(delta.header.leaf))
+            if leaf and not trust.standing(leaf, proof.chain, proof.sequence, delta.id).is_good:
+                return True
+        return False
+
+    def _wait(self, proof: ForkProof, leaf: RecordId, sender: PeerId) -> Effects:
+        told = self._waiting.get(sender) or BoundedMap(WAITING_OF_PEER_MAX)
+        self._waiting.put(sender, told)
+        told.put(proof.id, (proof, leaf))
+        return [SendFrame(sender, WantRecords((leaf,)).to_body())]
+
+    def records_admitted(self, records: Sequence[RecordId]) -> Effects:
+        """New trust records: proofs that waited for them are checked, and those made void go."""
+        found = map(self._core.trust.signed, records)
+        if any(signed and isinstance(signed.record, RevocationRecord) for signed in found):
+            self._core.quarantine.lift(self.is_void)
+        known = dict.fromkeys(records)
+        effects: Effects = []
+        for sender, told in self._waiting.items():
+            for id, (proof, leaf) in told.items():
+                if leaf in known:
+                    told.pop(id)
+                    effects += self._check(proof, sender)
+            if not len(told):
+                self._waiting.pop(sender)
+        return effects
+
+    def verified(self, token: Token, is_valid: bool, now: Now) -> Effects:
+        """A told proof's signatures were checked."""
+        checked = self._checks.pop(token)
+        if checked is None or not is_valid or self.is_void(checked[0]):
+            return []
+        proof, generation, _ = checked
+        end = self._core.quarantine.begins(proof.chain, generation)
+        if not self._core.quarantine.add(*checked):
+            return []
+        return self.apply(proof, generation, self._first_bad(proof, end))
+
+    def _first_bad(self, proof: ForkProof, end: int) -> int:
+        """The first held position that the proof excludes: a later generation's word stays, also
+        where whoever stole the former key forks behind the seal.
+
+        From `end` on nothing is held that it could exclude, so a log is read once for all proofs.
+        """
+        pending, chain = self._core.pending, proof.chain
+        head = pending.head(chain)
+        for sequence in range(proof.sequence, min(end, head.sequence + 1 if head else 0)):
+            id = pending.at(chain, sequence)
+            held = pending.delta(id) if id else None
+            leaf = self._core.trust.chain_of(RecordId(held.header.leaf)) if held else None
+            if leaf is None or self._core.quarantine.excludes(chain, sequence, leaf.generation):
+                return sequence
+        return NOWHERE

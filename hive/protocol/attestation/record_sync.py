@@ -1,0 +1,377 @@
+"""Admits, stores, forwards and fetches trust records.
+
+New roots, organisations, issuers and revocations go to every connected peer. Node, agent and
+session records are fetched on demand. A record with unknown signers waits in a bounded buffer. A
+revocation truncates the affected logs in the transaction that stores it (P9).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Final, TypeAlias
+
+from hive.errors import ConfigError, MalformedFrame
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import (
+    SMALL_TALK_BYTES_MAX,
+    IssuersChanged,
+    RetireContact,
+    SendFrame,
+    TrustNews,
+    small_talk,
+)
+from hive.protocol.limits.bounded import BoundedMap, SharedMap
+from hive.protocol.messages import (
+    ID_COUNT_MAX,
+    REVOCATION_COUNT_MAX,
+    Records,
+    RevocationList,
+    WantRecords,
+    WantRevocations,
+    portions,
+)
+from hive.protocol.persistence.record_retention import RecordRetention
+from hive.protocol.persistence.truncation import Truncation
+from hive.protocol.ports import Write
+from hive.trust.chain import Chain
+from hive.trust.envelope import Signed, parse_untrusted
+from hive.trust.records import (
+    AgentRecord,
+    FreshnessRecord,
+    IssuerRecord,
+    NodeRecord,
+    OrgRecord,
+    RevocationRecord,
+    RootRecord,
+    SessionRecord,
+)
+from hive.trust.verdicts import Admitted, Reason, TrustRefusal, Unknown
+from hive.wire.clock import MILLISECOND_US, Now
+from hive.wire.framing import FRAME_BYTES_MAX
+from hive.wire.ids import Digest, Inception, PeerId, RecordId, digest, peer_id
+from hive.wire.schema import Record
+
+STATEMENTS_KEPT: Final = 16
+"""Freshness statements admitted last, by digest of their envelope: they come again and again."""
+_PASSED_ON = (RootRecord, OrgRecord, IssuerRecord, RevocationRecord)
+_NOT_TO_BE_HELD = (Reason.FULL, Reason.QUOTA_EXCEEDED, Reason.NOT_YET_VALID)
+_OF_ANOTHER_ROOT = (Reason.SIGNER_SUPERSEDED, Reason.FRESHNESS_NOT_NAMED)
+_NOBODYS_FAULT = (Reason.STALE, Reason.SIGNER_REVOKED, *_OF_ANOTHER_ROOT, *_NOT_TO_BE_HELD)
+"""What hangs on when and after what else a record comes: an honest peer may have taken it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecordSyncConfig:
+    """Bounds of record exchange."""
+
+    orphan_count_max: int = 512
+    """Records that wait for their signers. More survives odd orders, less bounds memory.
+
+    Shared by the organisations that brought them, as the bytes are.
+    """
+    orphan_bytes_max: int = 8 * 1024 * 1024
+    """Bytes of records that wait for their signers. Sane: 1 MiB–64 MiB."""
+    record_bytes_per_message: int = 1024 * 1024
+    """Bytes of records in one message, one larger record excepted. Sane: 64 KiB–2 MiB."""
+
+    def __post_init__(self) -> None:
+        if min(self.orphan_count_max, self.orphan_bytes_max, self.record_bytes_per_message) < 1:
+            raise ConfigError("recordkeeping needs positive bounds")
+        if self.record_bytes_per_message > FRAME_BYTES_MAX // 2:
+            raise ConfigError("record_bytes_per_message must be at most half a frame")
+
+
+@dataclass(slots=True)
+class Taken:
+    """What became of a list of envelopes."""
+
+    outcomes: list[str] = field(default_factory=list)
+    admitted: list[RecordId] = field(default_factory=list)
+    statements: list[Signed[FreshnessRecord]] = field(default_factory=list)
+    writes: list[Write] = field(default_factory=list)
+    effects: Effects = field(default_factory=list)
+    absent: dict[RecordId, None] = field(default_factory=dict)
+    """For which there was no room or it is too early, and nodes that are not known yet."""
+    is_faulty: bool = False
+    """Whether one of them is such as no honest peer brings."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Orphan:
+    envelope: bytes
+    missing: tuple[RecordId, ...]
+    sender: PeerId | None
+
+
+_OrphanKey: TypeAlias = tuple[RecordId, PeerId | None]
+"""A record and who brought it: an id does not cover signatures, so nobody displaces another's."""
+
+
+class RecordSync:
+    """The part of a peer that keeps trust records."""
+
+    def __init__(
+        self, core: Core, config: RecordSyncConfig, refused: Callable[[PeerId, RecordId], None]
+    ) -> None:
+        self._core = core
+        self._config = config
+        self._refused = refused
+        self.truncation = Truncation(core)
+        self.leaves = RecordRetention(core)
+        self._orphans: SharedMap[_OrphanKey, _Orphan] = SharedMap(
+            config.orphan_count_max, config.orphan_bytes_max
+        )
+        self._statements: BoundedMap[Digest, Signed[FreshnessRecord]] = BoundedMap(STATEMENTS_KEPT)
+        self.agents: dict[Inception, RecordId] = {}
+        self.sessions: dict[Inception, RecordId] = {}
+
+    @property
+    def orphan_count(self) -> int:
+        """Records that wait for the one above them."""
+        return len(self._orphans)
+
+    def recover(self, now: Now) -> None:
+        """Rebuilds the trust state from what the store kept; every record is verified again."""
+        for envelope in self._core.reader.records():
+            verdict = self._core.trust.readmit(envelope, now.wall_us // MILLISECOND_US)
+            if isinstance(verdict, Admitted):
+                self._note(verdict.signed, now)
+                self.leaves.charge(verdict.signed)
+
+    def take(
+        self,
+        envelopes: Sequence[bytes],
+        sender: PeerId | None,
+        now: Now,
+        *,
+        is_shown: bool = False,
+    ) -> Taken:
+        """Admits records from a peer, from custody or from an operator.
+
+        Of what a stranger shows (`is_shown`) nothing is looked at behind a faulty record.
+        """
+        taken = Taken()
+        fresh: list[Signed[Record]] = []
+        queue = deque((envelope, sender) for envelope in envelopes)
+        while queue and not (is_shown and taken.is_faulty):
+            self._take_one(*queue.popleft(), now, taken, fresh)
+            if not queue and fresh[len(taken.admitted) :]:
+                taken.admitted += [signed.id for signed in fresh[len(taken.admitted) :]]
+                queue.extend(self._adopt())
+        for signed in fresh:
+            taken.writes += self.leaves.admitted(signed)
+            taken.writes += self.truncation.after(signed)
+        taken.effects += self._tell(fresh, sender)
+        if taken.absent:
+            self._crowd_out(taken.absent)
+        return taken
+
+    def _take_one(
+        self,
+        envelope: bytes,
+        sender: PeerId | None,
+        now: Now,
+        taken: Taken,
+        fresh: list[Signed[Record]],
+    ) -> None:
+        name = digest("hive/envelope", envelope)
+        statement = self._statements.get(name)
+        if statement is not None:  # several neighbours pass on the same
+            taken.outcomes.append("admitted")
+            taken.statements.append(statement)
+            return
+        try:
+            signed = parse_untrusted(envelope)
+        except MalformedFrame as error:
+            taken.outcomes.append(str(error))
+            taken.is_faulty = True
+            self._blame(sender, now)
+            return
+        is_known = self._core.trust.signed(signed.id) is not None
+        match self._core.trust.judge(signed, now.wall_us // MILLISECOND_US):
+            case Admitted(kept):
+                taken.outcomes.append("admitted")
+                if isinstance(kept.record, FreshnessRecord):
+                    statement = Signed(kept.record, kept.body, kept.signatures, kept.id)
+                    self._statements.put(name, statement)
+                    taken.statements.append(statement)
+                    return
+                if not is_known:
+                    fresh.append(kept)
+                if not is_known or sender is None:  # shown again here: it may count only now
+                    self._note(kept, now)
+            case Unknown(missing):
+                taken.outcomes.append("waiting")
+                if isinstance(signed.record, NodeRecord):
+                    taken.absent[signed.id] = None
+                self._keep_orphan(signed.id, _Orphan(envelope, missing, sender))
+                if sender is not None:
+                    taken.effects.append(SendFrame(sender, WantRecords(missing).to_body()))
+            case TrustRefusal(reason, detail, step):
+                taken.outcomes.append(f"{reason.value} at {step}: {detail}")
+                taken.effects.append(TrustNews(signed.record.LABEL, reason.value, sender))
+                taken.is_faulty |= reason not in _NOBODYS_FAULT
+                if reason in _NOT_TO_BE_HELD:
+                    taken.absent[signed.id] = None
+                if sender is not None and reason not in _NOBODYS_FAULT:
+                    self._refused(sender, signed.id)
+                    self._blame(sender, now)
+
+    def _blame(self, sender: PeerId | None, now: Now) -> None:
+        if sender is not None:
+            self._core.budgets.blame(sender, now.monotonic_us)
+
+    def _keep_orphan(self, record: RecordId, orphan: _Orphan) -> None:
+        """The organisation that brought most orphans loses its oldest where there is no room."""
+        org = self._core.budgets.org_of(orphan.sender)
+        self._orphans.put(org, (record, orphan.sender), orphan, len(orphan.envelope))
+
+    def _adopt(self) -> list[tuple[bytes, PeerId | None]]:
+        """The orphans of whom a signer has come, each with who brought it and answers for it."""
+        adopted = [
+            key
+            for key, orphan in self._orphans.items()
+            if any(self._core.trust.signed(missing) for missing in orphan.missing)
+        ]
+        found = [self._orphans.pop(key) for key in adopted]
+        return [(orphan.envelope, orphan.sender) for orphan in found if orphan is not None]
+
+    def _crowd_out(self, absent: dict[RecordId, None]) -> None:
+        """No revocation can be held without room for it, nor without whoever signed it."""
+        for record in absent:
+            self._core.freshness.crowd_out(record, record)
+        for (record, _), orphan in self._orphans.items():
+            for missing in orphan.missing:
+                if missing in absent:
+                    self._core.freshness.crowd_out(record, missing)
+
+    def _note(self, signed: Signed[Record], now: Now) -> None:
+        record, now_ms = signed.record, now.wall_us // MILLISECOND_US
+        if isinstance(record, AgentRecord) and self._core.custody.holds(record.key.digest):
+            self.agents[Inception(record.inception)] = self._newest(record, signed, now_ms)
+        if isinstance(record, SessionRecord) and self._core.custody.holds(record.key.digest):
+            chain = self._core.trust.chain_of(signed.id)
+            if chain is not None:
+                self.sessions[chain.identity] = signed.id
+        if isinstance(record, NodeRecord):
+            self._core.place_anew(Inception(record.inception), Inception(record.org))
+        if isinstance(record, NodeRecord) and record.inception == self._core.own.inception:
+            self._take_up(record, signed, now_ms)
+
+    def _newest(self, record: AgentRecord, found: Signed[Record], now_ms: int) -> RecordId:
+        before = self.agents.get(Inception(record.inception))
+        known = self._core.trust.signed(before) if before else None
+        if known is None or not isinstance(known.record, AgentRecord):
+            return found.id
+        rank = self._core.trust.precedence
+        return found.id if rank(found, now_ms) >= rank(known, now_ms) else known.id
+
+    def _take_up(self, record: NodeRecord, found: Signed[Record], now_ms: int) -> None:
+        """This node's own newest record, and the key that signs from then on."""
+        own, rank = self._core.own, self._core.trust.precedence
+        known = self._core.trust.signed(own.record)
+        is_newest = known is None or rank(found, now_ms) >= rank(known, now_ms)
+        if is_newest and self._core.custody.holds(record.key.digest):
+            own.record, own.key = found.id, record.key
+
+    def _tell(self, fresh: Sequence[Signed[Record]], sender: PeerId | None) -> Effects:
+        effects: Effects = [TrustNews(signed.record.LABEL, "admitted", sender) for signed in fresh]
+        if any(isinstance(signed.record, IssuerRecord) for signed in fresh):
+            effects.append(IssuersChanged())
+        passed_on = [signed for signed in fresh if isinstance(signed.record, _PASSED_ON)]
+        told = self.tell_all([signed.to_bytes() for signed in passed_on], sender)
+        effects += told
+        if any(isinstance(signed.record, RevocationRecord) for signed in fresh):
+            revoked = self._revoked_peers()
+            effects += _last_words(told, revoked)
+            effects += [RetireContact(peer) for peer in revoked]
+        return effects
+
+    def _revoked_peers(self) -> list[PeerId]:
+        """Nodes that were expelled, not rotated: no generation of theirs stands.
+
+        A node has a record for every half day; one that stands answers for all.
+        """
+        revoked: dict[bytes, PeerId] = {}
+        standing: dict[bytes, None] = {}
+        for signed in self._core.trust.records_of(NodeRecord):
+            node = getattr(signed.record, "inception", b"")
+            chain = None if node in standing else self._core.trust.chain_of(signed.id)
+            if chain is None:
+                continue
+            if self._core.trust.is_revoked(chain):
+                revoked[node] = peer_id(chain.identity, chain.org)
+            else:
+                standing[node] = None
+                revoked.pop(node, None)
+        return list(revoked.values())
+
+    def tell_all(self, envelopes: Sequence[bytes], but: PeerId | None) -> list[SendFrame]:
+        """The same records to every connected peer, in messages that fit a frame."""
+        bytes_max = self._config.record_bytes_per_message
+        payloads = [Records(some).to_body() for some in portions(envelopes, bytes_max)]
+        return [
+            SendFrame(peer, payload)
+            for peer in self._core.connected
+            if peer != but
+            for payload in payloads
+        ]
+
+    def greet(self, peer: PeerId, shown: Chain, now: Now) -> Effects:
+        """Tells a newly connected peer what was renewed above it: it may have been away then, and
+        nobody else has a chain that rests on the same."""
+        newest = self._core.trust.newest_above(shown, now.wall_us // MILLISECOND_US)
+        fresh = tuple(each.to_bytes() for each in newest if each.id not in shown.record_ids)
+        return [SendFrame(peer, Records(fresh).to_body())] if fresh else []
+
+    # What peers ask.
+
+    def wanted(self, request: WantRecords, sender: PeerId) -> Effects:
+        """Sends the records asked for, each behind those it rests on."""
+        bytes_max = self._config.record_bytes_per_message
+        envelopes: dict[RecordId, bytes] = {}
+        size = 0
+        for record in request.ids:
+            for link in self._path(RecordId(record)):
+                signed = self._core.trust.signed(link)
+                envelope = signed.to_bytes() if signed else self._core.reader.record(link)
+                if envelope is None or link in envelopes:
+                    continue
+                size += len(envelope)
+                envelopes[link] = envelope
+            if size > bytes_max:
+                break
+        return [
+            SendFrame(sender, Records(portion).to_body())
+            for portion in portions(list(envelopes.values()), bytes_max)
+        ]
+
+    def _path(self, record: RecordId) -> tuple[RecordId, ...]:
+        chain = self._core.trust.chain_of(record)
+        return chain.record_ids if chain else (record,)
+
+    def revocations_wanted(self, request: WantRevocations, sender: PeerId) -> Effects:
+        """Sends the sorted ids of every revocation admitted here, unless the sender has them."""
+        if request.held == self._core.trust.revocation_root():
+            return []
+        ids = self._core.trust.revocation_ids()[:REVOCATION_COUNT_MAX]
+        return [SendFrame(sender, RevocationList(ids).to_body())]
+
+    def revocations_listed(self, listed: RevocationList, sender: PeerId) -> Effects:
+        """Asks for the revocations on the list that are unknown here."""
+        unknown = self._core.freshness.cover(tuple(RecordId(i) for i in listed.ids))
+        if not unknown:
+            return []
+        return [SendFrame(sender, WantRecords(unknown[:ID_COUNT_MAX]).to_body())]
+
+
+def _last_words(told: Sequence[SendFrame], revoked: Sequence[PeerId]) -> Effects:
+    """What the revoked are told once more in datagrams: no stream is opened to them any more, so
+    over a link that rests they would hear nothing."""
+    return [
+        small_talk(each.receiver, each.payload)
+        for each in told
+        if each.receiver in revoked and len(each.payload) <= SMALL_TALK_BYTES_MAX
+    ]

@@ -1,0 +1,67 @@
+"""The settings of a peer and the ports that it depends on."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from hive.protocol.attestation.record_sync import RecordSyncConfig
+from hive.protocol.authoring import AuthoringConfig
+from hive.protocol.connections.handshake import HandshakeConfig
+from hive.protocol.connections.providers import ProviderConfig
+from hive.protocol.core import CustodyPort
+from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.dissemination.config import DisseminationConfig
+from hive.protocol.ingress.deferred import DeferredConfig
+from hive.protocol.ingress.verdicts import IngressConfig
+from hive.protocol.limits.quota import QuotaConfig
+from hive.protocol.limits.rate_limits import BudgetConfig
+from hive.protocol.membership.config import SwimConfig
+from hive.protocol.membership.rings import HierarchyConfig
+from hive.protocol.membership.view import View
+from hive.protocol.persistence.expiry import ExpiryConfig
+from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
+from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.state.freshness import FreshnessConfig
+from hive.trust.state import TrustConfig, TrustState
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PeerConfig:
+    """Every bound and interval of a peer, one part each."""
+
+    trust: TrustConfig = field(default_factory=TrustConfig)
+    ingress: IngressConfig = field(default_factory=IngressConfig)
+    budget: BudgetConfig = field(default_factory=BudgetConfig)
+    quota: QuotaConfig = field(default_factory=QuotaConfig)
+    expiry: ExpiryConfig = field(default_factory=ExpiryConfig)
+    waiting: DeferredConfig = field(default_factory=DeferredConfig)
+    freshness: FreshnessConfig = field(default_factory=FreshnessConfig)
+    authorship: AuthoringConfig = field(default_factory=AuthoringConfig)
+    recordkeeping: RecordSyncConfig = field(default_factory=RecordSyncConfig)
+    introduction: HandshakeConfig = field(default_factory=HandshakeConfig)
+    membership: SwimConfig = field(default_factory=SwimConfig.for_lan)
+    hierarchy: HierarchyConfig = field(default_factory=HierarchyConfig.for_lan)
+    discovery: DiscoveryConfig = field(default_factory=DiscoveryConfig.for_lan)
+    providers: ProviderConfig = field(default_factory=ProviderConfig)
+    dissemination: DisseminationConfig = field(default_factory=DisseminationConfig.for_lan)
+    reconciliation: ReconciliationConfig = field(default_factory=ReconciliationConfig.for_lan)
+    interest: tuple[str, ...] = ("",)
+    """Namespace prefixes that this node keeps, beside what its agents write to; "" is everything
+    it may hold. A super-peer in a ring also keeps what its cell wants."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PeerPorts:
+    """What a peer reads, and the law it asks.
+
+    `trust` and `members` are what it knows before it reads anything: peers of one process that
+    know the same may share the one and begin with views of one base.
+    """
+
+    reader: StoreReader
+    custody: CustodyPort
+    epochs: EpochPort
+    law: LawPort
+    durability: DurabilityPort
+    trust: TrustState | None = None
+    members: View | None = None

@@ -1,0 +1,1 @@
+"""Finds peers, authenticates them and meters their traffic."""

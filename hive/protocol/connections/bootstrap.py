@@ -1,0 +1,101 @@
+"""Chooses the bootstrap addresses and former contacts to greet.
+
+A peer without contacts greets every address. Others occasionally greet an unreached one, which
+joins two sides that restarted during a partition. The last addresses of expired contacts are kept
+in case the seeds are gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from hive.protocol.connections.handshake import HandshakeConfig, Handshakes, KnownPeer
+from hive.protocol.core import Effects
+from hive.protocol.events import Dial, Endpoint
+from hive.protocol.limits.bounded import SharedMap
+from hive.wire.clock import MonotonicUs, Now
+from hive.wire.ids import PeerId
+from hive.wire.randomness import Stream
+
+FORMER_COUNT_MAX: Final = 64
+"""Former contacts remembered; the organisation with most of them loses its oldest first."""
+FORMER_TURN: Final = 16
+"""One greeting in so many goes to a former contact, some 5 B/s: most of them never come back."""
+
+ALONE_WAIT_DIVISOR: Final = 4
+"""Who knows nobody waits for this part of the time since then, up to `bootstrap_interval_us`."""
+
+
+class Bootstrap:
+    """Addresses to greet, and when."""
+
+    def __init__(self, introductions: Handshakes, config: HandshakeConfig, stream: Stream) -> None:
+        self._introductions = introductions
+        self._config = config
+        self._stream = stream
+        self._seeds: tuple[Endpoint, ...] = ()
+        self._former: SharedMap[PeerId, Endpoint] = SharedMap(FORMER_COUNT_MAX, 1)
+        self._due_at = MonotonicUs(0)
+        self._alone_at: MonotonicUs | None = None
+        """Since when nobody is known."""
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        """When somebody is greeted next."""
+        return self._due_at if self._seeds or self._former else None
+
+    @property
+    def former(self) -> list[Endpoint]:
+        """Where contacts were whose records ended, the oldest first."""
+        return [endpoint for _, endpoint in self._former.items()]
+
+    def begin(self, seeds: Iterable[Endpoint], now: Now) -> Effects:
+        """Greets these addresses, and from now on those of them at which nobody is reached."""
+        self._seeds = tuple(seeds)
+        self._due_at = MonotonicUs(now.monotonic_us + self._config.repeat_interval_us)
+        return [Dial(endpoint) for endpoint in self._seeds]
+
+    def hurry(self, now: Now) -> None:
+        """Nobody is known any more."""
+        self._due_at = now.monotonic_us
+
+    def parted(self, known: KnownPeer) -> None:
+        """A contact's record ended; maybe it has a newer one that did not come here."""
+        self._former.put(known.chain.org, known.peer, known.endpoint)
+
+    def reached(self, peer: PeerId) -> None:
+        """It is a contact again."""
+        self._former.pop(peer)
+
+    def is_due(self, now: Now) -> bool:
+        """Whether it is time to greet somebody."""
+        return self._due_at <= now.monotonic_us
+
+    def next(self, now: Now) -> Effects:
+        """Who knows nobody greets all addresses, the longer the rarer: it may be its own clock that
+        refuses everybody, or they are too busy, and each try costs them a handshake."""
+        is_alone, wait_us = not self._introductions.known, self._config.bootstrap_interval_us
+        self._alone_at = (self._alone_at or now.monotonic_us) if is_alone else None
+        if self._alone_at is not None:
+            alone_us = now.monotonic_us - self._alone_at
+            least_us = self._config.repeat_interval_us
+            wait_us = min(max(least_us, alone_us // ALONE_WAIT_DIVISOR), wait_us)
+        self._due_at = MonotonicUs(now.monotonic_us + wait_us)
+        if is_alone:
+            return [Dial(at) for at in self._seeds]
+        lost = self._lost()
+        return [Dial(lost[self._stream.below(len(lost))])] if lost else []
+
+    def rest(self, now: Now) -> None:
+        """Nobody is sought: the next look may wait, unless it is for former contacts."""
+        if not self._former:
+            self._due_at = MonotonicUs(now.monotonic_us + self._config.bootstrap_rest_us)
+
+    def _lost(self) -> list[Endpoint]:
+        if self._former and not self._stream.below(FORMER_TURN):
+            return self.former
+        known = [each for _, each in self._introductions.known.items()]
+        live = [each for each in known if each.is_reached and not each.is_dead]
+        reached = dict.fromkeys(door for each in live for door in each.doors)
+        return [endpoint for endpoint in self._seeds if endpoint not in reached]

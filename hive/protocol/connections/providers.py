@@ -1,0 +1,362 @@
+"""Publishes and looks up the providers of namespaces in a DHT.
+
+A holder publishes a signed, expiring record for each namespace and each prefix above it, renewed at
+half its lifetime. Beyond `provided_max` names it chooses by rendezvous hash, so that peers together
+cover all names.
+
+A name is looked up when an agent asks about an empty prefix, a body stays missing, or few
+neighbours share an interest. Peers that want everything find each other under the empty name.
+Providers are dialled and reconciled with; a false record wastes one stream.
+
+A namespace is published only in the DHT of its admissible set, so restricted names stay out of the
+global DHT (P7).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Final, Protocol
+
+from hive.errors import ConfigError
+from hive.protocol.connections.handshake import Handshakes
+from hive.protocol.core import Core, Effects
+from hive.protocol.discovery.events import (
+    DiscoveryEvent,
+    FoundRecord,
+    Published,
+    PublishRequested,
+    RecordFound,
+    RecordRequested,
+    WithdrawRequested,
+)
+from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
+from hive.protocol.discovery.scoped import Scope
+from hive.protocol.events import SignAs
+from hive.protocol.limits.bounded import BoundedMap, in_turn
+from hive.protocol.machine import Sign, Token, is_due
+from hive.trust.capability import covers_namespace
+from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs, Now
+from hive.wire.ids import Digest, Inception, PeerId, digest, peer_id
+
+_BOOT_BITS: Final = 32
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProviderConfig:
+    """How much of what is held is told, and how eagerly what is lacking is sought."""
+
+    look_interval_us: int = 10 * SECOND_US
+    """Between two looks at what is held and what is lacking. Sane: 1–60 s."""
+    provided_max: int = 16
+    """Names this node says it serves. Each costs one publication an hour: among 1,000 peers some
+    100 kB, so 28 B/s by estimate. Sane: 4–256."""
+    signed_per_look: int = 4
+    """Records signed in one look, so that a start does not publish everything at once."""
+    life_us: int = 4 * HOUR_US
+    """After this a record ends, unless it was signed anew. Sane: 1–48 h."""
+    sought_max: int = 64
+    """Names sought at one time; those beyond it wait."""
+    seek_interval_us: int = 5 * 60 * SECOND_US
+    """Between two reads of one name."""
+    asked_life_us: int = 10 * 60 * SECOND_US
+    """How long a name that an agent asked about is sought."""
+    holders_max: int = 4
+    """Providers dialled of one read. More finds an honest one among liars sooner."""
+    bodies_looked_at: int = 64
+    """Missing bodies whose namespaces are looked at."""
+
+    def __post_init__(self) -> None:
+        for name in self.__slots__:
+            if getattr(self, name) < 1:
+                raise ConfigError(f"{name} must be positive")
+        if self.life_us < 4 * self.look_interval_us:
+            raise ConfigError("a provider record must outlive some looks", hint="raise life_us")
+
+
+@dataclass(slots=True)
+class _Provided:
+    """A name that this node says it serves; without a token nobody keeps the record yet."""
+
+    not_after_us: int
+    key: Digest
+    sequence: int
+    token: Token | None = None
+    stored_count: int = 0
+
+
+@dataclass(slots=True)
+class Counts:
+    """What happened, for metrics."""
+
+    records_signed: int = 0
+    records_withdrawn: int = 0
+    reads: int = 0
+    holders_found: int = 0
+
+
+@dataclass(slots=True)
+class Told:
+    """What discovery is asked, and what the driver is to do."""
+
+    requests: list[DiscoveryEvent] = field(default_factory=list)
+    effects: Effects = field(default_factory=list)
+
+
+class Wanted(Protocol):
+    """What this node wants, beside what its neighbours do."""
+
+    @property
+    def is_among_others(self) -> bool:
+        """Whether this node wants everything and some neighbour wants less."""
+
+    def lonely(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
+        """What is wanted here and by fewer than so many of the neighbours that a set admits."""
+
+
+class Providers:
+    """The part of a peer that says what it serves and finds who serves what it lacks."""
+
+    def __init__(
+        self,
+        core: Core,
+        config: ProviderConfig,
+        introductions: Handshakes,
+        scope: Scope,
+    ) -> None:
+        self._scope = scope
+        self._core = core
+        self._config = config
+        self.wanted: Wanted | None = None
+        """What this node wants, and with whom; the composer says it."""
+        self._introductions = introductions
+        self._provided: dict[str, _Provided] = {}
+        self._unsigned: dict[Token, tuple[str, ProviderRecord]] = {}
+        self._asked: BoundedMap[str, MonotonicUs] = BoundedMap(config.sought_max)
+        self._due: dict[str, MonotonicUs] = {}
+        self._reading: dict[Token, str] = {}
+        self._served_by: BoundedMap[PeerId, tuple[str, ...]] = BoundedMap(config.sought_max * 4)
+        self._look_at: MonotonicUs | None = None
+        self._sequence = core.own.boot << _BOOT_BITS
+        self.counts = Counts()
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        """The next look."""
+        return self._look_at
+
+    @property
+    def provided(self) -> dict[str, int]:
+        """The names this node says it serves, and at how many peers each record lies."""
+        return {name: each.stored_count for name, each in sorted(self._provided.items())}
+
+    @property
+    def sought(self) -> tuple[str, ...]:
+        """The names whose providers are looked for now."""
+        return tuple(sorted(self._due))
+
+    def names_of(self, peer: PeerId) -> tuple[str, ...]:
+        """The names that this peer was found to serve."""
+        return self._served_by.get(peer) or ()
+
+    def asked_about(self, prefix: str, now: Now) -> None:
+        """An agent asks about what lies under a prefix."""
+        if prefix:
+            self._asked.put(prefix, now.monotonic_us)
+
+    def ticked(self, now: Now, is_joined: bool) -> Told:
+        """Looks at what is held and what is lacking, while this node is in the DHT."""
+        told = Told()
+        if not is_joined:
+            self._look_at = None
+        if not is_joined or not is_due(self._look_at, now):
+            return told
+        self._look_at = MonotonicUs(now.monotonic_us + self._config.look_interval_us)
+        self._provide(told, now)
+        self._seek(told, now)
+        return told
+
+    # What is held.
+
+    def _provide(self, told: Told, now: Now) -> None:
+        names = self._chosen()
+        for name in [name for name in self._provided if name not in names]:
+            self._withdraw(name, told)
+        signing = {name for name, _ in self._unsigned.values()}
+        due = [name for name in names if name not in signing and self._is_due(name, now)]
+        due.sort(key=lambda name: self._provided[name].sequence if name in self._provided else 0)
+        for name in due[: self._config.signed_per_look]:
+            told.effects.append(self._sign(name, now))
+
+    def _chosen(self) -> dict[str, None]:
+        """Every name held and what lies above one, as many as may be."""
+        above = dict.fromkeys(prefix for name in self._held() for prefix in prefixes_of(name))
+        names, own = list(filter(self._may_tell, above)), self._core.own.peer
+        if len(names) > self._config.provided_max:
+            names.sort(key=lambda name: digest("hive/provides", own + name.encode()))
+        everything = [""] if self.wanted is not None and self.wanted.is_among_others else []
+        return dict.fromkeys([*everything, *names][: self._config.provided_max])
+
+    def _held(self) -> Iterator[str]:
+        return filter(self._belongs_here, self._core.reader.namespaces())
+
+    def _belongs_here(self, namespace: str) -> bool:
+        return self._core.admissible_set(namespace) == self._scope.regions
+
+    def _may_tell(self, name: str) -> bool:
+        """Whether everybody here may hear a name, and something under it may belong here."""
+        regions, core = self._scope.regions, self._core
+        return core.may_be_in(regions, name) and regions in core.law.admissible_sets(name)
+
+    def _is_due(self, name: str, now: Now) -> bool:
+        known = self._provided.get(name)
+        if known is None or known.key != self._core.own.key.digest:
+            return True
+        is_lost = known.token is None and known.stored_count == 0
+        return is_lost or known.not_after_us - now.wall_us < self._config.life_us // 2
+
+    def _sign(self, name: str, now: Now) -> SignAs:
+        own = self._core.own
+        self._sequence += 1
+        not_after = now.wall_us + self._config.life_us
+        record = ProviderRecord(
+            name_digest(name), own.inception, own.org, self._sequence, not_after
+        )
+        token = self._core.tokens.fresh()
+        self._unsigned[token] = (name, record)
+        subject = record.id_of(record.to_body())
+        return self._core.sign("provider", Sign(token, ProviderRecord.LABEL, subject))
+
+    def signed(self, token: Token, signature: bytes) -> list[DiscoveryEvent]:
+        """Publishes a record once it is signed; without a signature a later look tries again."""
+        unsigned = self._unsigned.pop(token, None)
+        if unsigned is None or not signature:
+            return []
+        name, record = unsigned
+        if not self._may_tell(name):
+            return []
+        self.counts.records_signed += 1
+        publishing = self._core.tokens.fresh()
+        self._provided[name] = _Provided(
+            record.not_after, self._core.own.key.digest, record.sequence, publishing
+        )
+        signed = SignedRecord(record.to_body(), signature)
+        return [PublishRequested(publishing, signed.to_bytes())]
+
+    def published(self, event: Published) -> None:
+        """So many peers keep a record now; where none does, the next look signs it again."""
+        for each in self._provided.values():
+            if each.token == event.token:
+                each.token, each.stored_count = None, event.stored_count
+
+    def _withdraw(self, name: str, told: Told) -> None:
+        del self._provided[name]
+        self.counts.records_withdrawn += 1
+        key = provider_key(name_digest(name))
+        told.requests.append(WithdrawRequested(key, self._core.own.inception))
+
+    # What is lacking.
+
+    def _seek(self, told: Told, now: Now) -> None:
+        lacking = dict.fromkeys(self._lacking(now))
+        patience_us = self._config.look_interval_us
+        self._due = {
+            name: self._due.get(name, MonotonicUs(now.monotonic_us + delay * patience_us))
+            for name, delay in self._first_delays(lacking)
+        }
+        for name, due_at in self._due.items():
+            if due_at <= now.monotonic_us and name not in self._reading.values():
+                self._due[name] = MonotonicUs(now.monotonic_us + self._config.seek_interval_us)
+                token = self._core.tokens.fresh()
+                self._reading[token] = name
+                self.counts.reads += 1
+                told.requests.append(RecordRequested(token, provider_key(name_digest(name))))
+
+    def _first_delays(self, lacking: dict[str, None]) -> list[tuple[str, int]]:
+        """A missing body is given one look's time to come by itself; a wanted name none."""
+        names = list(filter(self._may_seek, lacking))[: self._config.sought_max]
+        return [(name, int(self._holds(name))) for name in names]
+
+    def _may_seek(self, name: str) -> bool:
+        """Where a rule is gone, nothing says any more which prefix it bound: none is named that
+        lies above what was signed under it, unless something of this directory lies there too."""
+        core = self._core
+        under = (each for each in core.signed_regions if name and covers_namespace(name, each))
+        bound = (each for each in under if core.admissible_set(each) != core.law.regions(each))
+        is_safe = all(core.may_be_in(self._scope.regions, each) for each in bound)
+        return self._may_tell(name) and (is_safe or self._holds(name))
+
+    def _lacking(self, now: Now) -> Iterator[str]:
+        for prefix, since in self._asked.items():
+            if now.monotonic_us - since > self._config.asked_life_us or self._holds(prefix):
+                self._asked.pop(prefix)
+            else:
+                yield prefix
+        if self.wanted is not None:
+            yield from self.wanted.lonely(self._config.holders_max, self._scope.admits)
+        for id in self._core.reader.missing_bodies(self._config.bodies_looked_at):
+            held = self._core.reader.delta(id)
+            if held is not None:
+                yield held.delta.header.namespace
+
+    def _holds(self, prefix: str) -> bool:
+        return any(covers_namespace(prefix, name) for name in self._held())
+
+    def found(self, found: RecordFound, now: Now) -> tuple[list[PeerId], Effects] | None:
+        """Who serves what was read: peers to be located, and streams to known ones.
+
+        None where the read was not ours. What nobody can vouch for is a hint: whoever is dialled
+        proves itself.
+        """
+        name = self._reading.pop(found.token, None)
+        if name is None:
+            return None
+        named = [each for each in found.records if isinstance(each.record, ProviderRecord)]
+        named = [each for each in named if not self._scope.excludes(_peer_of(each))]
+        named.sort(key=lambda each: self._preference(each, name))
+        chosen = in_turn(named, lambda each: each.record.org)[: self._config.holders_max]
+        holders = dict.fromkeys(_peer_of(each) for each in chosen)
+        holders.pop(self._core.own.peer, None)
+        self.counts.holders_found += len(holders)
+        return self._approach(tuple(holders), name, now)
+
+    def _preference(self, each: FoundRecord, name: str) -> tuple[bool, bool, bytes]:
+        """The attested first; who was found before did not end the lack, and comes after who was
+        not. Else an order of each seeker's own: so holders share the seekers, and who seeks the
+        same is joined through many."""
+        was_found = name in self.names_of(_peer_of(each))
+        order = digest("hive/holder", self._core.own.peer + each.record.inception)
+        return not each.is_attested, was_found, order
+
+    def _approach(
+        self, holders: tuple[PeerId, ...], name: str, now: Now
+    ) -> tuple[list[PeerId], Effects]:
+        unknown: list[PeerId] = []
+        effects: Effects = []
+        for peer in holders:
+            if name:
+                self._served_by.put(peer, tuple(dict.fromkeys((*self.names_of(peer), name))))
+            if peer in self._core.connected:
+                continue
+            self._introductions.sought.put(peer, None)
+            known = self._introductions.known.get(peer)
+            if known is None or known.record is None:
+                unknown.append(peer)
+            else:
+                effects += self._introductions.stream_wanted(known, now)
+        return unknown, effects
+
+
+def _peer_of(found: FoundRecord) -> PeerId:
+    return peer_id(Inception(found.record.inception), Inception(found.record.org))
+
+
+def name_digest(namespace: str) -> Digest:
+    """What stands for a namespace, or a prefix of some, in provider records."""
+    return digest("hive/namespace", namespace.encode())
+
+
+def prefixes_of(namespace: str) -> list[str]:
+    """The namespace and every prefix above it, the longest first."""
+    segments = namespace.split("/")
+    return ["/".join(segments[:count]) for count in range(len(segments), 0, -1)]

@@ -1,0 +1,214 @@
+"""Batches of runs in ingress, and the store writes for the runs that pass.
+
+A batch waits for signature verification between steps 9 and 10. Batch and receipt signatures are
+verified once and cached; single-delta signatures are not cached. A batch of local runs then waits
+for one receipt, which several authors may share.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import TypeAlias
+
+from hive.errors import MalformedFrame
+from hive.memory.bodies import ForgetBody, parse_body_untrusted
+from hive.memory.delta import Delta, Kind
+from hive.memory.log import State
+from hive.memory.receipt import Receipt, ReceiptProof, receipt_proofs
+from hive.memory.run import Run
+from hive.protocol.ingress.outcomes import Output, StoreWrites
+from hive.protocol.ingress.verdicts import Arrival, Judgement, View
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.machine import Check, Token
+from hive.protocol.ports import Forget, PutDelta, PutForget, PutRun, Write
+from hive.protocol.refusals import Refusal
+from hive.trust.capability import FORGET_ANY
+from hive.trust.chain import Chain
+from hive.wire import merkle
+from hive.wire.clock import MILLISECOND_US
+from hive.wire.ids import DeltaId, Inception, RecordId
+
+Proven: TypeAlias = BoundedMap[Check, None]
+"""Signatures that were found good."""
+
+
+@dataclass(slots=True)
+class Party:
+    """Own runs of one chain in a flight: after one that is refused the rest is abandoned.
+
+    `token` names them to whoever wrote them.
+    """
+
+    token: Token
+    judgements: list[Judgement] = field(default_factory=list)
+    passed: list[Judgement] = field(default_factory=list)
+    refused: list[Refusal] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class IngressBatch:
+    """Judgements between step 9 and their end; `token` names what is asked of the driver."""
+
+    token: Token
+    judgements: list[Judgement]
+    shared: tuple[Check, ...] = ()
+    """Of batches and receipts: other arrivals may rest on the same."""
+
+    unshared: list[Check] = field(default_factory=list)
+    """Of runs that are signed delta by delta."""
+
+    bytes_count: int = 0
+    is_verified: bool = False
+    parties: list[Party] = field(default_factory=list)
+    """Who shares a flight of own runs; none in a flight of peers' runs."""
+
+    receipt: Receipt | None = None
+    is_signing: bool = False
+    signature: bytes = b""
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether nothing is asked of the driver."""
+        return self.is_verified and not self.is_signing
+
+    # Step 10: what must be verified, once each.
+
+    def claim(self, proven: Proven) -> tuple[Check, ...]:
+        """The signatures that are not proven yet; `mark` takes the verdicts in their order."""
+        shared: dict[Check, None] = {}
+        for judgement in self.judgements:
+            author, receipt = judgement.author_checks, judgement.receipt_check
+            if len(author) > 1:
+                self.unshared += author
+            elif author:
+                judgement.is_signed = author[0] in proven
+                if not judgement.is_signed:
+                    shared[author[0]] = None
+            judgement.is_receipt_signed = receipt is not None and receipt in proven
+            if receipt is not None and not judgement.is_receipt_signed:
+                shared[receipt] = None
+        self.shared = tuple(shared)
+        return (*self.shared, *self.unshared)
+
+    def mark(self, verdicts: Sequence[bool], proven: Proven) -> None:
+        """The verdicts came."""
+        pairs = zip(self.shared, verdicts, strict=False)
+        valid = dict.fromkeys([check for check, is_good in pairs if is_good])
+        proven.put_all(valid)
+        left = iter(verdicts[len(self.shared) :])
+        for judgement in self.judgements:
+            author = judgement.author_checks
+            if len(author) > 1:
+                judgement.is_signed = all(list(islice(left, len(author))))
+            elif author:
+                judgement.is_signed |= author[0] in valid
+            judgement.is_receipt_signed |= judgement.receipt_check in valid
+        self.is_verified = True
+
+    # One receipt for an own flight.
+
+    def take_in(self, party: Party) -> None:
+        """One more party; its signatures are claimed with those of the others."""
+        self.parties.append(party)
+        self.judgements += party.judgements
+
+    @property
+    def passed(self) -> list[Judgement]:
+        """What passed so far, of all parties."""
+        return [judgement for party in self.parties for judgement in party.passed]
+
+    def receipt_under(self, writer_record: RecordId, freshness_index: int) -> Receipt:
+        """What is to be signed for the runs that passed."""
+        passed = self.passed
+        first, runs = passed[0], [judgement.run for judgement in passed]
+        ids = [id for run in runs for id in run.ids]
+        return Receipt(
+            first.header.federation,
+            first.header.writer,
+            writer_record,
+            first.now.wall_us // MILLISECOND_US,
+            first.header.epochs,
+            first.header.lease,
+            freshness_index,
+            len(ids),
+            runs[0].root if len(runs) == 1 else merkle.root(ids),
+        )
+
+    def receipts(self) -> Sequence[ReceiptProof]:
+        """What each run that passed gets of the one receipt."""
+        assert self.receipt is not None
+        passed = self.passed
+        if len(passed) == 1:
+            return (ReceiptProof(self.receipt, self.receipt.to_body(), self.signature, 0, ()),)
+        ids = [judgement.run.ids[0] for judgement in passed]
+        return receipt_proofs(self.receipt, self.signature, ids)
+
+
+def apart(judgement: Judgement) -> list[Arrival]:
+    """Each delta of a run as an arrival of its own."""
+    arrival = judgement.arrival
+    return [replace(arrival, untrusted=delta.to_bytes()) for delta in judgement.run.deltas]
+
+
+@dataclass(frozen=True, slots=True)
+class Committer:
+    """How runs that passed become writes, of peers and of own authors alike."""
+
+    view: View
+
+    def admit(self, judgement: Judgement, state: State, run: Run) -> list[Write]:
+        """Lays a run over the store, counts what a peer brought, and gives its writes."""
+        if not judgement.is_own and judgement.leaf is not None:
+            self._count(run, state, judgement.leaf.org)
+        self.view.store.admit(run, state)
+        if run.count > 1:
+            return [PutRun(run)]
+        delta, leaf = run.opening, judgement.leaf
+        writes: list[Write] = [PutDelta(delta, state)]
+        if state is State.LIVE and leaf is not None:
+            region = judgement.writer.region if judgement.writer else ""
+            writes += forgets_in(delta, leaf, region, judgement.admitted_at_ms)
+        return writes
+
+    def _count(self, run: Run, state: State, org: Inception) -> None:
+        """What a peer brought, as it is kept; a void that becomes live was counted without body."""
+        store, shares, id = self.view.store, self.view.shares, run.ids[0]
+        if not store.holds(run):
+            shares.charge(org, run)
+        elif state is State.LIVE and store.state(id) is State.VOID:
+            shares.release(run.opening, -len(run.opening.body), is_cut=False)
+            if (held := store.held(id)) is not None:
+                shares.move(held)
+
+    def charge(self, judgement: Judgement, *, is_back: bool = False) -> None:
+        """Counts an own run against the quota of its author's organisation, or gives it back."""
+        if judgement.leaf is not None:
+            shares, org = self.view.shares, judgement.leaf.org
+            (shares.refund if is_back else shares.charge)(org, judgement.run)
+
+    def store(self, token: Token, writes: Sequence[Write], runs: Sequence[Run]) -> list[Output]:
+        """The writes of a flight and the runs that they bring to the disk."""
+        if not writes:
+            return []
+        self.view.store.depart(token, runs)
+        return [StoreWrites(token, tuple(writes))]
+
+
+def forgets_in(delta: Delta, leaf: Chain, region: str, at_ms: int) -> list[Write]:
+    """What a forget delta asks the store to keep for ever; nothing for other kinds."""
+    if delta.header.kind != Kind.FORGET or not delta.body:
+        return []
+    try:
+        body = parse_body_untrusted(Kind.FORGET, delta.body)
+    except MalformedFrame:
+        return []
+    assert isinstance(body, ForgetBody)
+    namespace = delta.header.namespace
+    is_any = leaf.allows(FORGET_ANY, namespace, region, at_ms)
+    author = Inception(delta.header.author)
+    return [
+        PutForget(Forget(DeltaId(target), delta.id, author, is_any, namespace))
+        for target in body.targets
+    ]

@@ -1,0 +1,575 @@
+"""The ingress checks, steps 0–13: the only way a delta enters a node (P1).
+
+Checks run in the order of `STEPS`, cheapest first. Refusals, metrics and tests use the same
+numbers. `begin` runs steps 0–9, the driver verifies signatures, and `conclude` runs steps 10–13.
+
+    0  session, budget, frame cap          7  epochs and lease          (void)
+    1  typed decode                        8  freshness, revocations, seals, forks
+    2  canonical form                      9  chain of records known and verified
+    3  label, version, federation         10  signatures, body against commitment
+    4  not in the verified-seen set       11  continues its log, else gap or fork
+    5  namespace, capability, region      12  law                       (void)
+    6  receipt, validity window, clock    13  durability; 7 and 8 again
+
+Time-dependent steps judge a peer's delta by its admission receipt and use the local clock only for
+local writes, so all honest peers reach the same verdict (P9). Step 5 requires the signed regions to
+match the namespace's policy, so the header alone proves where a delta may be (P7).
+
+The verdict is `Passed`, `Refusal` (not stored or forwarded), `Waiting` (something is missing),
+`Voided` (valid but against policy or epoch; only the header is kept), `Forked` or `BodyBrought`.
+The product always runs all of `STEPS`; tests omit one at a time to show that each is needed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from hive.errors import MalformedFrame
+from hive.memory.delta import ACTION_OF, DELTA_BYTES_MAX, commitment_of
+from hive.memory.log import Continuation, Head, State, continuation
+from hive.memory.namespaces import is_namespace
+from hive.memory.receipt import Receipt
+from hive.memory.run import Run, decode_run_typed, name_in_untrusted
+from hive.protocol import refusals
+from hive.protocol.ingress.verdicts import (
+    LACKS,
+    PARTED,
+    PASSED,
+    Arrival,
+    BodyBrought,
+    Forked,
+    Judgement,
+    Passed,
+    Step,
+    Verdict,
+    View,
+    Voided,
+    Waiting,
+    reaches_further,
+)
+from hive.protocol.machine import Check
+from hive.protocol.refusals import Refusal
+from hive.trust.verdicts import Sealed
+from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
+from hive.wire.ids import RecordId
+
+# ── 0 · live session, budget, frame cap ────────────────────────────────────────────────────
+
+
+def session_is_live(judgement: Judgement, view: View) -> Verdict | None:
+    """It was when the bytes came; what waited here since is no fault of who lost its stream."""
+    arrival = judgement.arrival
+    if arrival.sender is None or arrival.was_let_in or view.sessions(arrival.sender):
+        return None
+    return Refusal(refusals.NO_SESSION)
+
+
+def frame_is_small(judgement: Judgement, view: View) -> Verdict | None:
+    if len(judgement.arrival.untrusted) <= DELTA_BYTES_MAX:
+        return None
+    return Refusal(refusals.FRAME_TOO_LARGE, f"{len(judgement.arrival.untrusted)} bytes")
+
+
+def budget_lasts(judgement: Judgement, view: View) -> Verdict | None:
+    arrival = judgement.arrival
+    if arrival.sender is None or arrival.is_charged:
+        return None
+    size = len(arrival.untrusted)
+    lack = view.budgets.pay(arrival.sender, size, 1, judgement.now.monotonic_us)
+    return None if lack is None else Refusal(LACKS[lack])
+
+
+def signatures_are_paid(judgement: Judgement, view: View) -> Verdict | None:
+    """The arrival paid for one signature before it was decoded; a run may have more."""
+    sender, more = judgement.arrival.sender, judgement.run.signature_count - 1
+    if sender is None or judgement.is_charged:
+        return None
+    lack = view.budgets.pay(sender, 0, more, judgement.now.monotonic_us)
+    judgement.is_paid_in_full = lack is None
+    return None if lack is None else Refusal(LACKS[lack])
+
+
+# ── 11 · the disk has the log's end ────────────────────────────────────────────────────────
+
+
+def log_is_open(judgement: Judgement, view: View) -> Verdict | None:
+    """A long log that was cut ends elsewhere on the disk until the last bit of the cut."""
+    run, store = judgement.run, view.store
+    if not store.cuts.is_closed(run.chain):
+        return None
+    head = store.head(run.chain)
+    if head is not None and run.first.sequence <= head.sequence:
+        return None
+    if judgement.is_own:
+        return Refusal(refusals.BEING_CUT)
+    return Waiting(refusals.BEING_CUT, until_us=judgement.now.wall_us + SECOND_US)
+
+
+# ── 13 · quota ─────────────────────────────────────────────────────────────────────────────
+
+
+def quota_lasts(judgement: Judgement, view: View) -> Verdict | None:
+    """Room for the author's organisation; a delta that is held already takes none, but for the
+    body of a void that becomes live."""
+    leaf, run, store = judgement.leaf, judgement.run, view.store
+    if leaf is None:
+        return None
+    if not store.holds(run):
+        lack = view.shares.lack(leaf.org, run)
+    elif judgement.void is None and store.state(run.ids[0]) is State.VOID:
+        lack = view.shares.lack_of_body(run.opening, len(run.opening.body))
+    else:
+        return None
+    return judgement.of_one(Refusal(refusals.OVER_QUOTA, lack)) if lack else None
+
+
+def namespace_is_well_formed(judgement: Judgement, view: View) -> Verdict | None:
+    if is_namespace(judgement.header.namespace):
+        return None
+    return Refusal(refusals.BAD_NAMESPACE, judgement.header.namespace[:64])
+
+
+def region_is_admissible(judgement: Judgement, view: View) -> Verdict | None:
+    """Nothing of it is kept, not even its id."""
+    residency = judgement.header.residency
+    if not residency or view.region in residency:
+        return None
+    return Refusal(refusals.OUTSIDE_RESIDENCY)
+
+
+def residency_is_lawful(judgement: Judgement, view: View) -> Verdict | None:
+    header = judgement.header
+    if header.residency == view.law.regions(header.namespace):
+        return None
+    return Refusal(refusals.RESIDENCY_UNLAWFUL, ", ".join(header.residency))
+
+
+FIRST_CONCLUDING_STEP: Final = 10
+LAST_STEP: Final = 13
+
+
+# ── 1 · typed decode  2 · canonical form  3 · label, version, federation ───────────────────
+
+
+def decodes(judgement: Judgement, view: View) -> Verdict | None:
+    try:
+        judgement.decoded(decode_run_typed(judgement.arrival.untrusted))
+    except MalformedFrame as error:
+        return Refusal(refusals.MALFORMED, str(error))
+    return None
+
+
+def is_canonical(judgement: Judgement, view: View) -> Verdict | None:
+    assert judgement.undecoded is not None
+    return None if judgement.undecoded.is_canonical else Refusal(refusals.NOT_CANONICAL)
+
+
+def label_is_ours(judgement: Judgement, view: View) -> Verdict | None:
+    assert judgement.undecoded is not None
+    return None if judgement.undecoded.is_ours else Refusal(refusals.WRONG_LABEL)
+
+
+def federation_is_ours(judgement: Judgement, view: View) -> Verdict | None:
+    if judgement.header.federation == view.federation:
+        return None
+    return Refusal(refusals.WRONG_FEDERATION)
+
+
+# ── 4 · not in the verified-seen set ───────────────────────────────────────────────────────
+
+
+def is_new(judgement: Judgement, view: View) -> Verdict | None:
+    """Chains have no holes, so nothing is held above the head of its own."""
+    run = judgement.run
+    head = view.store.head(run.chain)
+    if head is None or run.first.sequence > head.sequence:
+        return None
+    if run.count > 1:
+        return Refusal(refusals.DUPLICATE) if _is_held(run, head, view) else PARTED
+    delta = run.opening
+    held = view.store.delta(delta.id)
+    if held is None:
+        return None
+    state = view.store.state(delta.id)
+    if state is State.LIVE and not held.body and delta.body and not view.store.has_ended(delta.id):
+        fits = commitment_of(delta.body) == delta.header.commitment
+        return BodyBrought() if fits else Refusal(refusals.BODY_MISMATCH)
+    if state is State.VOID and delta.receipt != held.receipt:
+        return None
+    if reaches_further(delta, held, view.trust):
+        return None
+    return Refusal(refusals.DUPLICATE)
+
+
+def _is_held(run: Run, head: Head, view: View) -> bool:
+    """Whether a run of several is held to the last and with nothing missing of it."""
+    if run.last_sequence > head.sequence:
+        return False
+    return view.store.at(run.chain, run.last_sequence) == run.ids[-1] and view.store.is_whole(run)
+
+
+# ── 5 · namespace grammar; the leaf covers namespace, action, region ───────────────────────
+
+
+def records_are_resolved(judgement: Judgement, view: View) -> Verdict | None:
+    """Finds the chains that are cached; step 9 asks for the others and comes back here."""
+    judgement.leaf = view.trust.chain_of(RecordId(judgement.header.leaf))
+    judgement.writer = view.trust.chain_of(_writer_record(judgement, view))
+    judgement.snapshot = view.snapshot
+    return None
+
+
+def leaf_covers(judgement: Judgement, view: View) -> Verdict | None:
+    header = judgement.header
+    leaf, writer = judgement.leaf, judgement.writer
+    if leaf is None or writer is None:
+        return None
+    if leaf.kind not in ("agent", "session") or leaf.identity != header.author:
+        return Refusal(refusals.NOT_COVERED, "the leaf is not a record of the author")
+    at_ms = judgement.admitted_at_ms
+    actions = [ACTION_OF[kind] for kind in dict.fromkeys(judgement.run.kinds)]
+    allowed = [
+        any(one.allows(action, header.namespace, writer.region, at_ms) for one in leaf.capabilities)
+        for action in actions
+    ]
+    if all(allowed):
+        return None
+    refusal = Refusal(refusals.NOT_COVERED, f"{leaf.name} in {header.namespace}")
+    return PARTED if any(allowed) else refusal
+
+
+def _writer_record(judgement: Judgement, view: View) -> RecordId:
+    if judgement.receipt is not None:
+        return RecordId(judgement.receipt.receipt.node_record)
+    return view.writer_record()
+
+
+# ── 6 · receipt, validity window, clocks ───────────────────────────────────────────────────
+
+
+def receipt_is_there(judgement: Judgement, view: View) -> Verdict | None:
+    if judgement.is_own or judgement.receipt is not None:
+        return None
+    return Refusal(refusals.RECEIPT_MISSING)
+
+
+def receipt_is_the_writers(judgement: Judgement, view: View) -> Verdict | None:
+    header, proof, writer = judgement.header, judgement.receipt, judgement.writer
+    if writer is not None and (writer.kind != "node" or writer.identity != header.writer):
+        return Refusal(refusals.RECEIPT_FOREIGN, "not admitted by the writer")
+    if proof is None:
+        return None
+    is_same = proof.receipt.federation == view.federation and proof.receipt.node == header.writer
+    if is_same and judgement.run.is_covered(proof):
+        return None
+    return Refusal(refusals.RECEIPT_FOREIGN)
+
+
+def leaf_was_valid(judgement: Judgement, view: View) -> Verdict | None:
+    leaf, run = judgement.leaf, judgement.run
+    if leaf is None:
+        return None
+    if not leaf.is_valid_at(judgement.admitted_at_ms):
+        return Refusal(refusals.LEAF_NOT_VALID, leaf.name)
+    if all(map(leaf.is_valid_at, (run.first.hlc >> 16, run.last_stamp >> 16))):
+        return None
+    return judgement.of_one(Refusal(refusals.LEAF_NOT_VALID, leaf.name))
+
+
+def writer_was_valid(judgement: Judgement, view: View) -> Verdict | None:
+    writer = judgement.writer
+    if writer is None or writer.is_valid_at(judgement.admitted_at_ms):
+        return None
+    return Refusal(refusals.WRITER_NOT_VALID, writer.name)
+
+
+def stamp_fits_admission(judgement: Judgement, view: View) -> Verdict | None:
+    if judgement.run.last_stamp >> 16 <= judgement.admitted_at_ms + HLC_AHEAD_MS_MAX:
+        return None
+    return judgement.of_one(Refusal(refusals.STAMP_AHEAD))
+
+
+def is_not_from_the_future(judgement: Judgement, view: View) -> Verdict | None:
+    wall_us, last = judgement.now.wall_us, judgement.run.last_stamp
+    ahead_us = judgement.admitted_at_ms * MILLISECOND_US - wall_us
+    if ahead_us > HLC_AHEAD_MS_MAX * MILLISECOND_US:
+        return Refusal(refusals.FROM_THE_FUTURE)
+    if is_too_far_ahead(last, wall_us):
+        return judgement.of_one(Refusal(refusals.FROM_THE_FUTURE))
+    due_us = max(judgement.admitted_at_ms, last >> 16) * MILLISECOND_US
+    if not judgement.is_own and due_us > wall_us:
+        return Waiting(refusals.FROM_THE_FUTURE, until_us=due_us)
+    return None
+
+
+def own_clock_is_sane(judgement: Judgement, view: View) -> Verdict | None:
+    if not judgement.is_own or not view.freshness.is_clock_ahead(judgement.now):
+        return None
+    return Refusal(refusals.CLOCK_AHEAD)
+
+
+# ── 7 · epochs and the writer's lease ──────────────────────────────────────────────────────
+
+
+def epochs_are_in_force(judgement: Judgement, view: View) -> Verdict | None:
+    header = judgement.header
+    if judgement.receipt is not None:
+        receipt = judgement.receipt.receipt
+        if (receipt.epochs, receipt.lease) != (header.epochs, header.lease):
+            return judgement.of_one(Voided(refusals.WRONG_EPOCH))
+    if view.epochs.permits(header.epochs, header.lease):
+        return None
+    return judgement.of_one(Voided(refusals.WRONG_EPOCH))
+
+
+# ── 8 · freshness, revocations, seals, forks ───────────────────────────────────────────────
+
+
+def is_fresh(judgement: Judgement, view: View) -> Verdict | None:
+    if not judgement.is_own or view.freshness.is_fresh(judgement.now):
+        return None
+    return Refusal(refusals.NOT_FRESH, view.freshness.described(judgement.now))
+
+
+def is_not_revoked(judgement: Judgement, view: View) -> Verdict | None:
+    """A seal leaves good what lies before a position: the last of a run is good only with all."""
+    run = judgement.run
+    if not view.trust.revocation_index:
+        return None
+    for chain in (judgement.leaf, judgement.writer):
+        if chain is None:
+            continue
+        standing = view.trust.standing(chain, run.chain, run.last_sequence, run.ids[-1])
+        if isinstance(standing, Sealed):
+            first = view.trust.standing(chain, run.chain, run.first.sequence, run.ids[0])
+            refusal = Refusal(refusals.REVOKED, standing.reason)
+            return refusal if isinstance(first, Sealed) else PARTED
+    return None
+
+
+def is_not_quarantined(judgement: Judgement, view: View) -> Verdict | None:
+    run, leaf = judgement.run, judgement.leaf
+    if leaf is None:
+        return None
+    if judgement.is_own and view.quarantine.has_author(leaf.identity, leaf.generation):
+        return Refusal(refusals.QUARANTINED)
+    excludes, generation = view.quarantine.excludes, leaf.generation
+    if not excludes(run.chain, run.last_sequence, generation):
+        return None
+    if excludes(run.chain, run.first.sequence, generation):
+        return Refusal(refusals.QUARANTINED)
+    return PARTED
+
+
+# ── 9 · the chains of author and writer ────────────────────────────────────────────────────
+
+
+def chains_are_known(judgement: Judgement, view: View) -> Verdict | None:
+    missing = []
+    for chain, record in (
+        (judgement.leaf, RecordId(judgement.header.leaf)),
+        (judgement.writer, _writer_record(judgement, view)),
+    ):
+        if chain is not None:
+            continue
+        sender = judgement.arrival.sender
+        if sender is not None and (sender, record) in view.refused_leaves:
+            return Refusal(refusals.CHAIN_REFUSED)
+        missing.append(record)
+    return Waiting(refusals.CHAIN_UNKNOWN, records=tuple(missing)) if missing else None
+
+
+# ── 10 · signatures, then the body against its commitment ──────────────────────────────────
+
+
+def is_signed_by_author(judgement: Judgement, view: View) -> Verdict | None:
+    if judgement.is_signed:
+        return None
+    return judgement.of_one(Refusal(refusals.FORGED_SIGNATURE))
+
+
+def receipt_is_signed(judgement: Judgement, view: View) -> Verdict | None:
+    if judgement.receipt is None or judgement.is_receipt_signed:
+        return None
+    return Refusal(refusals.FORGED_RECEIPT)
+
+
+def body_fits(judgement: Judgement, view: View) -> Verdict | None:
+    return None if judgement.run.fits_bodies() else Refusal(refusals.BODY_MISMATCH)
+
+
+# ── 11 · continues its log ─────────────────────────────────────────────────────────────────
+
+
+def continues_log(judgement: Judgement, view: View) -> Verdict | None:
+    run, sequence = judgement.run, judgement.header.sequence
+    head = view.store.head(run.chain)
+    is_behind = head is not None and sequence <= head.sequence
+    if is_behind and run.count > 1:
+        return is_new(judgement, view)
+    held_here = view.store.at(run.chain, sequence) if is_behind else None
+    match continuation(run.ids[0], run.first, head, held_here):
+        case Continuation.NEXT:
+            return None if run.is_ascending else PARTED
+        case Continuation.GAP:
+            return Waiting(refusals.GAP)
+        case Continuation.FORK:
+            assert held_here is not None
+            return Forked(held_here)
+        case Continuation.BROKEN:
+            return judgement.of_one(Refusal(refusals.BROKEN_CHAIN))
+        case Continuation.HELD:
+            held = view.store.delta(run.ids[0])
+            if held and reaches_further(run.opening, held, view.trust):
+                return None
+            if view.store.state(run.ids[0]) is State.VOID:
+                return None
+            return is_new(judgement, view) or Refusal(refusals.DUPLICATE)
+
+
+# ── 12 · law   13 · durability; 7 and 8 again ──────────────────────────────────────────────
+
+
+def law_allows(judgement: Judgement, view: View) -> Verdict | None:
+    region = judgement.writer.region if judgement.writer else ""
+    kinds = dict.fromkeys(judgement.run.kinds)
+    if any(view.law.denial(judgement.header, kind, region) for kind in kinds):
+        return judgement.of_one(Voided(refusals.LAW_DENIED))
+    return None
+
+
+def durability_is_met(judgement: Judgement, view: View) -> Verdict | None:
+    if view.durability.is_met(judgement.header.namespace, 1):
+        return None
+    return Refusal(refusals.DURABILITY_NOT_MET)
+
+
+def law_still_holds(judgement: Judgement, view: View) -> Verdict | None:
+    """7 and 8 once more, for a write that this node is about to acknowledge."""
+    if not judgement.is_own:
+        return None
+    for check in (epochs_are_in_force, is_fresh, is_not_revoked, is_not_quarantined):
+        if check(judgement, view) is not None:
+            return Refusal(refusals.LAW_CHANGED)
+    return None
+
+
+STEPS: Final[tuple[Step, ...]] = (
+    Step(0, "session", session_is_live),
+    Step(0, "frame cap", frame_is_small),
+    Step(0, "budget", budget_lasts),
+    Step(1, "typed decode", decodes),
+    Step(2, "canonical form", is_canonical),
+    Step(3, "label and version", label_is_ours),
+    Step(3, "federation", federation_is_ours),
+    Step(4, "verified-seen set", is_new),
+    Step(5, "namespace grammar", namespace_is_well_formed),
+    Step(5, "own region", region_is_admissible),
+    Step(5, "residency by law", residency_is_lawful),
+    Step(5, "records", records_are_resolved),
+    Step(5, "capability", leaf_covers),
+    Step(6, "receipt present", receipt_is_there),
+    Step(6, "receipt by writer", receipt_is_the_writers),
+    Step(6, "leaf validity", leaf_was_valid),
+    Step(6, "writer validity", writer_was_valid),
+    Step(6, "stamp against admission", stamp_fits_admission),
+    Step(6, "future", is_not_from_the_future),
+    Step(6, "own clock", own_clock_is_sane),
+    Step(7, "epochs and lease", epochs_are_in_force),
+    Step(8, "freshness", is_fresh),
+    Step(8, "revocations and seals", is_not_revoked),
+    Step(8, "quarantine", is_not_quarantined),
+    Step(9, "chains", chains_are_known),
+    Step(9, "budget for signatures", signatures_are_paid),
+    Step(10, "author's signature", is_signed_by_author),
+    Step(10, "receipt's signature", receipt_is_signed),
+    Step(10, "body", body_fits),
+    Step(11, "log being cut", log_is_open),
+    Step(11, "log", continues_log),
+    Step(12, "law", law_allows),
+    Step(13, "quota", quota_lasts),
+    Step(13, "durability", durability_is_met),
+    Step(13, "7 and 8 again", law_still_holds),
+)
+
+
+class Ingress:
+    """Runs the steps over judgements.
+
+    `sift` is steps 0 and 4 for what came before and is held whole: most of what gossip brings
+    again, told by one hash each.
+    """
+
+    def __init__(self, view: View, steps: tuple[Step, ...]) -> None:
+        self.view = view
+        self._opening = tuple(s.run for s in steps if s.number < FIRST_CONCLUDING_STEP)
+        self._concluding = tuple(s.run for s in steps if s.number >= FIRST_CONCLUDING_STEP)
+        self._acknowledging = tuple(s.run for s in steps if s.number == LAST_STEP)
+        self._repeated = tuple(s.run for s in steps if 5 <= s.number < FIRST_CONCLUDING_STEP)
+        self._sifts = any(step.run is is_new for step in steps)
+
+    def sift(self, arrivals: Sequence[Arrival], now: Now) -> tuple[Sequence[Arrival], int]:
+        """The arrivals of one sender that must be judged, and how many others were duplicates."""
+        sender = arrivals[0].sender
+        if not self._sifts or sender is None or not self.view.sessions(sender):
+            return arrivals, 0
+        whole = self.view.store.are_whole([name_in_untrusted(one.untrusted) for one in arrivals])
+        if not any(whole):
+            return arrivals, 0
+        size = sum(
+            [len(one.untrusted) for one, is_whole in zip(arrivals, whole, strict=True) if is_whole]
+        )
+        if self.view.budgets.pay(sender, size, 0, now.monotonic_us) is not None:
+            return arrivals, 0
+        return [one for one, is_whole in zip(arrivals, whole, strict=True) if not is_whole], sum(
+            whole
+        )
+
+    def begin(self, arrival: Arrival, now: Now) -> tuple[Judgement, Verdict]:
+        """Steps 0–9. `Passed` or `Voided`: what must be verified stands in the judgement."""
+        judgement = Judgement(arrival, now)
+        verdict = self._run(self._opening, judgement)
+        if isinstance(verdict, Passed | Voided):
+            self._require_signatures(judgement)
+        return judgement, verdict
+
+    def conclude(self, judgement: Judgement, now: Now) -> Verdict:
+        """Steps 10–13; steps 5–9 first where trust or quarantine moved since `begin`."""
+        judgement.now = now
+        if judgement.snapshot != self.view.snapshot:
+            judgement.void = None
+            verdict = self._run(self._repeated, judgement)
+            if not isinstance(verdict, Passed | Voided):
+                return verdict
+        return self._run(self._concluding, judgement)
+
+    def acknowledge(self, judgement: Judgement) -> Verdict:
+        """Step 13 once more, with the receipt in hand, just before a write is acknowledged."""
+        return self._run(self._acknowledging, judgement)
+
+    def _run(
+        self, checks: tuple[Callable[[Judgement, View], Verdict | None], ...], judgement: Judgement
+    ) -> Verdict:
+        """The first verdict that is not "go on"; a void is remembered and goes on."""
+        for check in checks:
+            verdict = check(judgement, self.view)
+            if verdict is None:
+                continue
+            if not isinstance(verdict, Voided):
+                return verdict
+            judgement.void = judgement.void or verdict
+        return judgement.void or PASSED
+
+    def _require_signatures(self, judgement: Judgement) -> None:
+        """Step 10's signatures: the author's, and the receipt's where there is one."""
+        leaf, writer = judgement.leaf, judgement.writer
+        if leaf is not None:
+            key, claims = leaf.key, judgement.run.claims()
+            found = [Check(key.algorithm, key.octets, *claim) for claim in claims]
+            judgement.author_checks = tuple(found)
+        if judgement.receipt is not None and writer is not None:
+            key, proof = writer.key, judgement.receipt
+            judgement.receipt_check = Check(
+                key.algorithm, key.octets, Receipt.LABEL, proof.subject, proof.signature
+            )

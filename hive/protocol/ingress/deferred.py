@@ -1,0 +1,129 @@
+"""A bounded queue of arrivals that wait for trust records, earlier deltas or the clock.
+
+When it is full, the organisation with the most entries loses its oldest, which reconciliation
+fetches again. Entries are keyed by delta and sender, so a forged copy cannot displace a real one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TypeAlias
+
+from hive.errors import ConfigError
+from hive.protocol.ingress.verdicts import Arrival
+from hive.protocol.limits.bounded import SharedMap
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import DeltaId, Digest, PeerId, RecordId
+
+Position: TypeAlias = tuple[Digest, int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeferredConfig:
+    """Bounds of the buffer, and of what waits for signatures."""
+
+    count_max: int = 4_096
+    """Arrivals held. More survives worse reordering, less bounds memory. Sane: 64–65,536."""
+    bytes_max: int = 32 * 1024 * 1024
+    """Bytes held. Sane: 1 MiB–1 GiB."""
+
+    record_retry_us: int = SECOND_US // 2
+    """Between two requests for one record to one peer; less asks in vain while it is on its way."""
+    verifying_bytes_max: int = 64 * 1024 * 1024
+    """Bytes of arrivals whose signatures are being checked. Beyond it arrivals are dropped and
+    reconciled later. Less bounds memory under floods. Sane: 8 MiB–1 GiB."""
+
+    def __post_init__(self) -> None:
+        if min(self.count_max, self.bytes_max, self.verifying_bytes_max) < 1:
+            raise ConfigError("the waiting buffer needs positive bounds")
+
+
+@dataclass(frozen=True, slots=True)
+class _Kept:
+    arrival: Arrival
+    record: RecordId | None
+    position: Position | None
+    until_us: int
+
+
+_Key: TypeAlias = tuple[DeltaId, PeerId | None]
+
+
+class DeferredQueue:
+    """Arrivals by what they wait for."""
+
+    def __init__(self, config: DeferredConfig, org_of: Callable[[PeerId | None], bytes]) -> None:
+        self.config = config
+        self._org_of = org_of
+        self._kept: SharedMap[_Key, _Kept] = SharedMap(config.count_max, config.bytes_max)
+        self._by_record: dict[RecordId, dict[_Key, None]] = {}
+        self._by_position: dict[Position, dict[_Key, None]] = {}
+        self._timed: dict[_Key, int] = {}
+        self.dropped_count = 0
+
+    def __len__(self) -> int:
+        return len(self._kept)
+
+    def for_record(self, delta: DeltaId, arrival: Arrival, record: RecordId) -> None:
+        """Waits for a trust record."""
+        self._keep(delta, _Kept(arrival, record, None, 0))
+
+    def for_position(self, delta: DeltaId, arrival: Arrival, position: Position) -> None:
+        """Waits until its own position (chain, sequence) is the next of its chain."""
+        self._keep(delta, _Kept(arrival, None, position, 0))
+
+    def until(self, delta: DeltaId, arrival: Arrival, wall_us: int) -> None:
+        """Waits for a wall time."""
+        self._keep(delta, _Kept(arrival, None, None, wall_us))
+
+    def _keep(self, delta: DeltaId, kept: _Kept) -> None:
+        key = (delta, kept.arrival.sender)
+        self._take(key)
+        if kept.record is not None:
+            self._by_record.setdefault(kept.record, {})[key] = None
+        if kept.position is not None:
+            self._by_position.setdefault(kept.position, {})[key] = None
+        if kept.until_us:
+            self._timed[key] = kept.until_us
+        org = self._org_of(kept.arrival.sender)
+        for displaced, what in self._kept.put(org, key, kept, len(kept.arrival.untrusted)):
+            self._unlist(displaced, what)
+            self.dropped_count += 1
+
+    def _take(self, key: _Key) -> Arrival | None:
+        kept = self._kept.pop(key)
+        if kept is None:
+            return None
+        self._unlist(key, kept)
+        return kept.arrival
+
+    def _unlist(self, key: _Key, kept: _Kept) -> None:
+        self._timed.pop(key, None)
+        if kept.record is not None:
+            self._by_record[kept.record].pop(key)
+            if not self._by_record[kept.record]:
+                del self._by_record[kept.record]
+        if kept.position is not None:
+            self._by_position[kept.position].pop(key)
+            if not self._by_position[kept.position]:
+                del self._by_position[kept.position]
+
+    def _release(self, keys: list[_Key]) -> list[Arrival]:
+        return [arrival for key in keys if (arrival := self._take(key)) is not None]
+
+    def release_record(self, record: RecordId) -> list[Arrival]:
+        """Everything that waited for this record."""
+        return self._release(list(self._by_record.get(record, {})))
+
+    def release_run(self, chain: Digest, first: int) -> list[Arrival]:
+        """What waited at this position of a chain and at those that follow without a gap."""
+        released: list[Arrival] = []
+        while waiting := self._by_position.get((chain, first)):
+            released += self._release(list(waiting))
+            first += 1
+        return released
+
+    def release_due(self, wall_us: int) -> list[Arrival]:
+        """Everything whose time has come."""
+        return self._release([key for key, until_us in self._timed.items() if until_us <= wall_us])

@@ -1,0 +1,53 @@
+"""Exponential backoff for retries.
+
+Fixed retry intervals keep an overloaded peer overloaded. Each delay doubles up to a maximum, with
+up to 25% jitter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from hive.protocol.limits.bounded import BoundedMap
+from hive.wire.randomness import Stream
+
+K = TypeVar("K", bound=Hashable)
+
+FORGIVEN_MULTIPLE: Final = 4
+"""What was not tried for so many of its last pauses has the shortest again."""
+_JITTER_DIVISOR: Final = 4
+
+
+class _Pause(NamedTuple):
+    began_at: int
+    length_us: int
+    ends_at: int
+
+
+class Backoff(Generic[K]):
+    """One pause a name, from `first_us` to `longest_us`; the oldest of `names_max` is forgotten."""
+
+    def __init__(self, first_us: int, longest_us: int, names_max: int, stream: Stream) -> None:
+        self._first_us = first_us
+        self._longest_us = longest_us
+        self._pauses: BoundedMap[K, _Pause] = BoundedMap(names_max)
+        self._stream = stream
+
+    def is_over(self, name: K, now_us: int) -> bool:
+        """Whether the name may be tried."""
+        pause = self._pauses.get(name)
+        return pause is None or pause.ends_at <= now_us
+
+    def begin(self, name: K, now_us: int) -> None:
+        """The name is tried now."""
+        before = self._pauses.pop(name)
+        length_us = self._first_us
+        if before is not None and now_us - before.began_at <= FORGIVEN_MULTIPLE * before.length_us:
+            length_us = min(2 * before.length_us, self._longest_us)
+        jitter_us = self._stream.below(length_us // _JITTER_DIVISOR + 1)
+        self._pauses.put(name, _Pause(now_us, length_us, now_us + length_us + jitter_us))
+
+    def end(self, name: K) -> None:
+        """It was not in vain: the next pause is the shortest again."""
+        self._pauses.pop(name)

@@ -1,0 +1,457 @@
+"""Token-bucket rate limits per peer, organisation and subnet (ingress step 0).
+
+A peer spends from all three accounts at once, so many identities of one organisation or machine
+cost no more than a few. An account meters bytes received, signature checks, requests and bytes
+served. Bytes served may go negative, because a reply's size is known only afterwards; a peer in
+debt must wait.
+
+Each account has a health score in permille that scales its refill rate and burst. Sender faults
+lower it and time restores it. A fault counts one tenth against the organisation and subnet, whose
+health stays above a quarter so that one bad peer cannot starve the others. A peer below the minimum
+health is shunned: its streams are closed for a while, then it is on probation.
+
+Full, healthy accounts are dropped, so idle contacts cost no memory. `TokenBuckets` limits things
+that have no size, such as accusations.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass
+from enum import Enum
+from functools import lru_cache
+from typing import Any, Final, Generic, NamedTuple, Protocol, Self, TypeVar
+
+from hive.errors import ConfigError
+from hive.wire.clock import SECOND_US, MonotonicUs
+from hive.wire.ids import Inception, PeerId
+
+FULL_HEALTH: Final = 1_000
+_GROUP_FAULT_DIVISOR: Final = 10
+_GROUP_HEALTH_MIN: Final = 250
+_REFILL_US_MIN: Final = 1_000
+_TOKEN: Final = FULL_HEALTH * SECOND_US
+"""Accounts count in such parts of a token: nothing is lost however often one is refilled."""
+
+
+class Lack(Enum):
+    """Why a cost was not paid; each is a refusal reason of step 0."""
+
+    OVER_BUDGET = "the peer's own account lacks"
+    CROWDED = "the account of its organisation or subnet lacks"
+    SHUNNED = "the peer is not served for a while"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BudgetConfig:
+    """What one peer may cost; more admits bursts sooner, less bounds damage tighter."""
+
+    bytes_per_second: int = 64 * 1024 * 1024
+    """Bytes of deltas and records a peer may send, sustained. Sane: 1 MiB–1 GiB."""
+    verifications_per_second: int = 20_000
+    """Signatures a peer may make us verify, sustained. Sane: 100–50,000."""
+    requests_per_second: int = 2_000
+    """Asks of a peer, sustained: records, deltas, steps of reconciliation. Sane: 50–20,000."""
+    served_bytes_per_second: int = 64 * 1024 * 1024
+    """Bytes of answers a peer may draw, sustained. Sane: 1 MiB–1 GiB."""
+    forgery_verifications: int = 100
+    """How many signatures that hold one costs that does not. More stops forgers sooner; but keys
+    rotate, and who passes on what it rightly verified must not run dry: a full cell of statements
+    under keys unknown here is to stay below a burst. Sane: 10–150."""
+    org_multiple: int = 4
+    """All peers of one organisation together may cost so many peers. Sane: 1–64."""
+    subnet_multiple: int = 16
+    """All peers in one subnet together may cost so many peers. Sane: 1–256."""
+    burst_seconds: int = 4
+    """How many seconds of refill a full bucket holds. Sane: 1–60."""
+    fault_cost_permille: int = 50
+    """How much of its refill a peer loses for one fault of its own. Sane: 1–500."""
+    excess_cost_permille: int = 5
+    """How much it loses for coming when its account is empty. Sane: 1–100."""
+    recovery_permille_per_second: int = 5
+    """How much of its refill a well-behaved peer regains a second. Sane: 1–100."""
+    health_permille_min: int = 10
+    """The refill that even the worst peer keeps, so that it can recover. Sane: 1–100."""
+    shun_below_permille: int = 100
+    """A peer whose health falls below this is shunned. Sane: 20–400."""
+    shun_us: int = 30 * SECOND_US
+    """How long it is not served. Sane: 1 s–10 min."""
+    peer_count_max: int = 4_096
+    """Peers remembered, and accounts of each kind; the longest unseen is dropped first, those in
+    full health before others."""
+
+    def __post_init__(self) -> None:
+        for name in self.__slots__:
+            if getattr(self, name) < 1:
+                raise ConfigError(f"{name} must be positive")
+        if self.health_permille_min > FULL_HEALTH:
+            raise ConfigError("health_permille_min must lie in 1..1000")
+        if self.shun_below_permille * 2 > FULL_HEALTH:
+            raise ConfigError("shun_below_permille must lie in 1..500")
+
+    @classmethod
+    def for_lan(cls) -> Self:
+        """Many nodes in one subnet: a laptop, a rack, a demo."""
+        return cls(subnet_multiple=64)
+
+    @classmethod
+    def for_internet(cls) -> Self:
+        """The defaults."""
+        return cls()
+
+    @classmethod
+    def for_simulation(cls) -> Self:
+        """Many machines in one process: few peers each."""
+        return cls(peer_count_max=1_024)
+
+
+class _Account:
+    __slots__ = (
+        "_config",
+        "_multiple",
+        "_regained",
+        "bytes_left",
+        "health",
+        "requests_left",
+        "served_left",
+        "shunned_until",
+        "updated_at",
+        "verifications_left",
+    )
+
+    def __init__(self, config: BudgetConfig, multiple: int, now: MonotonicUs) -> None:
+        self._config = config
+        self._multiple = multiple
+        self._regained = 0
+        self.health = FULL_HEALTH
+        self.updated_at = now
+        self.shunned_until = 0
+        full = _full(config, FULL_HEALTH * multiple)
+        self.bytes_left, self.verifications_left, self.requests_left, self.served_left = full
+
+    def refill(self, now: MonotonicUs) -> None:
+        """Tokens and health for the time that went by."""
+        elapsed = now - self.updated_at
+        if elapsed < _REFILL_US_MIN:
+            return
+        self.updated_at = now
+        if self.health < FULL_HEALTH:
+            since = self._regained + elapsed * self._config.recovery_permille_per_second
+            regained, self._regained = divmod(since, SECOND_US)
+            self.health = min(FULL_HEALTH, self.health + regained)
+        self._fill(elapsed)
+
+    def _fill(self, elapsed_us: int) -> None:
+        config, worth = self._config, self.health * self._multiple
+        gain, full = elapsed_us * worth, _full(config, worth)
+        gained = config.bytes_per_second * gain
+        self.bytes_left = min(full[0], self.bytes_left + gained)
+        gained = config.verifications_per_second * gain
+        self.verifications_left = min(full[1], self.verifications_left + gained)
+        gained = config.requests_per_second * gain
+        self.requests_left = min(full[2], self.requests_left + gained)
+        gained = config.served_bytes_per_second * gain
+        self.served_left = min(full[3], self.served_left + gained)
+
+    def left_permille(self, now: MonotonicUs) -> int:
+        """Of the scarcest kind of token, how much is left of a full bucket in full health."""
+        self.refill(now)
+        config = self._config
+        left = (
+            (self.bytes_left, config.bytes_per_second),
+            (self.verifications_left, config.verifications_per_second),
+            (self.requests_left, config.requests_per_second),
+            (self.served_left, config.served_bytes_per_second),
+        )
+        full = config.burst_seconds * SECOND_US * self._multiple
+        return min(tokens // (rate * full) for tokens, rate in left)
+
+    def is_quiet(self, now: MonotonicUs) -> bool:
+        """Whether nobody used it for as long as an empty one takes to fill."""
+        return now - self.updated_at >= self._config.burst_seconds * SECOND_US
+
+    def is_whole(self, now: MonotonicUs) -> bool:
+        """Whether it says what a new one would."""
+        is_full = self.left_permille(now) >= FULL_HEALTH
+        return is_full and self.health == FULL_HEALTH and self.shunned_until <= now
+
+    def can_pay(self, bytes_count: int, verifications: int, requests: int) -> bool:
+        """Whether every kind of token suffices; who asks must not be in debt for answers."""
+        return (
+            self.bytes_left >= bytes_count * _TOKEN
+            and self.verifications_left >= verifications * _TOKEN
+            and self.requests_left >= requests * _TOKEN
+            and (self.served_left >= 0 or not requests)
+        )
+
+    def take(self, bytes_count: int, verifications: int, requests: int) -> None:
+        """Spends."""
+        self.bytes_left -= bytes_count * _TOKEN
+        if verifications:
+            self.verifications_left -= verifications * _TOKEN
+        if requests:
+            self.requests_left -= requests * _TOKEN
+
+    def weaken(self, cost_permille: int, health_min: int) -> None:
+        """A fault: less health, and at once no more to spend than that allows."""
+        self.health = max(health_min, self.health - cost_permille)
+        self._fill(0)
+
+
+@lru_cache(maxsize=256)
+def _full(config: BudgetConfig, worth: int) -> tuple[int, int, int, int]:
+    """What full buckets hold; of each kind one number that all full accounts share."""
+    most = config.burst_seconds * SECOND_US * worth
+    return (
+        config.bytes_per_second * most,
+        config.verifications_per_second * most,
+        config.requests_per_second * most,
+        config.served_bytes_per_second * most,
+    )
+
+
+class _Accounts:
+    """The accounts of one kind, by name, least recently used first; who comes closes one."""
+
+    __slots__ = ("_by_name", "_config", "_multiple")
+
+    def __init__(self, config: BudgetConfig, multiple: int) -> None:
+        self._config = config
+        self._multiple = multiple
+        self._by_name: OrderedDict[Hashable, _Account] = OrderedDict()
+
+    def __len__(self) -> int:
+        return len(self._by_name)
+
+    def get(self, name: Hashable) -> _Account | None:
+        """The account, where one is open."""
+        return self._by_name.get(name)
+
+    def of(self, name: Hashable, now: MonotonicUs) -> _Account:
+        """The account of that name, opened where there is none."""
+        self._close_one(now)
+        account = self._by_name.get(name)
+        if account is None:
+            if len(self._by_name) >= self._config.peer_count_max:
+                del self._by_name[min(self._by_name, key=self._rank)]
+            account = self._by_name[name] = _Account(self._config, self._multiple, now)
+        else:
+            self._by_name.move_to_end(name)
+        return account
+
+    def _close_one(self, now: MonotonicUs) -> None:
+        """The longest unused one, where it is at rest; where it lacks something it has another turn
+        when all others had theirs."""
+        oldest = next(iter(self._by_name), None)
+        if oldest is None or not self._by_name[oldest].is_quiet(now):
+            return
+        if self._by_name[oldest].is_whole(now):
+            del self._by_name[oldest]
+        else:
+            self._by_name.move_to_end(oldest)
+
+    def _rank(self, name: Hashable) -> tuple[bool, int]:
+        account = self._by_name[name]
+        return account.health < FULL_HEALTH, account.updated_at
+
+
+class Home(NamedTuple):
+    """With whom a peer pays."""
+
+    org: Inception
+    subnet: str
+
+
+class Budgets:
+    """The accounts of peers, of their organisations and of their subnets.
+
+    `spared` is this node itself: what is wrong with a bundle is no fault of who imports it.
+    """
+
+    def __init__(self, config: BudgetConfig, spared: PeerId | None = None) -> None:
+        self._config = config
+        self._spared = spared
+        self._peers = _Accounts(config, 1)
+        self._orgs = _Accounts(config, config.org_multiple)
+        self._subnets = _Accounts(config, config.subnet_multiple)
+        self._newly_shunned: list[PeerId] = []
+        self.home_of: Callable[[PeerId], Home | None] = lambda peer: None
+        """With whom a peer pays; who makes contacts says so."""
+
+    @property
+    def peer_count_max(self) -> int:
+        """Peers remembered at most."""
+        return self._config.peer_count_max
+
+    @property
+    def forgery_verifications(self) -> int:
+        """How many signatures that hold one costs that does not."""
+        return self._config.forgery_verifications
+
+    @property
+    def account_counts(self) -> dict[str, int]:
+        """Accounts by kind."""
+        return {
+            "peers": len(self._peers),
+            "orgs": len(self._orgs),
+            "subnets": len(self._subnets),
+        }
+
+    @property
+    def account_count(self) -> int:
+        """Accounts of all kinds: all that peers can make grow."""
+        return sum(self.account_counts.values())
+
+    # Who belongs together.
+
+    def org_of(self, peer: PeerId | None) -> bytes:
+        """Whose peer it is as far as it is known; else nobody's, which all unknown ones share."""
+        home = None if peer is None else self.home_of(peer)
+        return b"" if home is None else home.org
+
+    def _shared_by(self, peer: PeerId, now: MonotonicUs) -> tuple[_Account, ...]:
+        """The accounts that the peer spends from beside its own."""
+        home = self.home_of(peer)
+        if home is None:
+            return ()
+        return self._orgs.of(home.org, now), self._subnets.of(home.subnet, now)
+
+    # Costs.
+
+    def pay(
+        self,
+        peer: PeerId,
+        bytes_count: int,
+        verifications: int,
+        now: MonotonicUs,
+        *,
+        requests: int = 0,
+    ) -> Lack | None:
+        """Takes a cost from all the peer's accounts, or nothing and says what lacks.
+
+        Who comes with its own account empty loses a little health; what its organisation or
+        subnet used up is not held against it.
+        """
+        own = self._peers.of(peer, now)
+        own.refill(now)
+        if own.shunned_until > now:
+            return Lack.SHUNNED
+        if not own.can_pay(bytes_count, verifications, requests):
+            self._hurt(peer, self._config.excess_cost_permille, now)
+            return Lack.OVER_BUDGET
+        shared = self._shared_by(peer, now)
+        for account in shared:
+            account.refill(now)
+            if not account.can_pay(bytes_count, verifications, requests):
+                return Lack.CROWDED
+        own.take(bytes_count, verifications, requests)
+        for account in shared:
+            account.take(bytes_count, verifications, requests)
+        return None
+
+    def charge(self, peer: PeerId, bytes_count: int, verifications: int, now: MonotonicUs) -> bool:
+        """`pay` for those who need no reason: whether it was paid."""
+        return self.pay(peer, bytes_count, verifications, now) is None
+
+    def repay(self, peer: PeerId, verifications: int) -> None:
+        """Gives back what was taken in advance; the next refill caps it."""
+        for account in self._open_of(peer):
+            account.verifications_left += verifications * _TOKEN
+
+    def served(self, peer: PeerId, bytes_count: int, now: MonotonicUs) -> None:
+        """An answer of so many bytes goes to the peer; it may leave its accounts in debt."""
+        if not bytes_count:
+            return
+        for account in (self._peers.of(peer, now), *self._shared_by(peer, now)):
+            account.refill(now)
+            account.served_left -= bytes_count * _TOKEN
+
+    # Faults.
+
+    def blame(self, peer: PeerId, now: MonotonicUs) -> None:
+        """The peer's own fault: its buckets shrink, at once and for the time to come."""
+        self._hurt(peer, self._config.fault_cost_permille, now)
+
+    def _hurt(self, peer: PeerId, cost_permille: int, now: MonotonicUs) -> None:
+        own = self._peers.of(peer, now)
+        own.refill(now)
+        if own.shunned_until > now or peer == self._spared:
+            return
+        own.weaken(cost_permille, self._config.health_permille_min)
+        for account in self._shared_by(peer, now):
+            account.refill(now)
+            share = max(1, cost_permille // _GROUP_FAULT_DIVISOR)
+            account.weaken(share, max(_GROUP_HEALTH_MIN, self._config.health_permille_min))
+        if own.health < self._config.shun_below_permille:
+            own.shunned_until = now + self._config.shun_us
+            own.health = 2 * self._config.shun_below_permille  # probation: no second chance soon
+            self._newly_shunned.append(peer)
+
+    def newly_shunned(self) -> list[PeerId]:
+        """Peers shunned since the last call; their streams are to be closed."""
+        news, self._newly_shunned = self._newly_shunned, []
+        return news
+
+    def is_shunned(self, peer: PeerId, now: MonotonicUs) -> bool:
+        """Whether nothing of the peer is served now."""
+        return self.shunned_until(peer) > now
+
+    def shunned_until(self, peer: PeerId) -> int:
+        """When the peer is heard again; 0 where it was not shunned lately."""
+        own = self._peers.get(peer)
+        return own.shunned_until if own else 0
+
+    def health(self, peer: PeerId) -> int:
+        """The peer's refill in permille of the full one; 1000 where it is unknown."""
+        own = self._peers.get(peer)
+        return own.health if own else FULL_HEALTH
+
+    def left_permille(self, peer: PeerId, now: MonotonicUs) -> int:
+        """What all accounts that the peer pays from still hold, of the scarcest kind of token."""
+        left = (account.left_permille(now) for account in self._open_of(peer))
+        return min(left, default=FULL_HEALTH)
+
+    def _open_of(self, peer: PeerId) -> list[_Account]:
+        """Of the accounts that the peer pays from, those that are open."""
+        found, home = [self._peers.get(peer)], self.home_of(peer)
+        if home is not None:
+            found += [self._orgs.get(home.org), self._subnets.get(home.subnet)]
+        return [account for account in found if account is not None]
+
+
+class _Ordered(Protocol):
+    def __lt__(self, other: Any, /) -> bool: ...
+
+    def __hash__(self) -> int: ...
+
+
+N = TypeVar("N", bound=_Ordered)
+
+
+class TokenBuckets(Generic[N]):
+    """`burst` tokens a name, one more every `refill_us`; remembers at most `names_max` names.
+
+    A bucket is the moment at which it will be full again (the generic cell rate algorithm).
+    """
+
+    def __init__(self, burst: int, refill_us: int, names_max: int) -> None:
+        self._burst = burst
+        self._refill_us = refill_us
+        self._names_max = names_max
+        self._full_at: dict[N, int] = {}
+
+    def take(self, name: N, now_us: int) -> bool:
+        """Takes a token, or says that none is left."""
+        full_at = max(self._full_at.get(name, now_us), now_us) + self._refill_us
+        if full_at - now_us > self._burst * self._refill_us:
+            return False
+        if name not in self._full_at and len(self._full_at) >= self._names_max:
+            self._make_room(now_us)
+        self._full_at[name] = full_at
+        return True
+
+    def _make_room(self, now_us: int) -> None:
+        self._full_at = {name: at for name, at in self._full_at.items() if at > now_us}
+        if len(self._full_at) >= self._names_max:
+            del self._full_at[min(self._full_at, key=lambda name: (self._full_at[name], name))]

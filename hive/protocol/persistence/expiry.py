@@ -1,0 +1,167 @@
+"""Removes the bodies of deltas whose retention period has passed.
+
+A delta expires at its signed time plus the namespace's retention. Its body then leaves the store
+and the indexes, and is neither kept nor requested again. Header, proof and receipt stay, so the log
+remains verifiable and replica digests agree whatever the clocks say. Forgets never expire.
+
+Removal is irreversible, so a peer that is not fresh, or whose clock is ahead, waits. Extending
+retention restores nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hive.errors import ConfigError
+from hive.memory.delta import Delta, Header, Kind
+from hive.memory.log import State
+from hive.memory.run import Run
+from hive.protocol.core import Core
+from hive.protocol.ports import DropBody, PutBody, PutDelta, PutRun, Summary, Write, is_dropped
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, Now, hlc_at, hlc_wall_us
+
+_BEGINNING: Final = (Hlc(0), b"")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExpiryConfig:
+    """How soon after its end a body leaves."""
+
+    sweep_interval_us: int = 60 * SECOND_US
+    """Between two looks at what ended. Recall leaves out what ended at once. Sane: 1 s–1 h."""
+    looked_at_max: int = 1_024
+    """Deltas looked at in one sweep, and twice as many at most; while there are more, sweeps follow
+    each second. More ends a backlog sooner and delays the peer longer at a time. Sane: 64–8,192."""
+
+    def __post_init__(self) -> None:
+        if self.sweep_interval_us < 1 or self.looked_at_max < 2:
+            raise ConfigError("a sweep needs an interval and something to look at")
+
+
+class Expiry:
+    """What has ended, as of the event at hand."""
+
+    def __init__(self, core: Core, config: ExpiryConfig) -> None:
+        self._core = core
+        self._config = config
+        self._now: Now | None = None
+        self._sweep_at = 0
+        self._reached: dict[str, tuple[Hlc, bytes]] = {}
+        """The last delta looked at in each namespace."""
+        self._left_off = ""
+        """The last namespace of a sweep that was cut short; the next one begins behind it."""
+        self.dropped_count = 0
+
+    def now_is(self, now: Now) -> None:
+        """Which time is judged by."""
+        self._now = now
+
+    def has_ended(self, header: Header) -> bool:
+        """Whether the life of a delta is over, by its signed time and the law."""
+        return header.kind != Kind.FORGET and self._is_over(header)
+
+    def _is_over(self, header: Header) -> bool:
+        life_us = self._life_us(header.namespace)
+        if not life_us or self._now is None:
+            return False
+        is_past = hlc_wall_us(header.stamp) + life_us <= self._now.wall_us
+        return is_past and self._is_clock_good(self._now)
+
+    def _life_us(self, namespace: str) -> int:
+        return self._core.law.life_ms(namespace) * MILLISECOND_US
+
+    def _is_clock_good(self, now: Now) -> bool:
+        freshness = self._core.freshness
+        return freshness.is_fresh(now) and not freshness.is_clock_ahead(now)
+
+    def settle(self, writes: tuple[Write, ...]) -> tuple[Write, ...]:
+        """The writes without bodies whose end has passed.
+
+        While the clock is in doubt all bodies are kept, also where sweeps have been already.
+        """
+        if self._reached and self._now is not None and not self._is_clock_good(self._now):
+            self.begin_again()
+        settled: list[Write] = []
+        for write in writes:
+            if isinstance(write, PutBody) and self._ends_held(write):
+                continue
+            settled.append(write)
+            for delta in self._ended_in(write):
+                self._core.shares.release(delta, len(delta.body), is_cut=False)
+                settled.append(DropBody(delta.id))
+        return tuple(settled)
+
+    def _ended_in(self, write: Write) -> list[Delta]:
+        """The new live deltas of a write whose end has passed."""
+        match write:
+            case PutDelta(delta=delta, state=State.LIVE):
+                return [delta] if self.has_ended(delta.header) else []
+            case PutRun(run=run):
+                return self.ended_of(run)
+            case _:
+                return []
+
+    def ended_of(self, run: Run) -> list[Delta]:
+        """The deltas of a run whose end has passed; stamps rise along it."""
+        if not self._is_over(run.first):
+            return []
+        return [delta for delta in run.deltas if self.has_ended(delta.header)]
+
+    def _ends_held(self, write: PutBody) -> bool:
+        held = self._core.pending.delta(write.delta)
+        return held is not None and self.has_ended(held.header)
+
+    def sweep(self, now: Now) -> tuple[DropBody, ...]:
+        """The bodies to be dropped now."""
+        if now.monotonic_us < self._sweep_at:
+            return ()
+        self._sweep_at = now.monotonic_us + self._config.sweep_interval_us
+        if not self._is_clock_good(now):
+            self._reached.clear()
+            return ()
+        ended: list[DropBody] = []
+        looked_at = 0
+        for namespace in self._in_turn():
+            page = self._page_of(namespace, now)
+            ended += self._ended_among(page)
+            looked_at += len(page)
+            if looked_at >= self._config.looked_at_max:
+                self._left_off = namespace
+                self._sweep_at = now.monotonic_us + SECOND_US
+                break
+        self.dropped_count += len(ended)
+        return tuple(ended)
+
+    def _in_turn(self) -> list[str]:
+        """The namespaces whose deltas end, those behind the last one first."""
+        names = [name for name in self._core.reader.namespaces() if self._life_us(name)]
+        return sorted(names, key=lambda name: (name <= self._left_off, name))
+
+    def begin_again(self) -> None:
+        """The next sweep looks at everything: bodies may lie where earlier ones were through."""
+        self._reached.clear()
+
+    def _page_of(self, namespace: str, now: Now) -> tuple[Summary, ...]:
+        """What reached its end since the last look, or the oldest of it."""
+        first, behind = self._reached.get(namespace, _BEGINNING)
+        last = hlc_at(max(0, now.wall_us - self._life_us(namespace)))
+        if first > last:
+            return ()
+        bound = self._config.looked_at_max
+        page = self._core.reader.summaries(namespace, first, last, bound, behind)
+        if page:
+            self._reached[namespace] = page[-1].hlc, page[-1].id
+        return page
+
+    def _ended_among(self, page: Sequence[Summary]) -> list[DropBody]:
+        reader = self._core.reader
+        found = (reader.delta(each.id) for each in page if each.state is State.LIVE)
+        return [
+            DropBody(held.delta.id)
+            for held in found
+            if held is not None
+            and self.has_ended(held.delta.header)
+            and not is_dropped(reader, held)
+        ]

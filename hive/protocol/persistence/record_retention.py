@@ -1,0 +1,134 @@
+"""Decides which trust records are stored, and when.
+
+Roots, organisations, issuers and revocations are bounded and stored on arrival. Node, agent and
+session records are not bounded, so foreign ones stay in memory until a delta, fork proof or
+revocation depends on them. They are then stored with it and charged to their organisation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from hive.memory.delta import Delta
+from hive.memory.fork import parse_fork_untrusted
+from hive.memory.receipt import ReceiptProof, parse_receipt_untrusted
+from hive.protocol.core import Core
+from hive.protocol.limits.bounded import BoundedMap, SharedMap
+from hive.protocol.ports import PutDelta, PutFork, PutRecord, PutRun, Write
+from hive.trust.envelope import Signed, parse_untrusted
+from hive.trust.links import named_by
+from hive.trust.records import AgentRecord, NodeRecord, SessionRecord
+from hive.wire.ids import RecordId
+from hive.wire.schema import Record
+
+KEPT_COUNT_MAX: Final = 16_384
+"""Ids remembered of records that are stored; for a forgotten one the store is asked."""
+LATE_COUNT_MAX: Final = 4_096
+LATE_BYTES_MAX: Final = 8 * 1024 * 1024
+"""Records admitted last: each may make room for others before the delta that needs it is judged."""
+
+
+class RecordRetention:
+    """The records of nodes, agents and sessions that are stored, and those that may have to be."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._kept: BoundedMap[RecordId, None] = BoundedMap(KEPT_COUNT_MAX)
+        self._coming: dict[RecordId, None] = {}
+        """Those on their way to the disk: each is counted once."""
+        self._late: SharedMap[RecordId, Signed[Record]] = SharedMap(LATE_COUNT_MAX, LATE_BYTES_MAX)
+
+    def admitted(self, signed: Signed[Record]) -> list[Write]:
+        """What is stored of a new record at once."""
+        envelope = signed.to_bytes()
+        if self._is_kept_at_once(signed):
+            return [PutRecord(signed.id, envelope)]
+        self._late.put(self._core.trust.org_of(signed.id) or b"", signed.id, signed, len(envelope))
+        return []
+
+    def _is_kept_at_once(self, signed: Signed[Record]) -> bool:
+        """All but what other organisations sign without end."""
+        core, record = self._core, signed.record
+        if not isinstance(record, NodeRecord | AgentRecord | SessionRecord):
+            return True
+        return core.trust.org_of(signed.id) == core.own.org or core.custody.holds(record.key.digest)
+
+    def charge(self, signed: Signed[Record]) -> None:
+        """The store has this record from now on, or had it when this peer started."""
+        org = self._core.trust.org_of(signed.id)
+        if org is not None and not self._is_kept_at_once(signed):
+            self._core.shares.charge_record(org, len(signed.to_bytes()))
+
+    def stored(self, brought: Iterable[PutRecord]) -> None:
+        """The disk has these: no earlier, or a delta would come without its records."""
+        for write in brought:
+            if write.id in self._coming:
+                del self._coming[write.id]
+                self._kept.put(write.id, None)
+                self.charge(parse_untrusted(write.envelope))
+
+    def refused(self, brought: Iterable[PutRecord]) -> None:
+        """The disk did not take these."""
+        for write in brought:
+            self._coming.pop(write.id, None)
+
+    def under(self, writes: Sequence[Write]) -> tuple[PutRecord, ...]:
+        """The records on which these writes rest and which the store lacks."""
+        found: dict[RecordId, PutRecord] = {}
+        for write in writes:
+            for cited in _cited_by(write):
+                self._take_up(cited, found)
+        self._coming |= dict.fromkeys(found)
+        return tuple(found.values())
+
+    def _take_up(self, cited: RecordId, found: dict[RecordId, PutRecord]) -> None:
+        """A record behind all that it rests on: so they are verified again when a peer starts."""
+        path = [cited]
+        while path:
+            signed = None if path[-1] in found else self._lacking(path[-1])
+            named = named_by(signed.record) if signed else ()
+            above = [each for each in named if each not in found and self._lacking(each)]
+            if above:
+                path += above
+                continue
+            path.pop()
+            if signed is not None:
+                found[signed.id] = PutRecord(signed.id, signed.to_bytes())
+
+    def _lacking(self, id: RecordId) -> Signed[Record] | None:
+        """The record, unless the store has it."""
+        if id in self._kept:
+            return None
+        if self._core.reader.record(id) is not None:
+            self._kept.put(id, None)
+            return None
+        return self._core.trust.signed(id) or self._late.get(id)
+
+
+def _cited_by(write: Write) -> Iterator[RecordId]:
+    """The records that a write names."""
+    match write:
+        case PutRecord():
+            yield from named_by(parse_untrusted(write.envelope).record)
+        case PutRun():
+            yield from _cited(write.run.first.leaf, write.run.receipt)
+        case PutDelta():
+            yield from _cited_in(write.delta)
+        case PutFork():
+            proof = parse_fork_untrusted(write.proof)
+            yield from _cited_in(proof.first)
+            yield from _cited_in(proof.second)
+        case _:
+            pass
+
+
+def _cited_in(delta: Delta) -> Iterator[RecordId]:
+    receipt = parse_receipt_untrusted(delta.receipt) if delta.receipt else None
+    return _cited(delta.header.leaf, receipt)
+
+
+def _cited(leaf: bytes, proof: ReceiptProof | None) -> Iterator[RecordId]:
+    yield RecordId(leaf)
+    if proof is not None:
+        yield RecordId(proof.receipt.node_record)

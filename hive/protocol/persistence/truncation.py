@@ -1,0 +1,153 @@
+"""Works out which stored deltas a revocation removes.
+
+Each affected log is cut at the first position that the revocation excludes, so that early peers
+agree with late joiners (P9). Logs are read from the sealed position on. The affected logs are an
+agent's, those written through a node, or, for an issuer or organisation, all that may belong to it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import cache
+from typing import Final, TypeAlias
+
+from hive.memory.delta import Delta
+from hive.memory.log import Head
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.protocol.core import Core
+from hive.protocol.ports import Truncate, Write
+from hive.trust.envelope import Signed
+from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord, SessionRecord
+from hive.trust.verdicts import Sealed
+from hive.wire.ids import Digest, Inception, RecordId
+from hive.wire.schema import Record
+
+_PAGE: Final = 256
+_Heads: TypeAlias = Callable[[], list[Head]]
+"""Every log; read only where somebody's logs cannot be told otherwise."""
+
+
+class Truncation:
+    """The part of a peer that carries out seals."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+
+    def after(self, signed: Signed[Record]) -> list[Write]:
+        """The cuts that an admitted record asks for, in force here at once; none but of seals."""
+        return self._after(signed, self._heads)
+
+    def anew(self) -> list[Write]:
+        """The cuts of all revocations, for a store that may be older than some of them."""
+        revocations, heads = self._core.trust.records_of(RevocationRecord), cache(self._heads)
+        return [cut for signed in revocations for cut in self._after(signed, heads)]
+
+    def _after(self, signed: Signed[Record], heads: _Heads) -> list[Write]:
+        record = signed.record
+        if not isinstance(record, RevocationRecord):
+            return []
+        ends = {entry.chain: entry.last_sequence for entry in record.seal}
+        cuts: list[Write] = []
+        for head in self._logs_of(record, heads):
+            first = self._first_bad(head, Inception(record.org), ends.get(head.chain, 0))
+            if first:
+                cuts.append(Truncate(head.chain, first - 1))
+                self._core.pending.truncate(head.chain, first - 1)
+        return cuts
+
+    # Which logs.
+
+    def _logs_of(self, record: RevocationRecord, heads: _Heads) -> list[Head]:
+        subject = Inception(record.subject)
+        session = self._core.trust.recalled(RecordId(subject))
+        if session is not None and isinstance(session.record, SessionRecord):
+            chain = self._core.trust.chain_of(session.id)
+            return self._signed_by(chain.identity, heads) if chain else []
+        if subject == record.org or self._is_issuer(subject):
+            if self._is_by_online_key(record):
+                return []
+            return [head for head in heads() if self._may_be_of(head, Inception(record.org))]
+        return self._signed_by(subject, heads)
+
+    def _is_by_online_key(self, record: RevocationRecord) -> bool:
+        """Issuers and nodes end no organisation and no issuer, for which all logs are read."""
+        signer = self._core.trust.signed(RecordId(record.signer_record))
+        return signer is not None and isinstance(signer.record, IssuerRecord | NodeRecord)
+
+    def _is_issuer(self, subject: Inception) -> bool:
+        issuers = self._core.trust.records_of(IssuerRecord)
+        return any(getattr(issuer.record, "inception", b"") == subject for issuer in issuers)
+
+    def _signed_by(self, identity: Inception, heads: _Heads) -> list[Head]:
+        """The logs of an author, and those written through it where it is a node."""
+        undecided = self._core.pending.undecided_heads()
+        own = {head.chain: head for head in self._core.reader.heads_of(identity)}
+        own |= {head.chain: head for head in undecided if head.author == identity}
+        if not own or self._core.trust.node_chain(identity) is not None:
+            own |= {head.chain: head for head in heads() if head.writer == identity}
+        return list(own.values())
+
+    def _heads(self) -> list[Head]:
+        heads = {
+            head.chain: head
+            for namespace in self._core.reader.namespaces()
+            for head in self._core.reader.heads(namespace)
+        }
+        heads |= {head.chain: head for head in self._core.pending.undecided_heads()}
+        return list(heads.values())
+
+    def _may_be_of(self, head: Head, org: Inception) -> bool:
+        """Whether author or writer of a log are of the org: true of all its deltas or of none.
+
+        Of a log whose first delta the disk changed it may be so.
+        """
+        first = next(self._deltas_of(head.chain, 1, 1), None)
+        chains = [self._core.trust.chain_of(RecordId(each)) for each in _records_of(first)]
+        return first is None or any(chain is None or chain.org == org for chain in chains)
+
+    # Where they are cut.
+
+    def _first_bad(self, head: Head, org: Inception, end: int) -> int:
+        """The first position from `end` on that revocations leave out; 0 where all is good.
+
+        Each pair of records is looked at once.
+        """
+        reached: dict[tuple[bytes, ...], bool] = {}
+        for delta in self._deltas_of(head.chain, max(end, 1), _PAGE):
+            records = _records_of(delta)
+            if records not in reached:
+                reached[records] = self._is_reached(records, org)
+            if reached[records] and not self._is_good(delta, records, head.chain):
+                return delta.header.sequence
+        return 0
+
+    def _deltas_of(self, chain: Digest, first: int, count: int) -> Iterator[Delta]:
+        while page := self._core.reader.chain_slice(chain, first, count):
+            yield from (held.delta for held in page)
+            first = page[-1].delta.header.sequence + 1
+        yield from self._core.pending.undecided(chain)
+
+    def _is_reached(self, records: tuple[bytes, ...], org: Inception) -> bool:
+        chains = [self._core.trust.chain_of(RecordId(record)) for record in records]
+        return any(
+            chain is not None and chain.org == org and self._core.trust.is_revoked(chain)
+            for chain in chains
+        )
+
+    def _is_good(self, delta: Delta, records: tuple[bytes, ...], log: Digest) -> bool:
+        for record in records:
+            chain = self._core.trust.chain_of(RecordId(record))
+            if chain is None:
+                continue
+            standing = self._core.trust.standing(chain, log, delta.header.sequence, delta.id)
+            if isinstance(standing, Sealed):
+                return False
+        return True
+
+
+def _records_of(delta: Delta | None) -> tuple[bytes, ...]:
+    """The leaf, and the node record whose receipt the delta carries; empty where there is none."""
+    if delta is None:
+        return ()
+    proof = parse_receipt_untrusted(delta.receipt) if delta.receipt else None
+    return (delta.header.leaf, proof.receipt.node_record if proof else b"")

@@ -1,0 +1,347 @@
+"""Tracks store writes in flight and what follows their success or failure.
+
+All writes of one event go into one `Store`, in order. After a failure, deltas are checked again
+when resent. Trust records, fork proofs and cuts are already in effect, so they are retried until
+durable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+from typing import Final, TypeAlias
+
+from hive.memory.delta import Delta, Header
+from hive.memory.fork import parse_fork_untrusted
+from hive.memory.log import State
+from hive.memory.run import Run
+from hive.protocol.commands import Declined
+from hive.protocol.core import REGIONS_META, Core, Effects
+from hive.protocol.events import Effect, IssuersChanged, Reply, SignAs, Store
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.quota import size_of, size_of_body
+from hive.protocol.machine import Token, Verify
+from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
+from hive.protocol.persistence.record_retention import RecordRetention
+from hive.protocol.ports import (
+    DropBody,
+    Forget,
+    PutBody,
+    PutDelta,
+    PutForget,
+    PutFork,
+    PutMeta,
+    PutRecord,
+    PutRun,
+    Truncate,
+    Write,
+)
+from hive.protocol.reconciliation.digests import leaf_of
+from hive.protocol.state.log_cuts import BIT_COUNT, CUTS_META
+from hive.wire.clock import SECOND_US, Hlc, Now
+from hive.wire.ids import DeltaId, Digest
+
+OBSERVE_INTERVAL_US: Final = SECOND_US
+"""Between two looks at how full the store is."""
+AWAITED_COUNT_MAX: Final = 4_096
+"""Forgotten ids remembered that are not held, so that their bodies are not counted."""
+_PAGE: Final = 256
+_NO_END: Final = 2**64
+
+Change: TypeAlias = tuple[str, Hlc | None]
+"""A namespace, and where on its time axis something changed (None: anywhere)."""
+
+
+class WriteQueue:
+    """The writes of one peer that are not durable yet."""
+
+    def __init__(self, core: Core, config: ExpiryConfig, leaves: RecordRetention) -> None:
+        self._core = core
+        self.expiry = Expiry(core, config)
+        self._leaves = leaves
+        self._changes: dict[Token, tuple[Change, ...]] = {}
+        self._merged: dict[Token, tuple[Token, ...]] = {}
+        self._duties: dict[Token, tuple[Write, ...]] = {}
+        self._brought: dict[Token, tuple[PutRecord, ...]] = {}
+        """Records that came with what rests on them; a refused delta brings its own again."""
+        self._owed: list[Write] = []
+        self._sweeps: dict[Token, None] = {}
+        self._cuts_on: Token | None = None
+        """The store that carries out a bit of a long cut."""
+        self._erased: dict[DeltaId, Token] = {}
+        """Bodies whose end is on its way to the disk; each gives its room back once."""
+        self._cut_from: dict[Digest, tuple[int, Token]] = {}
+        """The same of logs: the first position that a cut under way takes out."""
+        self._awaited: BoundedMap[tuple[DeltaId, bytes], Forget] = BoundedMap(AWAITED_COUNT_MAX)
+        """Forgets whose targets are still to come, by whose deltas they reach."""
+        self._is_miscounted = False
+        """Whether a write failed that was counted, or was cut on its way to the disk. A full store
+        refuses every write, and to count anew at each would cost more than all else; and what is
+        on its way would be left out."""
+        self._observe_at = 0
+
+    def store(self, token: Token, writes: tuple[Write, ...]) -> Store:
+        """A store whose completion tells what changed; no body is kept behind its end."""
+        return self._store(token, self._core.pending.cuts.without_put_off(writes))
+
+    def _store(self, token: Token, writes: tuple[Write, ...]) -> Store:
+        writes = self.expiry.settle(writes)
+        brought = self._leaves.under(writes)
+        self._changes[token] = self._changed_by(writes)
+        self._release(writes, token)
+        writes += self._core.shares.given()
+        if [header for header in _headers_in(writes) if self._core.bind(header)]:
+            writes += (self._core.regions_note(),)
+        duties = tuple(filter(_is_duty, writes))
+        if brought:
+            self._brought[token] = brought
+        if duties:
+            self._duties[token] = self._leaves.under(duties) + duties
+        self._core.pending.cuts.begin(token, writes)
+        return Store(token, brought + writes)
+
+    def _changed_by(self, writes: Sequence[Write]) -> tuple[Change, ...]:
+        """One change for all deltas of a leaf bucket: buckets are what reconciliation compares."""
+        changes: dict[Change, None] = {}
+        leaves: dict[tuple[str, int], Hlc] = {}
+        forked: dict[Digest, str] = {}
+        for write in writes:
+            match write:
+                case PutDelta():
+                    header = write.delta.header
+                    leaves[header.namespace, leaf_of(header.hlc)] = header.stamp
+                case PutRun():
+                    leaves |= _leaves_of(write.run)
+                case PutForget():
+                    target = self._core.pending.delta(write.forget.target)
+                    if target is not None:
+                        header = target.header
+                        leaves[header.namespace, leaf_of(header.hlc)] = header.stamp
+                case PutFork():
+                    name = parse_fork_untrusted(write.proof).first.header.namespace
+                    forked[write.chain] = name
+                    changes[name, None] = None
+                case Truncate(chain=chain) if self._core.pending.cuts.is_closed(chain):
+                    leaves |= self._leaves_above(write)
+                case Truncate(chain=chain):
+                    names = (forked[chain],) if chain in forked else self._cut_in(chain)
+                    changes |= {(name, None): None for name in names}
+                case _:
+                    pass
+        changes |= {(namespace, stamp): None for (namespace, _), stamp in leaves.items()}
+        return tuple(changes)
+
+    def _leaves_above(self, bit: Truncate) -> dict[tuple[str, int], Hlc]:
+        page = self._core.reader.chain_slice(bit.chain, bit.last_sequence + 1, BIT_COUNT)
+        headers = [held.delta.header for held in page]
+        return {(header.namespace, leaf_of(header.hlc)): header.stamp for header in headers}
+
+    def _cut_in(self, chain: Digest) -> tuple[str, ...]:
+        """The namespace of a chain that is cut; where its head is known no more, all of them."""
+        head = self._core.reader.head(chain) or self._core.pending.head(chain)
+        return (head.namespace,) if head is not None else self._core.reader.namespaces()
+
+    def in_one(self, effects: Effects) -> Effects:
+        """All writes of one event in one `Store`; before it only what no failure may swallow.
+
+        Several stores would let the writes of a later event overtake the second one, since the
+        driver hands it over only when the first is durable. What stands behind a store that
+        fails is dropped: asks to verify or sign, refusals, and who is trusted now, must not be.
+        """
+        stores = [effect for effect in effects if isinstance(effect, Store)]
+        if not stores:
+            return effects
+        first = [effect for effect in effects if _stands_alone(effect)]
+        rest = [e for e in effects if not isinstance(e, Store) and not _stands_alone(e)]
+        if len(stores) == 1:
+            return [*first, stores[0], *rest]
+        token = self._core.tokens.fresh()
+        self._merged[token] = tuple(store.token for store in stores)
+        writes = tuple(write for store in stores for write in store.writes)
+        return [*first, Store(token, writes), *rest]
+
+    def settled(self, merged: Token) -> list[tuple[Token, tuple[Change, ...]]]:
+        """The disk has a store: the tokens in it, and what each changed."""
+        done = []
+        for token in self._merged.pop(merged, (merged,)):
+            self._cuts_on = None if token == self._cuts_on else self._cuts_on
+            self._duties.pop(token, None)
+            self._leaves.stored(self._brought.pop(token, ()))
+            self._sweeps.pop(token, None)
+            done.append((token, self._changes.pop(token, ())))
+        self._end_erasing({token: None for token, _ in done})
+        return done
+
+    def _end_erasing(self, tokens: Container[Token]) -> None:
+        if self._erased:
+            self._erased = {id: by for id, by in self._erased.items() if by not in tokens}
+        if self._cut_from:
+            cuts = self._cut_from.items()
+            self._cut_from = {chain: cut for chain, cut in cuts if cut[1] not in tokens}
+
+    def failed(self, merged: Token) -> tuple[Token, ...]:
+        """The disk did not take a store: its duties are owed; the tokens in it."""
+        tokens = self._merged.pop(merged, (merged,))
+        if any(token in self._sweeps for token in tokens):
+            self.expiry.begin_again()
+        for token in tokens:
+            self._cuts_on = None if token == self._cuts_on else self._cuts_on
+            self._changes.pop(token, None)
+            self._sweeps.pop(token, None)
+            self._leaves.refused(self._brought.pop(token, ()))
+            self._owed += self._duties.pop(token, ())
+        self._end_erasing(tokens)
+        self._is_miscounted = True
+        return tokens
+
+    def cut_on(self) -> Effects:
+        """The next bit of what is to be cut, once the last one is on the disk."""
+        cuts = self._core.pending.cuts
+        if self._cuts_on is not None or not (bits := cuts.next_bits()):
+            return []
+        self._cuts_on = self._core.tokens.fresh()
+        return [self._store(self._cuts_on, (*bits, cuts.note()))]
+
+    # Quotas.
+
+    def recover(self) -> None:
+        """Who takes how much of the store, as it stands."""
+        self._core.shares.recover(self._core.reader)
+        if self._core.signed_regions and self._core.reader.meta(REGIONS_META) is None:
+            self._owed.append(self._core.regions_note())
+        self._observe()
+
+    def owe(self, writes: Iterable[Write]) -> None:
+        """These are to be stored with the next tick."""
+        self._owed += writes
+
+    def _observe(self) -> None:
+        self._core.shares.observe(self._core.reader.usage(), self._core.trust.org_count)
+
+    def _release(self, writes: Sequence[Write], token: Token) -> None:
+        """What forgets and cuts give back, and what a body takes that came after its header."""
+        reader, shares = self._core.reader, self._core.shares
+        for write in writes:
+            match write:
+                case PutForget():
+                    self._give_back_target(write.forget, token)
+                case PutDelta(delta=delta, state=State.LIVE) if len(self._awaited):
+                    self._give_back_forgotten((delta,), token)
+                case PutRun() if len(self._awaited):
+                    self._give_back_forgotten(write.run.deltas, token)
+                case DropBody():
+                    ended = reader.delta(write.delta)
+                    if ended is not None:
+                        self._give_back(ended.delta, ended.row, token)
+                case PutBody():
+                    bare = self._core.pending.delta(write.delta)  # perhaps on its way to the disk
+                    if bare is not None and not bare.body:
+                        size = size_of_body(bare.header.kind, len(write.body))
+                        shares.release(bare, -size, is_cut=False)
+                        if (held := reader.delta(write.delta)) is not None:
+                            shares.move(held)
+                case Truncate():
+                    self._give_back_log(write, token)
+                case _:
+                    pass
+
+    def _give_back_log(self, cut: Truncate, token: Token) -> None:
+        """What the disk holds. More of it may be on its way there: then all is counted anew."""
+        self._is_miscounted |= len(self._changes) > 1
+        first, (end, _) = cut.last_sequence + 1, self._cut_from.get(cut.chain, (_NO_END, token))
+        self._cut_from[cut.chain] = min(first, end), token
+        while first < end:
+            page = self._core.reader.chain_slice(cut.chain, first, min(_PAGE, end - first))
+            if not page:
+                return
+            for held in page:
+                given = len(held.delta.body) if held.delta.id in self._erased else 0
+                size = size_of(held.delta) - given
+                self._core.shares.release(held.delta, size, is_cut=True, row=held.row)
+            first = page[-1].delta.header.sequence + 1
+
+    def _give_back_target(self, forget: Forget, token: Token) -> None:
+        """The target may be held, on its way to the disk, or still to come."""
+        held, pending = self._core.reader.delta(forget.target), self._core.pending
+        delta = held.delta if held else pending.delta(forget.target)
+        if delta is None:
+            self._awaited.put((forget.target, b"" if forget.is_any else forget.author), forget)
+        elif forget.binds(delta.header):
+            state = held.state if held else pending.state(forget.target)
+            if state is State.LIVE:
+                self._give_back(delta, held.row if held else None, token)
+
+    def _give_back_forgotten(self, deltas: Sequence[Delta], token: Token) -> None:
+        """Bodies of new deltas that were forgotten before they came are not kept."""
+        for delta in deltas:
+            for author in (b"", delta.header.author):
+                forget = self._awaited.get((delta.id, author))
+                if forget is not None and forget.binds(delta.header):
+                    self._give_back(delta, None, token)
+
+    def _give_back(self, delta: Delta, row: int | None, token: Token) -> None:
+        end, _ = self._cut_from.get(delta.header.chain, (_NO_END, token))
+        if delta.id not in self._erased and delta.header.sequence < end:
+            self._erased[delta.id] = token
+            self._core.shares.release(delta, len(delta.body), is_cut=False, row=row)
+
+    def ticked(self, now: Now) -> Effects:
+        """Owed duties, and from time to time what each organisation takes."""
+        effects = [*self.pay_owed(), *self.cut_on()]
+        if ended := self.expiry.sweep(now):
+            token = self._core.tokens.fresh()
+            self._sweeps[token] = None
+            effects.append(self.store(token, ended))
+        if now.monotonic_us >= self._observe_at:
+            self._observe_at = now.monotonic_us + OBSERVE_INTERVAL_US
+            self._observe()
+            if not self._changes and (notes := self._noted_counts()):
+                effects.append(self.store(self._core.tokens.fresh(), notes))
+        return effects
+
+    def _noted_counts(self) -> tuple[Write, ...]:
+        """Who takes how much, to be kept from time to time; nothing may be on its way."""
+        if self._is_miscounted:
+            self._is_miscounted = False
+            self._core.shares.recover(self._core.reader)
+        return self._core.shares.snapshot(self._core.reader)
+
+    def pay_owed(self) -> Effects:
+        """Duties that a failed store left undone, once more."""
+        if not self._owed:
+            return []
+        owed, self._owed = tuple(self._owed), []
+        return [self.store(self._core.tokens.fresh(), owed)]
+
+
+def _headers_in(writes: Sequence[Write]) -> Iterator[Header]:
+    """Of each new delta, or of the first of a run: what binds it to regions is common to all."""
+    for write in writes:
+        match write:
+            case PutDelta():
+                yield write.delta.header
+            case PutRun():
+                yield write.run.first
+            case _:
+                pass
+
+
+def _is_duty(write: Write) -> bool:
+    if isinstance(write, PutMeta):
+        return write.name in (REGIONS_META, CUTS_META)
+    return isinstance(write, PutRecord | PutFork)
+
+
+def _leaves_of(run: Run) -> dict[tuple[str, int], Hlc]:
+    """The leaf buckets of a run; stamps rise along it, and mostly all stand in one."""
+    namespace, stamps = run.first.namespace, run.stamps
+    last = leaf_of(run.last_stamp)
+    if leaf_of(stamps[0]) == last:
+        return {(namespace, last): run.last_stamp}
+    return {(namespace, leaf_of(hlc)): Hlc(hlc) for hlc in stamps}
+
+
+def _stands_alone(effect: Effect) -> bool:
+    """Whether an effect claims nothing about what is stored."""
+    if isinstance(effect, Reply):
+        return isinstance(effect.answer, Declined)
+    return isinstance(effect, Verify | SignAs | IssuersChanged)

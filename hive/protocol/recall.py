@@ -1,0 +1,98 @@
+"""Handles recall commands, deciding what the caller may read before ranking (P12)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hive.memory.delta import commitment_of
+from hive.memory.log import State
+from hive.protocol import refusals
+from hive.protocol.commands import Declined, Hit, Recall, Recalled
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import RefusedNews, Reply, RequestId, Search, Searched
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.persistence.expiry import Expiry
+from hive.protocol.refusals import Refusal
+from hive.trust.capability import RECALL, covers_namespace
+from hive.trust.chain import Chain
+from hive.wire.clock import MILLISECOND_US, Now
+from hive.wire.ids import Inception, RecordId
+
+PENDING_COUNT_MAX = 1_024
+SOUGHT_COUNT_MAX = 4_096
+"""How many the index is asked for at most where much of what it names has ended already."""
+_CHANGED = Refusal(refusals.BODY_MISMATCH, "our own disk changed it: run `hive doctor`")
+
+
+class RecallHandler:
+    """The part of a peer that answers questions."""
+
+    def __init__(self, core: Core, agents: dict[Inception, RecordId], expiry: Expiry) -> None:
+        self._core = core
+        self._expiry = expiry
+        self._agents = agents
+        self._asked: BoundedMap[RequestId, tuple[Recall, Search]] = BoundedMap(PENDING_COUNT_MAX)
+
+    def ask(self, request: RequestId, command: Recall, now: Now) -> Effects:
+        """Restricts the question to what the agent may read, then searches."""
+        record = self._agents.get(command.agent)
+        leaf = self._core.live_chain(record, now) if record else None
+        if leaf is None:
+            lack = self._core.lack_of_leaf([record] if record else [])
+            return [Reply(request, Declined(lack))]
+        namespaces = self._readable(leaf, command.prefix, now)
+        if not namespaces or not command.text.strip():
+            return [Reply(request, Recalled((), namespaces, command.is_exact))]
+        search = Search(request, command.text, namespaces, command.count, command.is_exact)
+        self._asked.put(request, (command, search))
+        return [search]
+
+    def sought(self, command: Recall, now: Now) -> str:
+        """The prefix asked about, where the agent may recall something under it; else ""."""
+        record, prefix = self._agents.get(command.agent), command.prefix
+        leaf = self._core.live_chain(record, now) if record else None
+        may = leaf is not None and any(
+            each.actions & RECALL
+            and (covers_namespace(each.prefix, prefix) or covers_namespace(prefix, each.prefix))
+            for each in leaf.capabilities
+        )
+        return prefix if may else ""
+
+    def _readable(self, leaf: Chain, prefix: str, now: Now) -> tuple[str, ...]:
+        wall_ms, region = now.wall_us // MILLISECOND_US, self._core.own.region
+        return tuple(
+            namespace
+            for namespace in self._core.reader.namespaces()
+            if covers_namespace(prefix, namespace)
+            and self._core.may_hold(self._core.own.peer, namespace)
+            and leaf.allows(RECALL, namespace, region, wall_ms)
+        )
+
+    def searched(self, event: Searched) -> Effects:
+        """Turns ids into hits; what was forgotten since the search began, or ended, is gone.
+
+        A body that the disk changed is not the author's word any more (P1): told, not answered.
+        """
+        asked = self._asked.pop(event.request)
+        if asked is None:
+            return []
+        command, search = asked
+        hits: list[Hit] = []
+        changed: Effects = []
+        for identifier, score in event.hits:
+            held = self._core.pending.held(identifier)
+            if held is None or held.state is not State.LIVE or not held.delta.body:
+                continue
+            header = held.delta.header
+            if header.namespace not in search.namespaces or self._expiry.has_ended(header):
+                continue
+            if held.delta.is_its_own and commitment_of(held.delta.body) == header.commitment:
+                hits.append(Hit(held, score))
+            else:
+                changed.append(RefusedNews(_CHANGED, None, identifier))
+        if len(hits) < command.count and len(event.hits) == search.count < SOUGHT_COUNT_MAX:
+            wider = replace(search, count=min(4 * search.count, SOUGHT_COUNT_MAX))
+            self._asked.put(event.request, (command, wider))
+            return [wider]
+        answer = Recalled(tuple(hits[: command.count]), search.namespaces, event.is_exact)
+        return [*changed, Reply(event.request, answer)]

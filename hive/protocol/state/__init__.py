@@ -1,0 +1,1 @@
+"""State that ingress reads besides the store: pending writes, freshness and fork quarantine."""

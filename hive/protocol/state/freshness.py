@@ -1,0 +1,233 @@
+"""Tracks the age of this peer's knowledge of revocations (ingress step 8, P4).
+
+Every 10 s, each issuer named by the root signs its index, the time and the Merkle root of its
+revocations. A statement counts once this peer holds all revocations under that root. Until then the
+previous statement keeps counting, so a spreading revocation does not stop writes. Revocations that
+cannot be stored (over quota, or by an unknown node) count as held; otherwise one organisation could
+stop everyone.
+
+The peer is as fresh as the `freshness_threshold`-th newest issuer. Age is the larger of the
+wall-clock difference and the monotonic time since receipt, so a slow clock gains nothing. Local
+writes are refused beyond `age_us_max`. A statement that directly follows its predecessor is at most
+one interval old; if all such statements look much older, the local clock is ahead.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from hive.errors import ConfigError
+from hive.trust.checks import has_begun
+from hive.trust.envelope import Signed
+from hive.trust.records import FreshnessRecord
+from hive.trust.state import TrustState
+from hive.wire import merkle
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+from hive.wire.ids import Digest, Inception, RecordId
+
+NEVER_US: Final = 10**15
+JUMP_US: Final = SECOND_US
+"""More than wall and monotonic time drift apart between two statements."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FreshnessConfig:
+    """How often statements are made and how old they may be."""
+
+    interval_us: int = 10 * SECOND_US
+    """Between two statements of one issuer. Less costs traffic, more delays revocation."""
+    gather_us: int = 300 * MILLISECOND_US
+    """How long, at most, what was heard waits for more before it is told on. All issuers sign at
+    the same turns of the clock, so theirs travel together; more delays each hop. 0.05–1 s."""
+    age_us_max: int = 40 * SECOND_US
+    """Own writes are refused beyond this age. Less refuses sooner in a partition."""
+    clock_ahead_us_max: int = 60 * SECOND_US
+    """Own clock is called ahead when attested time lags it by more than this."""
+    covered_root_count_max: int = 64
+    """Revocation roots remembered as held."""
+
+    def __post_init__(self) -> None:
+        if not 0 < self.interval_us < self.age_us_max:
+            raise ConfigError("freshness needs interval < age_us_max")
+        if not 0 < self.gather_us < self.interval_us:
+            raise ConfigError("statements are gathered for less than the interval between them")
+
+
+@dataclass(slots=True)
+class _Heard:
+    index: int
+    at_ms: int
+    root: Digest
+    heard_at: MonotonicUs
+    heard_wall_us: int
+    is_prompt: bool
+    """Whether it was made at most one interval before it was heard."""
+
+    def ahead_us(self, now: Now) -> int | None:
+        """How far ahead it shows this clock to be; None where it shows nothing.
+
+        Of one that may have been old when it came, only a jump of the clock since tells.
+        """
+        jumped_us = now.wall_us - self.heard_wall_us - (now.monotonic_us - self.heard_at)
+        if self.is_prompt:
+            return self.heard_wall_us - self.at_ms * MILLISECOND_US + jumped_us
+        return jumped_us if jumped_us > JUMP_US else None
+
+
+class Freshness:
+    """The newest statement of each issuer that counts."""
+
+    def __init__(self, config: FreshnessConfig, trust: TrustState) -> None:
+        self.config = config
+        self._trust = trust
+        self._heard: dict[Inception, _Heard] = {}
+        self._stood: dict[Inception, _Heard] = {}
+        """The last of each that counted, for as long as the newest does not yet."""
+        self._covered: dict[Digest, None] = {}
+        self._lacking: dict[Inception, dict[RecordId, None]] = {}  # of the list each stated last
+        self._crowded_out: dict[RecordId, RecordId] = {}  # each by the record that is not held
+        self._own_issuers: tuple[Inception, ...] = ()
+
+    def own(self, issuers: tuple[Inception, ...]) -> None:
+        """Names the issuers whose keys this node holds: they tell nothing about its clock."""
+        self._own_issuers = issuers
+
+    def hear(self, statement: Signed[FreshnessRecord], now: Now) -> bool:
+        """Takes an admitted statement; False where a newer one of that issuer is known.
+
+        One that was admitted while this clock was ahead, and is told again, says nothing now.
+        """
+        record = statement.record
+        issuer = Inception(record.issuer)
+        before = self._heard.get(issuer)
+        if before is not None and record.index <= before.index:
+            return False
+        if not has_begun(record, now.wall_us // MILLISECOND_US):
+            return False
+        if before is not None and not self.lacks(before.root):
+            self._stood[issuer] = before
+        is_prompt = before is not None and record.index == before.index + 1
+        root = Digest(record.revocation_root)
+        if root == self._trust.revocation_root():
+            self._cover(root)
+        self._heard[issuer] = _Heard(
+            record.index, record.at_ms, root, now.monotonic_us, now.wall_us, is_prompt
+        )
+        return True
+
+    def lacks(self, root: Digest) -> bool:
+        """Whether revocations under this root may be unknown here: ask for the list."""
+        return root != self._trust.revocation_root() and root not in self._covered
+
+    def cover(self, ids: tuple[RecordId, ...]) -> tuple[RecordId, ...]:
+        """Takes a list of revocations: marks its root where all are held, else names the rest.
+
+        Only roots that an issuer stated are remembered: a peer's own lists would crowd them out.
+        """
+        lacking = tuple(record for record in ids if self._trust.signed(record) is None)
+        unknown = tuple(record for record in lacking if not self._is_crowded_out(record))
+        known_count = len(ids) - len(lacking)
+        if known_count > self._trust.revocation_index or list(ids) != sorted(ids):
+            return unknown
+        root = merkle.root(ids)
+        issuers = [issuer for issuer, heard in self._heard.items() if heard.root == root]
+        if issuers:
+            self._lacking |= {issuer: dict.fromkeys(lacking) for issuer in issuers}
+            noted = self._crowded_out.items()
+            self._crowded_out = {each: by for each, by in noted if self._is_listed(each)}
+            if not unknown:
+                self._cover(root)
+        return unknown
+
+    def _cover(self, root: Digest) -> None:
+        """Remembers a root; those that are stated now are crowded out by none."""
+        if len(self._covered) >= self.config.covered_root_count_max:
+            stated = dict.fromkeys(heard.root for heard in self._heard.values())
+            self._covered = {each: None for each in self._covered if each in stated}
+        self._covered[root] = None
+
+    def crowd_out(self, revocation: RecordId, absent: RecordId) -> None:
+        """Notes that a revocation cannot be held while a record is not, which it may be itself.
+
+        Only of what issuers list, so that whoever signs more and more of them fills no memory.
+        """
+        if self._is_listed(revocation):
+            self._crowded_out[revocation] = absent
+
+    def _is_crowded_out(self, revocation: RecordId) -> bool:
+        absent = self._crowded_out.get(revocation)
+        return absent is not None and self._trust.signed(absent) is None
+
+    def _is_listed(self, revocation: RecordId) -> bool:
+        return any(revocation in listed for listed in self._lacking.values())
+
+    def _counting(self) -> list[_Heard]:
+        root = self._trust.root
+        if root is None:
+            return []
+        named = map(self._counting_of, map(Inception, root.record.freshness_issuers))
+        return [heard for heard in named if heard is not None]
+
+    def _counting_of(self, issuer: Inception) -> _Heard | None:
+        """The newest statement; while its revocations are fetched the one before, which ages."""
+        heard = self._heard.get(issuer)
+        return self._stood.get(issuer) if heard is not None and self.lacks(heard.root) else heard
+
+    def age_us(self, now: Now) -> int:
+        """The age of this peer's knowledge in microseconds; `NEVER_US` where there is none."""
+        root = self._trust.root
+        if root is None:
+            return NEVER_US
+        ages = sorted(_age_us(heard, now) for heard in self._counting())
+        needed = root.record.freshness_threshold
+        return ages[needed - 1] if len(ages) >= needed else NEVER_US
+
+    def described(self, now: Now) -> str:
+        """The same for people."""
+        age_us = self.age_us(now)
+        if age_us >= NEVER_US:
+            return "no statement was heard of as many issuers as the root asks for"
+        return f"the newest statement is {age_us // SECOND_US} s old"
+
+    def is_fresh(self, now: Now) -> bool:
+        """Whether this node may admit writes."""
+        return self.age_us(now) <= self.config.age_us_max
+
+    def index(self, now: Now) -> int:
+        """What receipts cite: the time (ms) of the statement that decides this peer's age."""
+        root = self._trust.root
+        times = sorted((heard.at_ms for heard in self._counting()), reverse=True)
+        needed = root.record.freshness_threshold if root else 1
+        return times[needed - 1] if len(times) >= needed else 0
+
+    def is_clock_ahead(self, now: Now) -> bool:
+        """Whether every other issuer's fresh statements look far too old to this clock."""
+        shown = [
+            heard.ahead_us(now)
+            for issuer, heard in self._heard.items()
+            if issuer not in self._own_issuers
+            and now.monotonic_us - heard.heard_at <= self.config.age_us_max
+        ]
+        ahead = [ahead_us for ahead_us in shown if ahead_us is not None]
+        return bool(ahead) and min(ahead) > self.config.clock_ahead_us_max
+
+    def silent_since(self, now: Now) -> MonotonicUs | None:
+        """When the issuer that is silent longest was heard, of those that still count."""
+        times = [
+            heard.heard_at
+            for issuer, heard in self._heard.items()
+            if issuer not in self._own_issuers
+            and now.monotonic_us - heard.heard_at <= self.config.age_us_max
+        ]
+        return min(times, default=None)
+
+    def last_index(self, issuer: Inception) -> int:
+        """The highest index heard of an issuer; 0 where none was."""
+        heard = self._heard.get(issuer)
+        return heard.index if heard else 0
+
+
+def _age_us(heard: _Heard, now: Now) -> int:
+    by_wall = now.wall_us - heard.at_ms * MILLISECOND_US
+    return max(by_wall, now.monotonic_us - heard.heard_at, 0)

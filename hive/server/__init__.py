@@ -1,0 +1,1 @@
+"""Servers that expose the operations of `hive.api`."""

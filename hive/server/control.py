@@ -1,0 +1,192 @@
+"""The control socket: JSON lines over a Unix socket that only the home's owner can open.
+
+A request is `{"verb": …, "arguments": {…}}`. The reply is `{"ok": …}` or `{"error": {"type",
+"message", "hint", "reason", "step"}}`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import resource
+import socket
+from typing import Any, Final
+
+import trio
+
+from hive.api.service import Api
+from hive.errors import HiveError, MalformedFrame, Refused, StateError, StoreError
+from hive.node.node import Node
+
+LINE_BYTES_MAX: Final = 256 * 1024 * 1024
+CHUNK_BYTES: Final = 256 * 1024
+SESSION_COUNT_MAX: Final = 256
+"""Programs that are connected at once; fewer where the system gives the node few descriptors."""
+DESCRIPTOR_SHARE: Final = 4
+"""One in so many is theirs: a node that can open neither file nor socket ends."""
+LATE_COUNT_MAX: Final = 8
+"""Programs beyond those that are heard out all the same: one of them may stop the node."""
+LATE_PATIENCE_S: Final = 1
+BACKLOG_COUNT: Final = 1_024
+"""Programs that wait to be accepted while the node is busy; others are refused by the kernel."""
+LAST_ANSWERS_S: Final = 2
+"""How long a node that stops works for those who asked before; what they wrote may be kept."""
+
+_Answering = dict[trio.CancelScope, None]
+
+
+async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
+    """Accepts control connections until cancelled; who asked before that still has an answer."""
+    path = node.home.socket
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    path = node.home.socket  # its folder is there now: is it ours?
+    path.unlink(missing_ok=True)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listening:
+        try:
+            os.fchmod(listening.fileno(), 0o600)
+            listening.bind(str(path))
+        except OSError as error:
+            raise StoreError(f"{path} cannot be made: {error}", hint="check its folder") from None
+        path.chmod(0o600)
+        listening.listen(BACKLOG_COUNT)
+        listener = trio.SocketListener(trio.socket.from_stdlib_socket(listening.dup()))
+        api = Api(node)
+        task_status.started()
+        try:
+            async with trio.open_nursery() as nursery:
+                try:
+                    await _accept(api, listener, nursery)
+                finally:
+                    path.unlink(missing_ok=True)  # who comes now finds no node
+        finally:
+            with trio.CancelScope(shield=True):
+                await listener.aclose()
+
+
+async def _accept(api: Api, listener: trio.SocketListener, nursery: trio.Nursery) -> None:
+    count_max, answering = _session_count_max(), _Answering()
+    try:
+        while True:
+            stream = await listener.accept()
+            if len(nursery.child_tasks) < count_max:
+                nursery.start_soon(_session, api, stream, answering)
+            elif len(nursery.child_tasks) < count_max + LATE_COUNT_MAX:
+                nursery.start_soon(_hear_out, api, stream, count_max)
+            else:
+                await _turn_away(stream, count_max)
+    finally:
+        for scope in answering:
+            scope.deadline = trio.current_time() + LAST_ANSWERS_S
+
+
+def _session_count_max() -> int:
+    count_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if count_max == resource.RLIM_INFINITY:
+        return SESSION_COUNT_MAX
+    return min(SESSION_COUNT_MAX, count_max // DESCRIPTOR_SHARE)
+
+
+async def _hear_out(api: Api, stream: trio.SocketStream, count: int) -> None:
+    """Programs that keep their connections keep nobody from stopping the node."""
+    line = b""
+    async with stream:
+        with trio.move_on_after(LATE_PATIENCE_S), contextlib.suppress(trio.BrokenResourceError):
+            line = await stream.receive_some(CHUNK_BYTES)
+        if not _is_stop(line):
+            await _turn_away(stream, count)
+            return
+        with trio.CancelScope(shield=True), contextlib.suppress(trio.BrokenResourceError):
+            await stream.send_all(await _answered(api, line) + b"\n")
+
+
+def _is_stop(line: bytes) -> bool:
+    try:
+        return bool(json.loads(line)["verb"] == "stop")
+    except (ValueError, KeyError, TypeError, RecursionError):
+        return False
+
+
+async def _turn_away(stream: trio.SocketStream, count: int) -> None:
+    """Says why before the connection closes; whoever asks reads it in place of an answer."""
+    crowded = StateError(
+        f"{count} programs are connected to this node, and it serves no more",
+        hint="ask again later, and let programs close connections that they do not use",
+    )
+    with contextlib.suppress(trio.BrokenResourceError):
+        async with stream:
+            await stream.send_all(json.dumps(_failure(crowded)).encode() + b"\n")
+
+
+async def _session(api: Api, stream: trio.SocketStream, answering: _Answering) -> None:
+    """One client; whatever it says wrongly ends its session and nothing else."""
+    buffer = bytearray()
+    try:
+        async with stream:
+            while True:
+                line = await _line(stream, buffer)
+                if line is None:
+                    return
+                await trio.lowlevel.checkpoint_if_cancelled()
+                with trio.CancelScope(shield=True) as scope:
+                    answering[scope] = None
+                    try:
+                        await stream.send_all(await _answered(api, line) + b"\n")
+                    finally:
+                        del answering[scope]
+    except (trio.BrokenResourceError, trio.ClosedResourceError, MalformedFrame):
+        return
+
+
+async def _line(stream: trio.SocketStream, buffer: bytearray) -> bytes | None:
+    searched = 0
+    while (end := buffer.find(b"\n", searched)) < 0:
+        searched = len(buffer)
+        if searched > LINE_BYTES_MAX:
+            raise MalformedFrame("a control line is too long")
+        chunk = await stream.receive_some(CHUNK_BYTES)
+        if not chunk:
+            return None
+        buffer += chunk
+    line = bytes(buffer[:end])
+    del buffer[: end + 1]
+    return line
+
+
+async def _answered(api: Api, line: bytes) -> bytes:
+    """The answer; a defect of ours ends this request and not the node."""
+    try:
+        return json.dumps(await _answer(api, line)).encode()
+    except Exception as defect:  # noqa: BLE001 (told to the user and the log; the node goes on)
+        name = type(defect).__name__
+        api.node.log.write("error", "verb_failed", reason=f"{name}: {defect}"[:200])
+        failed = HiveError(f"hive failed inside: {name}", hint="see the node's log")
+        return json.dumps(_failure(failed)).encode()
+
+
+async def _answer(api: Api, line: bytes) -> dict[str, Any]:
+    try:
+        request = json.loads(line)
+        verb, arguments = request["verb"], request.get("arguments", {})
+    except (ValueError, KeyError, TypeError, RecursionError):
+        return _failure(MalformedFrame("not a control request", hint="use the hive client"))
+    try:
+        return {"ok": await api.call(verb, arguments)}
+    except HiveError as error:
+        return _failure(error)
+
+
+def _family(error: HiveError) -> str:
+    """The nearest class that every client knows."""
+    return next(c.__name__ for c in type(error).__mro__ if c.__module__ == HiveError.__module__)
+
+
+def _failure(error: HiveError) -> dict[str, Any]:
+    plain: dict[str, Any] = {
+        "type": _family(error),
+        "message": str(error),
+        "hint": error.hint,
+    }
+    if isinstance(error, Refused):
+        plain |= {"reason": error.reason, "step": error.step}
+    return {"error": plain}

@@ -1,0 +1,77 @@
+"""Disk errors, with hints for the operator."""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Sequence
+from typing import Final
+
+import lmdb
+
+from hive.errors import StoreError
+
+
+class StoreFull(StoreError):
+    """The store or its disk takes nothing new; reads, forgets and exports still work."""
+
+
+class DiskFull(StoreFull):
+    """It is the disk, whatever the store's own cap."""
+
+
+FULL_HINT: Final = (
+    "forget what is no longer needed, or raise `map_mib_max` in config.toml and restart; "
+    "reading, forgetting and exporting still work"
+)
+DISK_HINT: Final = (
+    "free space on the disk that holds the store: a node that runs then writes on by itself, one "
+    "that did not start is to be started again"
+)
+CLOSED_HINT: Final = (
+    "hive must own the store's folder and may write there: check its rights, and whether its file "
+    "system is mounted read-only"
+)
+FAILED_HINT: Final = (
+    "free space on the disk if it is full; else look for its errors in the system's log, and where "
+    "it does not recover restore a backup elsewhere with 'hive restore'"
+)
+"""LMDB says the same of a write that a full disk took in part and of a broken disk."""
+DAMAGED_HINT: Final = (
+    "the files were damaged or are not hive's: restore a backup into a new directory "
+    "with 'hive restore', or move these away and let peers refill an empty store"
+)
+
+_DAMAGE: Final = (
+    lmdb.CorruptedError,
+    lmdb.InvalidError,
+    lmdb.PageNotFoundError,
+    lmdb.VersionMismatchError,
+)
+_DISK_FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_CLOSED: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
+
+
+def full() -> StoreFull:
+    """The refusal at the configured cap."""
+    return StoreFull("the store has reached its cap", hint=FULL_HINT)
+
+
+def fault_of(error: Exception) -> StoreError:
+    """The family's form of an error of LMDB or the operating system."""
+    if isinstance(error, lmdb.MapFullError):
+        return full()
+    if _is_one_of(_DISK_FULL, error):
+        return DiskFull("the disk is full", hint=DISK_HINT)
+    if _is_one_of(_CLOSED, error):
+        return StoreError(f"the store cannot be written: {error}", hint=CLOSED_HINT)
+    if isinstance(error, _DAMAGE):
+        return StoreError(f"the store is damaged: {error}", hint=DAMAGED_HINT)
+    return StoreError(f"the store failed: {error}", hint=FAILED_HINT)
+
+
+def _is_one_of(numbers: Sequence[int], error: Exception) -> bool:
+    if isinstance(error, OSError):
+        return error.errno in numbers
+    # py-lmdb keeps the number of a system error only in the text
+    return any(os.strerror(number) in str(error) for number in numbers)

@@ -1,0 +1,101 @@
+"""Stores a joined run as one value under the row of its first delta.
+
+    a zero byte (no state has it), the count of deltas, their ids, the run's envelope
+
+Its rows and positions are consecutive, and `positions` holds only the first with the count. A
+forget or a cut first splits the block into single entries.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from hive.errors import MalformedFrame, StoreError
+from hive.memory.joined import Joined
+from hive.memory.run import parse_own_joined
+from hive.store.errors import DAMAGED_HINT
+from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, position_key
+from hive.wire.ids import DIGEST_BYTES, DeltaId
+
+MARK: Final = 0
+_FRONT: Final = 2
+_POSITION_BYTES: Final = 8
+BLOCKS_READ: Final = 64
+"""Blocks whose run stays decoded, some 60 kB each: who asks for one delta asks for the next."""
+
+
+class Place(NamedTuple):
+    """Where a delta is in a block: the block's first row and value, and which of its deltas."""
+
+    first_row: int
+    value: bytes
+    nth: int
+
+    @property
+    def run(self) -> Joined:
+        """The run in the block."""
+        return run_in(self.value)
+
+
+def is_block(value: bytes) -> bool:
+    """Whether a value of the log is a block and no entry."""
+    return value[0] == MARK
+
+
+def pack_block(run: Joined) -> bytes:
+    """The value of a run."""
+    return b"".join((bytes((MARK, run.count)), *run.ids, run.envelope))
+
+
+def count_in(value: bytes) -> int:
+    """How many deltas a block holds."""
+    return value[1]
+
+
+@lru_cache(maxsize=BLOCKS_READ)
+def run_in(value: bytes) -> Joined:
+    """The run in a block; `StoreError` where the disk returns something else."""
+    end = _FRONT + value[1] * DIGEST_BYTES
+    ids = tuple(DeltaId(value[at : at + DIGEST_BYTES]) for at in range(_FRONT, end, DIGEST_BYTES))
+    try:
+        return parse_own_joined(value[end:], ids)
+    except (MalformedFrame, ValueError) as error:
+        raise StoreError(f"a block does not decode: {error}", hint=DAMAGED_HINT) from None
+
+
+def place_of(txn: Transaction, tables: Tables, row: bytes) -> Place | None:
+    """The block that a row lies in; None where it lies in none."""
+    with txn.cursor(db=tables.log) as cursor:
+        is_there = cursor.set_range(row)
+        if not is_there or cursor.key() != row:
+            is_there = cursor.prev() if is_there else cursor.last()
+        if not is_there:
+            return None
+        value: bytes = cursor.value()
+        first, wanted = number_of(cursor.key()), number_of(row)
+    if not is_block(value) or wanted - first >= count_in(value):
+        return None
+    return Place(first, value, wanted - first)
+
+
+def pack_position(row: int, count: int) -> bytes:
+    """The value of a block's position."""
+    return number_key(row) + bytes((count,))
+
+
+def row_at(txn: Transaction, tables: Tables, chain: int, sequence: int) -> bytes | None:
+    """The row of a position, be it that of an entry or one in a block."""
+    key = position_key(chain, sequence)
+    with txn.cursor(db=tables.positions) as cursor:
+        is_there = cursor.set_range(key)
+        if is_there and cursor.key() == key:
+            value: bytes = cursor.value()
+            return value[:_POSITION_BYTES]
+        if not (cursor.prev() if is_there else cursor.last()):
+            return None
+        found, value = cursor.key(), cursor.value()
+    ahead = int.from_bytes(key, "big") - int.from_bytes(found, "big")
+    if len(value) == _POSITION_BYTES or ahead >= value[_POSITION_BYTES]:
+        return None
+    return number_key(number_of(value[:_POSITION_BYTES]) + ahead)

@@ -1,0 +1,99 @@
+"""Copies a store entry by entry, and finds unreferenced receipts and audit paths.
+
+LMDB's own copy takes whole pages, whose unused space may contain forgotten text. Receipts are
+shared between logs without reference counts, so only a full scan finds those that a cut orphaned.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+
+import lmdb
+
+from hive.store.lmdb.entries import references_in
+from hive.store.lmdb.schema import TABLE_COUNT_MAX, TABLE_NAMES, Tables, Transaction, number_key
+
+ENTRIES_AT_ONCE: Final = 256
+COMMIT_BYTES: Final = 32 << 20
+"""Of values in one transaction of the copy: it lies in memory until then."""
+
+
+def copy_entries(source: Transaction, tables: Tables, directory: Path, map_bytes: int) -> None:
+    """Writes what a transaction sees into an empty directory, and waits for the disk.
+
+    Raises `lmdb.Error` and `OSError`.
+    """
+    env = lmdb.open(
+        str(directory),
+        map_size=map_bytes,
+        max_dbs=TABLE_COUNT_MAX,
+        sync=False,
+        lock=False,
+        mode=0o600,
+    )
+    try:
+        into = Tables(*(env.open_db(name.encode()) for name in TABLE_NAMES))
+        copy = _Copy(env)
+        for name in TABLE_NAMES:
+            copy.take(source, getattr(tables, name), getattr(into, name))
+        copy.commit()
+        env.sync(True)
+    finally:
+        env.close()
+
+
+class _Copy:
+    """An environment that takes entries in ascending order, in few transactions."""
+
+    def __init__(self, env: Any) -> None:
+        self._env = env
+        self._txn: Transaction = None
+        self._bytes = 0
+
+    def take(self, source: Transaction, table: object, into: object) -> None:
+        with source.cursor(db=table) as cursor:
+            entries = iter(cursor)
+            while some := list(islice(entries, ENTRIES_AT_ONCE)):
+                self._txn = self._txn or self._env.begin(write=True)
+                with self._txn.cursor(db=into) as end:
+                    end.putmulti(some, append=True)
+                self._bytes += sum([len(value) for _, value in some])
+                if self._bytes > COMMIT_BYTES:
+                    self.commit()
+
+    def commit(self) -> None:
+        if self._txn is not None:
+            self._txn.commit()
+        self._txn, self._bytes = None, 0
+
+
+def sweep(txn: Transaction, tables: Tables) -> int:
+    """Removes the receipts, their ids and the groves that nothing needs; how many receipts."""
+    receipts: set[bytes] = set()
+    groves: set[bytes] = set()
+    with txn.cursor(db=tables.log) as cursor:
+        for _, value in cursor:
+            found = references_in(txn, tables, value)
+            receipts.update(found.receipts)
+            groves.update(found.groves)
+    count = _keep_only(txn, tables.receipts, receipts)
+    _keep_only(txn, tables.groves, groves)
+    with txn.cursor(db=tables.receipt_ids) as cursor:
+        gone = [
+            bytes(key)
+            for key, value in cursor
+            if bytes(value[: len(number_key(0))]) not in receipts
+        ]
+    for key in gone:
+        txn.delete(key, db=tables.receipt_ids)
+    return count
+
+
+def _keep_only(txn: Transaction, table: object, wanted: set[bytes]) -> int:
+    with txn.cursor(db=table) as cursor:
+        gone = [bytes(key) for key in cursor.iternext(values=False) if bytes(key) not in wanted]
+    for key in gone:
+        txn.delete(key, db=table)
+    return len(gone)

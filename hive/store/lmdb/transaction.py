@@ -1,0 +1,413 @@
+"""Applies writes to the log and all its indexes in one LMDB transaction.
+
+Heads and counters are buffered; call `flush` before the commit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from functools import lru_cache
+from typing import Final, NamedTuple, assert_never
+
+from hive.errors import StateError, StoreError
+from hive.memory.delta import Delta, Header
+from hive.memory.joined import Joined
+from hive.memory.log import Continuation, Head, State, continuation
+from hive.memory.run import Run, head_after_run
+from hive.protocol.ports import (
+    DropBody,
+    Forget,
+    KeptFork,
+    PutBody,
+    PutDelta,
+    PutForget,
+    PutFork,
+    PutMeta,
+    PutRecord,
+    PutRun,
+    Truncate,
+    Write,
+    is_mended,
+)
+from hive.store.errors import DAMAGED_HINT
+from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at
+from hive.store.lmdb.entries import STATE_BYTES, EntryWriter, identity_in
+from hive.store.lmdb.schema import (
+    Tables,
+    Transaction,
+    load_counters,
+    meta_key,
+    number_key,
+    pack_forget,
+    pack_fork,
+    pack_head,
+    position_key,
+    save_counters,
+    space_key,
+    space_name,
+    split_time_key,
+    time_key,
+    under,
+    unpack_forget,
+    unpack_head,
+)
+from hive.trust.records import chain_digest
+from hive.wire.clock import Hlc
+from hive.wire.ids import DeltaId, Digest, Inception
+
+CHAINS_KEPT: Final = 4_096
+"""Chains whose name and head are remembered between transactions; some 1 kB each."""
+
+_chain_digest = lru_cache(maxsize=CHAINS_KEPT)(chain_digest)
+
+_LIVE: Final = bytes((State.LIVE,))
+
+Heads = dict[Digest, tuple[int, Head]]
+"""Number and head of chains."""
+
+
+class _Entry(NamedTuple):
+    """An entry of the log, and whose it is."""
+
+    entry: bytes
+    id: DeltaId
+    header: Header
+
+
+class WriteTransaction:
+    """The writes of one transaction; useless once one of them failed.
+
+    `heads` are what earlier transactions left, so that they need not be read again; `changed`
+    are those that this one leaves, None where it cut chains.
+    """
+
+    def __init__(self, txn: Transaction, tables: Tables, heads: Heads | None = None) -> None:
+        self._txn = txn
+        self._known_heads = heads if heads is not None else {}
+        self._tables = tables
+        self._counters = load_counters(txn, tables)
+        self._entries = EntryWriter(txn, tables, self._counters)
+        self._heads: Heads = {}
+        self._has_cut = False
+        self._forget_count: int = txn.stat(tables.forgets)["entries"]
+        self._spaces: dict[str, bytes] = {}
+
+    @property
+    def changed(self) -> Heads | None:
+        """The heads to remember once the transaction is committed."""
+        return None if self._has_cut else self._heads
+
+    def carry_out(self, writes: Sequence[Write]) -> None:
+        """The writes in order; raises `StateError` where a delta does not fit its chain."""
+        for write in writes:
+            self._carry_out(write)
+
+    def flush(self) -> None:
+        """Writes heads, groves and counters."""
+        for chain, (number, head) in self._heads.items():
+            self._put(chain, pack_head(number, head), self._tables.chains)
+        if self._has_cut:
+            self._counters.newest_hlc = self._newest_hlc()
+        self._entries.flush()
+        save_counters(self._txn, self._tables, self._counters)
+
+    def _carry_out(self, write: Write) -> None:
+        match write:
+            case PutDelta():
+                self._put_delta(write.delta, write.state)
+            case PutRun():
+                self._put_run(write.run)
+            case PutBody():
+                self._put_body(write)
+            case PutForget():
+                self._put_forget(write.forget)
+            case DropBody():
+                self._drop_body(write.delta)
+            case Truncate():
+                self._truncate(write)
+            case PutRecord():
+                self._put_record(write)
+            case PutFork():
+                fork = KeptFork(
+                    write.id, write.chain, write.sequence, write.generation, write.proof
+                )
+                self._put(write.id, pack_fork(fork), self._tables.forks, is_new=True)
+            case PutMeta():
+                self._put(meta_key(write.name), write.value, self._tables.meta)
+            case _:
+                assert_never(write)
+
+    # deltas
+
+    def _put_delta(self, delta: Delta, state: State) -> None:
+        row = self._get(delta.id, self._tables.ids)
+        if row is not None:
+            if not is_mended(self._state_of(row), delta, state):
+                return
+            self._delete(row, self._tables.log)
+            self._delete(row, self._tables.bodies)
+            self._delete(row, self._tables.missing)
+            number, _ = self._chain(delta.header.chain) or (0, None)
+        else:
+            number = self._append_to_chain(delta)
+        if state is State.LIVE and self._is_bound(delta):
+            state = State.FORGOTTEN
+        body = delta.body if state is State.LIVE else b""
+        self._give_row(
+            delta.id, delta.header, self._entries.pack(delta, state, number), body, number
+        )
+
+    def _put_run(self, run: Run) -> None:
+        """A run that continues its chain and that no forget touches is kept as one block."""
+        known = self._chain(run.chain)
+        end = known[1] if known else None
+        is_next = continuation(run.ids[0], run.first, end, None) is Continuation.NEXT
+        if isinstance(run, Joined) and is_next and not any(map(self._is_named, run.ids)):
+            self._put_block(run, head_after_run(run), known[0] if known else None)
+            return
+        for delta in run.deltas:
+            self._put_delta(delta, State.LIVE)
+
+    def _put_block(self, run: Joined, head: Head, chain: int | None) -> None:
+        number = self._begin_chain(head) if chain is None else chain
+        self._heads[head.chain] = number, head
+        self._counters.newest_hlc = max(self._counters.newest_hlc, head.hlc)
+        first, tables, put = self._counters.row + 1, self._tables, self._txn.put
+        self._counters.row += run.count
+        put(number_key(first), pack_block(run), db=tables.log, append=True)
+        position = position_key(number, run.first_sequence)
+        put(position, pack_position(first, run.count), db=tables.positions)
+        rows = map(number_key, range(first, first + run.count))
+        with self._txn.cursor(db=tables.ids) as cursor:
+            cursor.putmulti(sorted(zip(run.ids, rows, strict=True)))
+        space = self._space(head.namespace)
+        with self._txn.cursor(db=tables.times) as cursor:
+            stamped = zip(run.stamps, run.ids, strict=True)
+            cursor.putmulti([(time_key(space, hlc, id), _LIVE) for hlc, id in stamped])
+
+    def _is_named(self, id: DeltaId) -> bool:
+        """Whether a kept forget names this id."""
+        if self._forget_count == 0:
+            return False
+        return next(under(self._txn, self._tables.forgets, id), None) is not None
+
+    def _read(self, row: bytes) -> _Entry | None:
+        """The entry of a row as it stands; None where a disk changed it."""
+        try:
+            entry = self._require_entry(row)
+            return _Entry(entry, *identity_in(entry))
+        except StoreError:
+            return None
+
+    def _require_entry(self, row: bytes) -> bytes:
+        """The entry of a row; a block it lies in is broken up."""
+        entry: bytes | None = self._txn.get(row, db=self._tables.log)
+        if entry is None or is_block(entry):
+            self._break_up(row)
+            entry = self._txn.get(row, db=self._tables.log)
+            assert entry is not None
+        return entry
+
+    def _break_up(self, row: bytes) -> None:
+        place = place_of(self._txn, self._tables, row)
+        if place is None:
+            raise StoreError("an entry looks like a block", hint=DAMAGED_HINT)
+        run, first, tables, put = place.run, place.first_row, self._tables, self._txn.put
+        known = self._chain(run.chain)
+        assert known is not None
+        for at, delta in enumerate(run.deltas):
+            key = number_key(first + at)
+            put(key, self._entries.pack(delta, State.LIVE, known[0]), db=tables.log)
+            put(key, delta.body, db=tables.bodies)
+            put(position_key(known[0], delta.header.sequence), key, db=tables.positions)
+
+    def _append_to_chain(self, delta: Delta) -> int:
+        head = _head_at(delta.id, delta.header)
+        known = self._chain(head.chain)
+        if (
+            continuation(delta.id, delta.header, known[1] if known else None, None)
+            is not Continuation.NEXT
+        ):
+            raise StateError("a delta does not continue its chain", hint="report this as a bug")
+        number = known[0] if known else self._begin_chain(head)
+        self._heads[head.chain] = number, head
+        self._counters.newest_hlc = max(self._counters.newest_hlc, head.hlc)
+        return number
+
+    def _begin_chain(self, head: Head) -> int:
+        self._counters.chain += 1
+        space = self._space(head.namespace)
+        self._put(space + head.chain, b"", self._tables.by_space)
+        self._put(head.author + head.chain, b"", self._tables.by_author)
+        return self._counters.chain
+
+    def _give_row(self, id: DeltaId, header: Header, entry: bytes, body: bytes, chain: int) -> None:
+        """Puts an entry at the end of the log and points every index to it."""
+        self._counters.row += 1
+        row, tables, put = number_key(self._counters.row), self._tables, self._txn.put
+        put(row, entry, db=tables.log, append=True)
+        if body:
+            put(row, body, db=tables.bodies, append=True)
+        elif entry[0] == State.LIVE:
+            put(row, id, db=tables.missing)
+        put(id, row, db=tables.ids)
+        put(position_key(chain, header.sequence), row, db=tables.positions)
+        times = time_key(self._space(header.namespace), header.hlc, id)
+        put(times, entry[:STATE_BYTES], db=tables.times)
+
+    def _put_body(self, write: PutBody) -> None:
+        """The delta moves to the end of the log, where projections come by."""
+        row = self._get(write.delta, self._tables.ids)
+        if row is None or not write.body or self._get(row, self._tables.missing) is None:
+            return
+        entry = self._txn.pop(row, db=self._tables.log)
+        self._delete(row, self._tables.missing)
+        _, header = identity_in(entry)
+        number, _ = self._chain(header.chain) or (0, None)
+        self._give_row(write.delta, header, entry, write.body, number)
+
+    # forgets
+
+    def _put_forget(self, forget: Forget) -> None:
+        key = forget.target + forget.forgetting
+        self._forget_count += 1
+        earlier = self._get(key, self._tables.forgets)
+        if earlier is None or (forget.is_any and not unpack_forget(key, earlier).is_any):
+            self._put(key, pack_forget(forget), self._tables.forgets)
+        row = self._get(forget.target, self._tables.ids)
+        if row is None:
+            return
+        found = self._read(row)
+        if found is None:  # whose it was, nobody can tell any more
+            self._erase(row)
+        elif found.entry[0] == State.LIVE and forget.binds(found.header):
+            self._erase(row)
+            state = bytes((State.FORGOTTEN,))
+            self._put(row, state + found.entry[STATE_BYTES:], self._tables.log)
+            header = found.header
+            times = time_key(self._space(header.namespace), header.hlc, forget.target)
+            self._put(times, state, self._tables.times)
+
+    def _drop_body(self, id: DeltaId) -> None:
+        row = self._get(id, self._tables.ids)
+        if row is not None and self._state_of(row) is State.LIVE:
+            self._require_entry(row)
+            self._erase(row)
+
+    def _erase(self, row: bytes) -> None:
+        self._delete(row, self._tables.bodies)
+        self._delete(row, self._tables.missing)
+        self._put(row, b"", self._tables.erased)
+
+    def _is_bound(self, delta: Delta) -> bool:
+        if not self._is_named(delta.id):
+            return False
+        kept = under(self._txn, self._tables.forgets, delta.id)
+        return any(unpack_forget(key, value).binds(delta.header) for key, value in kept)
+
+    # the rest
+
+    def _truncate(self, write: Truncate) -> None:
+        """No log ends in what a disk changed: that is cut too, and peers bring it again."""
+        known = self._chain(write.chain)
+        if known is None or known[1].sequence <= write.last_sequence:
+            return
+        self._has_cut, self._known_heads = True, {}
+        number, head = known
+        lost: dict[bytes, None] = {}
+        for sequence in range(head.sequence, 0, -1):
+            row = row_at(self._txn, self._tables, number, sequence)
+            assert row is not None
+            found = self._read(row)
+            if found is not None and self._get(found.id, self._tables.ids) != row:
+                found = None
+            if found is not None and sequence <= write.last_sequence:
+                self._heads[write.chain] = number, _head_at(found.id, found.header)
+                break
+            self._delete(position_key(number, sequence), self._tables.positions)
+            self._drop(row, found)
+            if found is None:
+                lost[row] = None
+        else:
+            self._end_chain(head)
+        if lost:
+            self._unlist(head.namespace, lost)
+
+    def _drop(self, row: bytes, found: _Entry | None) -> None:
+        self._delete(row, self._tables.log)
+        if found is None or found.entry[0] == State.LIVE:
+            self._erase(row)
+        if found is not None:
+            self._delete(found.id, self._tables.ids)
+            times = time_key(self._space(found.header.namespace), found.header.hlc, found.id)
+            self._delete(times, self._tables.times)
+
+    def _unlist(self, namespace: str, rows: Container[bytes]) -> None:
+        """Takes rows out of the indexes where their entries do not say any more how they are
+        listed: reads the namespace's whole time index."""
+        tables, times = self._tables, under(self._txn, self._tables.times, self._space(namespace))
+        found = [key for key, _ in times if self._get(split_time_key(key)[2], tables.ids) in rows]
+        for key in found:
+            self._delete(key, tables.times)
+            self._delete(split_time_key(key)[2], tables.ids)
+
+    def _end_chain(self, head: Head) -> None:
+        self._heads.pop(head.chain, None)
+        self._delete(head.chain, self._tables.chains)
+        self._delete(self._space(head.namespace) + head.chain, self._tables.by_space)
+        self._delete(head.author + head.chain, self._tables.by_author)
+
+    def _put_record(self, write: PutRecord) -> None:
+        if self._get(write.id, self._tables.record_ids) is None:
+            self._counters.record += 1
+            order = number_key(self._counters.record)
+            self._put(order, write.envelope, self._tables.records)
+            self._put(write.id, order, self._tables.record_ids)
+
+    # tables
+
+    def _newest_hlc(self) -> int:
+        """Reads every chain: once a transaction, as a revocation may cut thousands of them."""
+        with self._txn.cursor(db=self._tables.chains) as cursor:
+            stamps = (unpack_head(Digest(chain), value)[1].hlc for chain, value in cursor)
+            return max(stamps, default=0)
+
+    def _chain(self, chain: Digest) -> tuple[int, Head] | None:
+        known = self._heads.get(chain) or self._known_heads.get(chain)
+        if known is None:
+            value = self._get(chain, self._tables.chains)
+            known = None if value is None else unpack_head(chain, value)
+        return known
+
+    def _space(self, namespace: str) -> bytes:
+        known = self._spaces.get(namespace)
+        if known is not None:
+            return known
+        name = space_name(namespace)
+        value = self._get(name, self._tables.spaces)
+        if value is None:
+            self._counters.space += 1
+            value = space_key(self._counters.space)
+            self._put(name, value, self._tables.spaces)
+        self._spaces[namespace] = value
+        return value
+
+    def _state_of(self, row: bytes) -> State:
+        entry = self._txn.get(row, db=self._tables.log)
+        return State.LIVE if entry is None or is_block(entry) else State(entry[0])
+
+    def _get(self, key: bytes, table: object) -> bytes | None:
+        value: bytes | None = self._txn.get(key, db=table)
+        return value
+
+    def _put(self, key: bytes, value: bytes, table: object, *, is_new: bool = False) -> None:
+        self._txn.put(key, value, db=table, overwrite=not is_new)
+
+    def _delete(self, key: bytes, table: object) -> None:
+        self._txn.delete(key, db=table)
+
+
+def _head_at(id: DeltaId, header: Header) -> Head:
+    author, writer = Inception(header.author), Inception(header.writer)
+    chain = _chain_digest(author, writer, header.namespace)
+    return Head(chain, header.namespace, author, writer, header.sequence, id, Hlc(header.hlc))

@@ -1,0 +1,1 @@
+"""Simulations of one protocol at a time: membership, dissemination or discovery."""

@@ -1,0 +1,178 @@
+"""The reference run that the compiled dissemination kernel must reproduce.
+
+Deltas spread over a stable `overlay`, with streams and ingress modelled as in `gossip`. The trace
+covers each frame's size and fields and every delivery. Shuffles, churn, regions, namespaces and
+reconciliation are left out, and dropping a neighbour ends the run.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from hive.errors import StateError
+from hive.protocol.dissemination.disseminator import Disseminator
+from hive.protocol.dissemination.events import DeltasStored, Pushed, StoredDelta
+from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Push, ids_in
+from hive.protocol.machine import Received, Send, Ticked
+from hive.wire.ids import PeerId
+from hive.wire.schema import label_of_untrusted
+
+from ..engine.network import Network
+from ..engine.randomness import Draws, entity_key
+from ..engine.scheduler import Engine
+from .gossip import INGRESS_US
+from .gossip_figures import one_site
+from .overlay import OverlayConfig, clock, grove
+
+NAMESPACE: Final = "commons/x"
+PUSH, IHAVE, GRAFT, PRUNE, TICK, STORE = range(1, 7)
+
+
+@dataclass(slots=True)
+class _Node:
+    number: int
+    peer: PeerId
+    machine: Disseminator
+    luck: Draws
+    arrived: dict[int, tuple[int, int]] = field(default_factory=dict)
+    """By delta: when it was stored, and how many hops the push had come that brought it."""
+    tick_at: int | None = None
+    bytes_sent: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class _Brought:
+    """Deltas on their way through ingress; `source` is None where they are written here."""
+
+    source: int | None
+    hops: int
+    deltas: tuple[int, ...]
+
+    @property
+    def sender(self) -> int:
+        """The source as traces have it."""
+        return -1 if self.source is None else self.source
+
+
+class TreesWorld:
+    """The real machines of a cell."""
+
+    def __init__(self, config: OverlayConfig, seed: bytes) -> None:
+        self.config = config
+        topology = one_site()
+        topology.add_spread(config.peer_count)
+        self.network = Network(topology, seed)
+        self.engine = Engine(self._deliver, config.peer_count)
+        self.copies = [0] * config.written_count
+        """Payloads that arrived, by delta."""
+        made = grove(config, seed)
+        self.nodes = [
+            _Node(number, peer, machine, Draws(seed, "full outbox", entity_key(number)))
+            for number, (peer, machine) in enumerate(zip(made.peers, made.machines, strict=True))
+        ]
+        self._numbers = {peer: number for number, peer in enumerate(made.peers)}
+        self._written = config.written(seed)
+        for delta, (at_us, author) in enumerate(self._written):
+            self._bring(at_us, author, _Brought(None, 0, (delta,)))
+
+    def run(self) -> None:
+        """Runs until the last delta had time to come everywhere. StateError: a view changed."""
+        self.engine.run(self.config.end_us)
+
+    def _deliver(self, destination: int, source: int, event: Any) -> None:
+        node = self.nodes[destination]
+        if isinstance(event, _Brought):
+            self._store(node, event)
+        elif event != TICK:
+            self._frame(node, source, event)
+        elif node.tick_at == self.engine.now_us:
+            node.tick_at = None
+            self._feed(node, Ticked())
+
+    def _feed(self, node: _Node, event: Any) -> None:
+        now_us, end_us = self.engine.now_us, self.config.end_us
+        for effect in node.machine.handle(event, clock(now_us)):
+            if not isinstance(effect, Send):
+                raise StateError(f"views at rest do not want {type(effect).__name__}")
+            self._send(node, self._numbers[effect.receiver], effect.payload)
+        due = node.machine.deadline
+        due_us = end_us if due is None else due - clock(0).monotonic_us
+        if due_us < end_us and (node.tick_at is None or due_us < node.tick_at):
+            node.tick_at = due_us
+            self.engine.post(due_us - now_us, node.number, node.number, TICK, TICK)
+
+    def _send(self, node: _Node, receiver: int, payload: bytes) -> None:
+        node.bytes_sent += len(payload)
+        if self.config.loss_ppm and node.luck.hits(self.config.loss_ppm):
+            return
+        now_us = self.engine.now_us
+        packet = self.network.frame(node.number, receiver, len(payload), now_us)
+        self.engine.post(packet.at_us - now_us, receiver, node.number, payload, mark_of(payload))
+
+    # Payloads.
+
+    def _frame(self, node: _Node, source: int, payload: bytes) -> None:
+        sender = self.nodes[source].peer
+        if label_of_untrusted(payload) != Push.LABEL:
+            self._feed(node, Received(sender, payload))
+            return
+        push = Push.from_body_untrusted(payload)
+        ids = tuple(envelope[:ID_BYTES] for envelope in push.envelopes)
+        self._feed(node, Pushed(sender, push.hops, bool(push.is_aside), push.gateway, ids))
+        deltas = tuple(map(number_of, ids))
+        for delta in deltas:
+            self.copies[delta] += 1
+        fresh = tuple(delta for delta in deltas if delta not in node.arrived)
+        if fresh:
+            self._bring(INGRESS_US, node.number, _Brought(source, push.hops, fresh))
+
+    def _bring(self, wait_us: int, number: int, brought: _Brought) -> None:
+        mark = hash((STORE, brought.sender, brought.hops, *brought.deltas))
+        self.engine.post(wait_us, number, number, brought, mark)
+
+    def _store(self, node: _Node, brought: _Brought) -> None:
+        """What another push brought meanwhile is not news."""
+        now_us, traces = self.engine.now_us, self.engine.traces
+        fresh = [delta for delta in brought.deltas if delta not in node.arrived]
+        for delta in fresh:
+            node.arrived[delta] = now_us, brought.hops
+            told = (traces[node.number], now_us, delta, brought.sender, brought.hops)
+            traces[node.number] = hash(told)
+        if fresh:
+            source = None if brought.source is None else self.nodes[brought.source].peer
+            self._feed(node, DeltasStored(tuple(map(self._stored, fresh)), source))
+
+    def _stored(self, delta: int) -> StoredDelta:
+        envelope = envelope_of(delta, self.config.payload_bytes)
+        made_at_us = clock(self._written[delta][0]).wall_us
+        return StoredDelta(envelope[:ID_BYTES], NAMESPACE, (), made_at_us, envelope)
+
+
+def envelope_of(delta: int, size: int) -> bytes:
+    """A delta's id, which is its number, and filling."""
+    return delta.to_bytes(ID_BYTES, "big") + bytes(size - ID_BYTES)
+
+
+def number_of(id: bytes) -> int:
+    """The delta of an id."""
+    return int.from_bytes(id, "big")
+
+
+def mark_of(payload: bytes) -> int:
+    """A frame's size, kind and fields as one number."""
+    told: list[int]
+    match label_of_untrusted(payload):
+        case Push.LABEL:
+            push = Push.from_body_untrusted(payload)
+            ids = [number_of(envelope[:ID_BYTES]) for envelope in push.envelopes]
+            told = [PUSH, push.hops, push.is_aside, len(push.gateway), *ids]
+        case IHave.LABEL:
+            digest = IHave.from_body_untrusted(payload)
+            told = [IHAVE, *map(number_of, ids_in(digest.ids)), *digest.hops]
+        case Graft.LABEL:
+            told = [GRAFT, *map(number_of, ids_in(Graft.from_body_untrusted(payload).ids))]
+        case _:
+            Prune.from_body_untrusted(payload)
+            told = [PRUNE]
+    return hash((len(payload), *told))

@@ -1,0 +1,250 @@
+"""Simulates super-peer election and takeover.
+
+Members run `Hierarchy` with modelled signatures and handshakes. Cells start converged, with a few
+contacts in every other cell, and rings form by themselves.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from hive.protocol.machine import Send, Sign, SignatureMade, Verified, Verify
+from hive.protocol.membership.cell import scope_of
+from hive.protocol.membership.config import SwimConfig
+from hive.protocol.membership.events import Event, Introduction, MemberDied, PeerUnknown
+from hive.protocol.membership.hierarchy import Hierarchy
+from hive.protocol.membership.messages import SIGNED_LABEL, Signed, Standing, Statement
+from hive.protocol.membership.place import Level, Place
+from hive.protocol.membership.rings import Effects, HierarchyConfig
+from hive.protocol.membership.swim import Swim
+from hive.protocol.membership.view import Member, View
+from hive.wire import merkle
+from hive.wire.clock import MonotonicUs, Now, WallUs
+from hive.wire.ids import PeerId
+
+from ..engine.link_faults import Loss
+from ..engine.network import HEADER_BYTES, Network
+from ..engine.randomness import Draws
+from ..engine.scheduler import Engine
+from ..engine.topology import Place as Site
+from ..engine.topology import Topology, TopologyConfig
+from .membership import (
+    DATAGRAM_BYTES,
+    INCARNATION,
+    INTRODUCED_AFTER_US,
+    holds,
+    introduction_of,
+    signature_of,
+)
+
+CELLS: Final = (Place("eu", "c1", "a"), Place("eu", "c1", "b"), Place("us", "c2", "a"))
+"""Two cells of one cluster, and one of another region: both kinds of ring form."""
+CONTACTS_COUNT: Final = 3
+TICK, DATAGRAM, JOIN = range(1, 4)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HierarchyWorldConfig:
+    """How large and how bad: `member_count` a cell, `org_count` organisations in turn, `loss_ppm`
+    of every packet, `one_way_us` inside a region and `far_us` between two."""
+
+    member_count: int = 16
+    org_count: int = 8
+    loss_ppm: int = 0
+    one_way_us: int = 500
+    far_us: int = 60_000
+
+
+@dataclass(slots=True)
+class _Node:
+    introduction: Introduction
+    hierarchy: Hierarchy
+    is_up: bool = True
+    tick_at: int | None = None
+    deaths: list[tuple[Level, PeerId]] = field(default_factory=list)
+
+
+class HierarchyWorld:
+    """Members by number; those of one cell follow each other."""
+
+    def __init__(self, config: HierarchyWorldConfig, seed: bytes) -> None:
+        self.config = config
+        self._seed = seed
+        self._draws = Draws(seed, "hierarchy-world")
+        topology = Topology(
+            TopologyConfig(
+                regions=("eu", "us"),
+                cluster_count=2,
+                in_zone_us=config.one_way_us,
+                one_way_us=((config.one_way_us, config.far_us), (config.far_us, config.one_way_us)),
+            )
+        )
+        for place in CELLS:
+            region = int(place.region == "us")
+            for _ in range(config.member_count):
+                topology.add(Site(region, region, 0))
+        self.network = Network(topology, seed)
+        if config.loss_ppm:
+            self.network.begin("loss", Loss(rate_ppm=config.loss_ppm), 0)
+        self.engine = Engine(self._deliver, len(CELLS) * config.member_count)
+        self.nodes: list[_Node] = []
+        for number, place in enumerate(CELLS):
+            self._settle(number * config.member_count, place)
+        self.numbers = {node.introduction.peer: n for n, node in enumerate(self.nodes)}
+        for number in range(len(self.nodes)):
+            self._feed(number, TICK, None)
+            self._meet(number)
+
+    def _settle(self, first: int, place: Place) -> None:
+        """A cell whose members all hold each other alive."""
+        ones = [
+            replace(introduction_of(number, number % self.config.org_count), place=place)
+            for number in range(first, first + self.config.member_count)
+        ]
+        base = View.of([_alive(one, place.cell_scope) for one in ones])
+        for one in ones:
+            cell = Swim(
+                SwimConfig.for_lan(),
+                one,
+                seed=self._seed,
+                incarnation=INCARNATION,
+                view=base.copy_for(one.peer),
+                scope=place.cell_scope,
+            )
+            rings = HierarchyConfig.for_lan()
+            door = Hierarchy(rings, cell, one, seed=self._seed, incarnation=INCARNATION)
+            self.nodes.append(_Node(one, door))
+
+    def _meet(self, number: int) -> None:
+        size = self.config.member_count
+        for cell in range(len(CELLS)):
+            for _ in range(CONTACTS_COUNT if cell != number // size else 0):
+                other = cell * size + self._draws.below(size)
+                self._introduce(number, self.nodes[other].introduction.peer)
+
+    # What is asked.
+
+    def run(self, duration_us: int) -> None:
+        """Lets time pass."""
+        self.engine.run(self.engine.now_us + duration_us)
+
+    def kill(self, number: int) -> None:
+        """The member stops, without a word."""
+        self.nodes[number].is_up = False
+
+    def members(self, cell: int) -> list[_Node]:
+        """The members of a cell that run."""
+        first = cell * self.config.member_count
+        return [node for node in self.nodes[first : first + self.config.member_count] if node.is_up]
+
+    def speakers(self, cell: int) -> tuple[PeerId, ...] | None:
+        """Who speaks for a cell; None while its members do not agree."""
+        seen = dict.fromkeys(node.hierarchy.super_peers() for node in self.members(cell))
+        return next(iter(seen)) if len(seen) == 1 else None
+
+    def is_known(self, cell: int, speakers: tuple[PeerId, ...]) -> bool:
+        """Whether all who speak for cells of its cluster have these as its speakers, alive."""
+        of_cluster = [n for n, place in enumerate(CELLS) if place.shares_cluster(CELLS[cell])]
+        return all(
+            self._knows(node, cell, speakers)
+            for other in of_cluster
+            for node in self.members(other)
+            if node.hierarchy.is_super_peer
+        )
+
+    def _knows(self, node: _Node, cell: int, speakers: tuple[PeerId, ...]) -> bool:
+        door = node.hierarchy
+        return (
+            door.is_in_ring(Level.CLUSTER)
+            and door.super_peers(CELLS[cell]) == speakers
+            and all(door.standing(peer) == Standing.ALIVE for peer in speakers)
+        )
+
+    def false_deaths(self) -> int:
+        """Verdicts, in any group, about members that run."""
+        return sum(
+            self.nodes[self.numbers[peer]].is_up for node in self.nodes for _, peer in node.deaths
+        )
+
+    # What happens.
+
+    def _deliver(self, destination: int, source: int, event: tuple[int, Any]) -> None:
+        kind, what = event
+        node = self.nodes[destination]
+        if kind == TICK:
+            if node.tick_at != self.engine.now_us:
+                return  # an earlier one was wanted
+            node.tick_at = None
+        if node.is_up:
+            self._feed(destination, kind, what)
+
+    def _feed(self, number: int, kind: int, what: Any) -> None:
+        door, now = self.nodes[number].hierarchy, self._now()
+        if kind == TICK:
+            self._perform(number, door.ticked(now))
+        elif kind == JOIN:
+            self._perform(number, door.joined(what, now))
+        else:
+            level, sender, payload = what
+            heard = (
+                door.told(sender, payload, now)
+                if level == Level.ASIDE
+                else door.received(level, sender, payload, now)
+            )
+            self._perform(number, heard)
+
+    def _now(self) -> Now:
+        return Now(MonotonicUs(self.engine.now_us), WallUs(self.engine.now_us))
+
+    def _perform(self, number: int, effects: Effects) -> None:
+        node, waiting = self.nodes[number], list(effects)
+        while waiting:
+            level, effect = waiting.pop(0)
+            answer: Event | None = None
+            match effect:
+                case Send(receiver, payload):
+                    self._send(number, level, receiver, payload)
+                case Verify(token, checks):
+                    answer = Verified(token, tuple(map(holds, checks)))
+                case Sign(token, label, digest):
+                    key = node.introduction.public_key
+                    answer = SignatureMade(token, signature_of(key, label, digest))
+                case PeerUnknown(peer):
+                    self._introduce(number, peer)
+                case MemberDied(peer):
+                    node.deaths.append((level, peer))
+                case _:
+                    pass
+            if answer is not None:
+                waiting += node.hierarchy.tell(answer, self._now())
+        due = node.hierarchy.deadline
+        if due is not None and (node.tick_at is None or due < node.tick_at):
+            node.tick_at = max(due, self.engine.now_us)
+            self._post(node.tick_at - self.engine.now_us, number, number, TICK, None)
+
+    def _introduce(self, number: int, peer: PeerId) -> None:
+        """Both meet a moment later, where both run."""
+        other = self.numbers[peer]
+        if self.nodes[other].is_up:
+            for to, of in ((number, other), (other, number)):
+                met = self.nodes[of].introduction
+                self._post(INTRODUCED_AFTER_US, to, to, JOIN, met)
+
+    def _send(self, source: int, level: Level, receiver: PeerId, payload: bytes) -> None:
+        size, now = len(payload) + DATAGRAM_BYTES, self.engine.now_us
+        to = self.numbers[receiver]
+        packet = self.network.packet(source, to, size - HEADER_BYTES, now)
+        if not packet.is_lost:
+            what = (level, self.nodes[source].introduction.peer, payload)
+            self._post(packet.at_us - now, to, source, DATAGRAM, what)
+
+    def _post(self, delay_us: int, to: int, source: int, kind: int, what: Any) -> None:
+        self.engine.post(delay_us, to, source, (kind, what), kind)
+
+
+def _alive(one: Introduction, scope: str) -> Member:
+    said = Statement.of(scope_of(scope), one.peer, one.peer, Standing.ALIVE, INCARNATION)
+    signature = signature_of(one.public_key, SIGNED_LABEL, merkle.root([said.to_body()]))
+    proof = Signed.of(said, signature)
+    return Member(one, Standing.ALIVE, INCARNATION, proof, (), MonotonicUs(0))

@@ -1,0 +1,1 @@
+"""The experiments whose results make up the report."""

@@ -1,0 +1,328 @@
+"""Runs the compiled membership kernel and compares it with the shipped machine.
+
+Cells are independent, so the digest does not depend on the number of workers.
+"""
+
+from __future__ import annotations
+
+import resource
+import time
+from dataclasses import asdict, dataclass, field
+from typing import Any, Final
+
+import numpy as np
+
+from hive.errors import StateError
+from hive.wire.clock import MILLISECOND_US, SECOND_US
+
+from ..components.membership_trace import DIED, REFUTED, SUSPECTED, SettledConfig, SettledWorld
+from ..engine.scheduler import digest_of
+from ..kernels.membership import Twin, TwinRun
+from ..runs.pool import Died, Pool
+from ..runs.provenance import origin
+from ..runs.statistics import percentile
+
+LEAVES_OUT: Final = "rings above cells, joins, leaves and partitions"
+_KIB: Final = 1_024
+
+
+@dataclass(frozen=True, slots=True)
+class Share:
+    """What one worker is asked to run; `is_real`: by the machines themselves."""
+
+    config: SettledConfig
+    seed: int
+    seconds: int
+    worker: int
+    worker_count: int
+    is_real: bool = False
+
+
+@dataclass(slots=True)
+class Tally:
+    """What cells came to: traces by number, and counts of verdicts."""
+
+    traces: dict[int, int] = field(default_factory=dict)
+    event_count: int = 0
+    crash_count: int = 0
+    observer_count: int = 0
+    aware_count: int = 0
+    """Those that learned of the death, however often: a liar may bring the dead back."""
+    suspected_count: int = 0
+    refuted_count: int = 0
+    false_death_count: int = 0
+    delays_us: list[int] = field(default_factory=list)
+    first_delays_us: list[int] = field(default_factory=list)
+    bytes_sent: list[int] = field(default_factory=list)
+    cpu_s: float = 0.0
+    peak_bytes: int = 0
+
+    def judge(self, notes: Any, crashed_at: dict[int, int], members: int) -> None:
+        """Counts the verdicts of one cell of so many members, as `TwinRun.notes` has them."""
+        first, kinds = dict[int, int](), notes[:, 2]
+        aware = dict[tuple[int, int], None]()
+        self.suspected_count += int(np.count_nonzero(kinds == SUSPECTED))
+        self.refuted_count += int(np.count_nonzero(kinds == REFUTED))
+        for at_us, observer, _, subject in notes[kinds == DIED].tolist():
+            crashed_us = crashed_at.get(subject)
+            if crashed_us is None or at_us < crashed_us:
+                self.false_death_count += 1
+            else:
+                self.delays_us.append(at_us - crashed_us)
+                first.setdefault(subject, at_us - crashed_us)
+                if observer not in crashed_at:
+                    aware[observer, subject] = None
+        self.aware_count += len(aware)
+        self.first_delays_us += first.values()
+        self.crash_count += len(crashed_at)
+        self.observer_count += len(crashed_at) * (members - len(crashed_at))
+
+    def add(self, other: Tally) -> None:
+        """Joins what another worker came to."""
+        self.traces.update(other.traces)
+        for name in ("delays_us", "first_delays_us", "bytes_sent"):
+            getattr(self, name).extend(getattr(other, name))
+        for name in _COUNTS:
+            setattr(self, name, getattr(self, name) + getattr(other, name))
+
+    def digest(self) -> str:
+        """As `Engine.digest`."""
+        return digest_of([self.traces[number] for number in sorted(self.traces)])
+
+
+_COUNTS: Final = (
+    "event_count",
+    "crash_count",
+    "observer_count",
+    "aware_count",
+    "suspected_count",
+    "refuted_count",
+    "false_death_count",
+    "cpu_s",
+    "peak_bytes",
+)
+
+
+_FIGURES: Final = (
+    "event_count",
+    "events_per_cpu_s",
+    "cpu_s",
+    "wall_s",
+    "compile_s",
+    "peak_bytes",
+    "crash_count",
+    "detection_p50_ms",
+    "detection_p99_ms",
+    "first_detection_p50_ms",
+    "unaware_count",
+    "suspected_count",
+    "refuted_count",
+    "false_death_count",
+    "median_bytes_per_s",
+    "mean_bytes_per_s",
+    "real_cpu_s",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class TwinReport:
+    """One run; times in virtual milliseconds unless they say cpu or wall."""
+
+    peer_count: int
+    cell_size: int
+    loss_ppm: int
+    crash_every: int
+    slow_every: int
+    half_connected_every: int
+    liar_every: int
+    seconds: int
+    seed: int
+    worker_count: int
+    digest: str
+    event_count: int
+    events_per_cpu_s: float
+    cpu_s: float
+    wall_s: float
+    compile_s: float
+    peak_bytes: int
+    crash_count: int
+    detection_p50_ms: int
+    detection_p99_ms: int
+    first_detection_p50_ms: int
+    unaware_count: int
+    suspected_count: int
+    refuted_count: int
+    false_death_count: int
+    median_bytes_per_s: int
+    mean_bytes_per_s: float
+    real_digest: str = ""
+    real_cpu_s: float = 0.0
+    leaves_out: str = LEAVES_OUT
+
+    @property
+    def is_equal(self) -> bool:
+        """Whether the real machines, where they were run, came to the same history."""
+        return self.real_digest in ("", self.digest)
+
+    @property
+    def cell_hours(self) -> float:
+        """Virtual hours that cells ran, all together."""
+        return -(-self.peer_count // self.cell_size) * self.seconds / 3_600
+
+    def as_row(self) -> dict[str, Any]:
+        """As `results` reads it."""
+        plain = asdict(self)
+        return {
+            "experiment": "kernel",
+            "settings": {
+                "machine": "membership",
+                "peers": self.peer_count,
+                "cell": self.cell_size,
+                "seconds": self.seconds,
+                "loss": self.loss_ppm / 1e6,
+                "crash_every": self.crash_every,
+                "slow_every": self.slow_every,
+                "half_connected_every": self.half_connected_every,
+                "liar_every": self.liar_every,
+                "workers": self.worker_count,
+            },
+            "seed": self.seed,
+            "figures": {name: plain[name] for name in _FIGURES},
+            "digest": self.digest,
+            "real_digest": self.real_digest,
+            "leaves_out": self.leaves_out,
+            "origin": origin(),
+        }
+
+    def text(self) -> str:
+        """For people."""
+        lines = [
+            f"{self.peer_count} members in cells of {self.cell_size}, {self.seconds} virtual "
+            f"seconds, seed {self.seed}, {self.worker_count} workers (left out: {self.leaves_out})",
+            f"{self.event_count} events, {self.events_per_cpu_s:,.0f} a cpu-second; "
+            f"{self.cpu_s:.1f} cpu-s, {self.wall_s:.1f} s on the wall (goal at 10^6: 180), "
+            f"{self.peak_bytes / 1e6:,.0f} MB resident (goal 1,500); compiled in "
+            f"{self.compile_s:.1f} s before",
+            f"{self.crash_count} crashes, known after {self.detection_p50_ms}/"
+            f"{self.detection_p99_ms} ms p50/p99, by somebody after "
+            f"{self.first_detection_p50_ms} ms p50; {self.unaware_count} did not learn",
+            f"{self.suspected_count} suspicions, {self.refuted_count} refutations, "
+            f"{self.false_death_count} false deaths (in {self.cell_hours:,.1f} hours of a cell); "
+            f"{self.median_bytes_per_s} B/s sent by the median member, {self.mean_bytes_per_s:.1f} "
+            "by the mean one",
+            f"history {self.digest}",
+        ]
+        if self.real_digest:
+            said = "equal" if self.is_equal else "DIFFERENT"
+            lines.append(f"real    {self.real_digest}: {said}, {self.real_cpu_s:.1f} cpu-s")
+        return "\n".join(lines)
+
+
+def run_share(share: Share) -> Tally:
+    """The cells of one worker, one after another."""
+    tally, began = Tally(), time.process_time()
+    config, seed, until = share.config, share.seed.to_bytes(8, "big"), share.seconds * SECOND_US
+    twin = None if share.is_real else Twin(config, seed)
+    for cell in range(share.worker, config.cell_count, share.worker_count):
+        numbers = config.numbers(cell)
+        done = twin.run(until, [cell]) if twin else _really(config, seed, until, cell)
+        tally.traces.update(zip(numbers, done.traces, strict=True))
+        tally.bytes_sent += done.bytes_sent
+        tally.event_count += done.event_count
+        (notes,) = done.notes
+        tally.judge(notes, done.crashed_at, len(numbers))
+    tally.cpu_s = time.process_time() - began
+    tally.peak_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * _KIB
+    return tally
+
+
+def _really(config: SettledConfig, seed: bytes, until_us: int, cell: int) -> TwinRun:
+    """The same by the shipped machines."""
+    world = SettledWorld(config, seed, [cell])
+    world.run(until_us)
+    traces = [world.engine.traces[number] for number in config.numbers(cell)]
+    sent = [node.bytes_sent for node in world.nodes.values()]
+    noted = [(each.at_us, each.observer, each.kind, each.subject) for each in world.verdicts]
+    notes = [np.array(noted, np.int64).reshape(-1, 4)]
+    return TwinRun(traces, world.engine.event_count, sent, notes, world.crashed_at)
+
+
+def run_twin(
+    config: SettledConfig,
+    seed: int,
+    seconds: int,
+    worker_count: int = 1,
+    *,
+    is_beside_real: bool = False,
+) -> TwinReport:
+    """All cells by the kernel, and where asked by the real machines too.
+
+    StateError: a worker died; Overflow: a table was too small for the history.
+    """
+    began = time.perf_counter()
+    Twin(config, bytes(8)).run(1, [0])  # compiles, or finds what was compiled
+    compiled, began = time.perf_counter() - began, time.perf_counter()
+    tally = _all(config, seed, seconds, worker_count, is_real=False)
+    wall_s = time.perf_counter() - began
+    real = _all(config, seed, seconds, worker_count, is_real=True) if is_beside_real else None
+    return TwinReport(
+        peer_count=config.peer_count,
+        cell_size=config.cell_size,
+        loss_ppm=config.loss_ppm,
+        crash_every=config.crash_every,
+        slow_every=config.slow_every,
+        half_connected_every=config.half_connected_every,
+        liar_every=config.liar_every,
+        seconds=seconds,
+        seed=seed,
+        worker_count=worker_count,
+        digest=tally.digest(),
+        event_count=tally.event_count,
+        events_per_cpu_s=tally.event_count / max(tally.cpu_s, 1e-9),
+        cpu_s=tally.cpu_s,
+        wall_s=wall_s,
+        compile_s=compiled,
+        peak_bytes=_whole(tally, worker_count),
+        crash_count=tally.crash_count,
+        detection_p50_ms=percentile(tally.delays_us, 50) // MILLISECOND_US,
+        detection_p99_ms=percentile(tally.delays_us, 99) // MILLISECOND_US,
+        first_detection_p50_ms=percentile(tally.first_delays_us, 50) // MILLISECOND_US,
+        unaware_count=tally.observer_count - tally.aware_count,
+        suspected_count=tally.suspected_count,
+        refuted_count=tally.refuted_count,
+        false_death_count=tally.false_death_count,
+        median_bytes_per_s=percentile(tally.bytes_sent, 50) // seconds,
+        mean_bytes_per_s=sum(tally.bytes_sent) / len(tally.bytes_sent) / seconds,
+        real_digest=real.digest() if real else "",
+        real_cpu_s=real.cpu_s if real else 0.0,
+    )
+
+
+def _whole(tally: Tally, worker_count: int) -> int:
+    """Peak memory of all processes, the parent's too where it is another."""
+    own = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * _KIB
+    return own if worker_count == 1 else tally.peak_bytes + own
+
+
+def _all(
+    config: SettledConfig,
+    seed: int,
+    seconds: int,
+    worker_count: int,
+    *,
+    is_real: bool,
+) -> Tally:
+    """Every cell, dealt to so many processes."""
+    shares = [
+        Share(config, seed, seconds, worker, worker_count, is_real)
+        for worker in range(worker_count)
+    ]
+    if worker_count == 1:
+        return run_share(shares[0])
+    whole = Tally()
+    with Pool(run_share, worker_count) as pool:
+        for share, tally in pool.run(shares):
+            if isinstance(tally, Died):
+                raise StateError(f"worker {share.worker} died with code {tally.exit_code}")
+            whole.add(tally)
+    return whole

@@ -1,0 +1,1 @@
+"""Fault injection: crashes, network and disk faults, and Byzantine peers."""

@@ -1,0 +1,1 @@
+"""Large runs of whole peers, spread over worker processes."""

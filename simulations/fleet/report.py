@@ -1,0 +1,161 @@
+"""The results of a fleet run, as text and as a row."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from typing import Any, Final
+
+from hive.wire.clock import SECOND_US
+
+from ..engine.scheduler import united
+from ..runs.statistics import Plain, Quantiles
+from .deliveries import WRITES_FROM_US, WRITES_WITHIN_US, wanted
+from .shards import Ran, Share
+
+LEAVES_OUT: Final = "the rail, and looking up who is where"
+WRITTEN_US: Final = WRITES_FROM_US + WRITES_WITHIN_US
+ARRIVED_US: Final = 5 * SECOND_US
+"""When all have written, and how long the last delta may take to cross all cells."""
+
+
+@dataclass(frozen=True, slots=True)
+class FleetReport:
+    """One run of a fleet; times in virtual milliseconds unless they say cpu or wall.
+
+    `delivery` is what came to the author's cell, `across` what came to others; `repaired_count` of
+    both no push brought, but reconciliation; `unasked_count` it brought to who does not want it.
+    """
+
+    peer_count: int
+    seconds: int
+    seed: int
+    worker_count: int
+    mode: str
+    loss_ppm: int
+    is_apart: bool
+    peers_at_once: int
+    digest: str
+    event_count: int
+    events_per_cpu_s: float
+    cpu_us_per_peer_second: float
+    settle_cpu_s: float
+    run_cpu_s: float
+    wall_s: float
+    resident_bytes_per_peer: float
+    author_count: int
+    for_all_every: int
+    """One author in so many wrote to all cells."""
+    written_count: int
+    delivered_count: int
+    across_count: int
+    missed_count: int
+    repaired_count: int
+    unasked_count: int
+    false_death_count: int
+    ring_count: int
+    formed_ring_count: int
+    delivery_p50_ms: float
+    delivery_p99_ms: float
+    across_p50_ms: float
+    across_p99_ms: float
+    median_bytes_per_s: int
+    leaves_out: str = LEAVES_OUT
+
+    @property
+    def is_good(self) -> bool:
+        """Whether every agent wrote and every delta came that had the time to, every ring formed,
+        and nobody that runs was declared dead."""
+        had_time = self.seconds * SECOND_US >= WRITTEN_US
+        unwritten_count = self.author_count - self.written_count if had_time else 0
+        missed_count = 0 if self.is_cut_short else self.missed_count
+        unformed_count = self.ring_count - self.formed_ring_count
+        return not unwritten_count + missed_count + unformed_count + self.false_death_count
+
+    @property
+    def is_cut_short(self) -> bool:
+        """Whether the last deltas may have been on their way at the end."""
+        return self.seconds * SECOND_US < WRITTEN_US + ARRIVED_US
+
+    def as_dict(self) -> dict[str, Any]:
+        """Plain values for `--json` and rows."""
+        return asdict(self)
+
+    def text(self) -> str:
+        """For people."""
+        rings = f"{self.formed_ring_count} of {self.ring_count} rings formed"
+        if self.is_apart:
+            rings = f"cells apart, {self.peers_at_once} peers at once"
+        missed = "were under way at the end" if self.is_cut_short else "missed"
+        return "\n".join(
+            [
+                f"{self.peer_count} whole peers, {self.seconds} virtual seconds, seed {self.seed}, "
+                f"{self.worker_count} workers, {self.mode}, {self.loss_ppm / 1e4:g} % loss",
+                f"{rings}; left out: {self.leaves_out}",
+                f"{self.event_count} events, {self.events_per_cpu_s:,.0f} a cpu-second, "
+                f"{self.cpu_us_per_peer_second:.0f} cpu-us a peer and second; "
+                f"{self.run_cpu_s:.0f} cpu-s, {self.wall_s:.0f} s on the wall, settling included",
+                f"{self.resident_bytes_per_peer / 1e3:.1f} kB resident a peer; "
+                f"{self.median_bytes_per_s} B/s sent by the median peer",
+                f"{self.written_count} of {self.author_count} deltas written, {self.missed_count} "
+                f"deliveries {missed}, {self.repaired_count} by reconciliation; "
+                f"{self.false_death_count} false deaths",
+                f"in the cell {self.delivered_count}, p50 {self.delivery_p50_ms:.1f} ms, "
+                f"p99 {self.delivery_p99_ms:.1f} ms",
+                f"across cells {self.across_count}, p50 {self.across_p50_ms:.1f} ms, "
+                f"p99 {self.across_p99_ms:.1f} ms; {self.unasked_count} came unasked",
+                f"history {self.digest}",
+            ]
+        )
+
+
+def report_of(
+    share: Share, rans: list[Ran], worker_count: int, at_once: int, wall_s: float
+) -> FleetReport:
+    """The report on all parts, of which `share` is one."""
+    config = share.config
+    near, far = _merged(ran.near_us for ran in rans), _merged(ran.far_us for ran in rans)
+    written = [author for ran in rans for author in ran.written]
+    events, cpu_s = sum(ran.event_count for ran in rans), sum(ran.run_cpu_s for ran in rans)
+    unformed = {ring: None for ran in rans for ring in ran.unformed_rings}
+    return FleetReport(
+        peer_count=config.peer_count,
+        seconds=share.seconds,
+        seed=share.seed,
+        worker_count=worker_count,
+        mode=share.mode.value,
+        loss_ppm=config.loss_ppm,
+        is_apart=config.is_apart,
+        peers_at_once=at_once,
+        digest=f"{united(int(ran.history, 16) for ran in rans):064x}",
+        event_count=events,
+        events_per_cpu_s=events / cpu_s,
+        cpu_us_per_peer_second=cpu_s * 1e6 / config.peer_count / share.seconds,
+        settle_cpu_s=sum(ran.settle_cpu_s for ran in rans),
+        run_cpu_s=cpu_s,
+        wall_s=wall_s,
+        resident_bytes_per_peer=max(ran.resident_bytes / ran.peer_count for ran in rans),
+        author_count=len(config.authors),
+        for_all_every=config.for_all_every,
+        written_count=len(written),
+        delivered_count=near.count,
+        across_count=far.count,
+        missed_count=sum(wanted(config, written)) - near.count - far.count,
+        repaired_count=sum(ran.repaired_count for ran in rans),
+        unasked_count=sum(ran.unasked_count for ran in rans),
+        false_death_count=sum(ran.false_death_count for ran in rans),
+        ring_count=config.ring_count,
+        formed_ring_count=config.ring_count - len(unformed),
+        delivery_p50_ms=near.at(0.5) / 1e3,
+        delivery_p99_ms=near.at(0.99) / 1e3,
+        across_p50_ms=far.at(0.5) / 1e3,
+        across_p99_ms=far.at(0.99) / 1e3,
+        median_bytes_per_s=int(_merged(ran.bytes_per_s for ran in rans).at(0.5)),
+    )
+
+
+def _merged(plains: Iterable[Plain]) -> Quantiles:
+    whole = Quantiles()
+    for plain in plains:
+        whole.merge(Quantiles.from_plain(plain))
+    return whole

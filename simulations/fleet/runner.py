@@ -1,0 +1,138 @@
+"""Runs a fleet over worker processes.
+
+Connected cells run together in time windows. A fleet too large for memory runs with isolated cells,
+in portions that can be checkpointed. The digest does not depend on the number of workers or
+portions.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+
+from hive.errors import ConfigError, StateError
+from hive.wire.clock import SECOND_US
+
+from ..engine.parallel import Windows
+from ..runs.checkpoints import Checkpoint
+from ..runs.pool import Died, Pool
+from ..runs.provenance import build
+from .message_modes import Mode
+from .report import FleetReport, report_of
+from .roster import FleetConfig
+from .shards import FleetPart, Ran, Share, lookahead_us, run_share, split
+
+Progress = Callable[[int], object]
+"""Takes how many more seconds of peers are done."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Manner:
+    """How a fleet is run; its history does not depend on it, but for `portion_peers`.
+
+    `worker_count`: processes. `mode`: what travels. `portion_peers`: cells run apart, and a process
+    holds so many peers at once, rounded up to whole cells; 0: cells talk. `checkpoint`: keeps what
+    is done of a fleet apart; None: nothing is kept.
+    """
+
+    worker_count: int = 1
+    mode: Mode = Mode.OBJECTS
+    portion_peers: int = 0
+    checkpoint: Path | None = None
+
+    def __post_init__(self) -> None:
+        if self.checkpoint is not None and not self.portion_peers:
+            raise ConfigError(
+                "a fleet whose cells talk has no checkpoint",
+                hint="run its cells apart, so many peers at once",
+            )
+
+
+def run_fleet(
+    config: FleetConfig,
+    seed: int,
+    seconds: int,
+    manner: Manner | None = None,
+    on_progress: Progress = lambda peer_seconds: None,
+) -> FleetReport:
+    """The whole fleet; StateError: a worker died."""
+    manner, began = manner or Manner(), time.perf_counter()
+    config = replace(config, is_apart=manner.portion_peers > 0)
+    if config.is_apart:
+        shares, rans = _run_apart(config, (seed, seconds), manner, on_progress)
+        held = -(-manner.portion_peers // config.cell_size) * config.cell_size
+        at_once = min(config.peer_count, manner.worker_count * held)
+    else:
+        cells = split(config, manner.worker_count)
+        shares = [Share(config, seed, seconds, manner.mode, at, c) for at, c in enumerate(cells)]
+        try:
+            rans = _run_together(shares, on_progress)
+        except StateError as error:
+            raise StateError(f"seed {seed}: {error}", hint="less peers need less memory") from None
+        at_once = config.peer_count
+    wall_s = time.perf_counter() - began
+    return report_of(shares[0], rans, manner.worker_count, at_once, wall_s)
+
+
+def _run_together(shares: list[Share], on_progress: Progress) -> list[Ran]:
+    """All at once: a single part here, several in windows."""
+    config, seconds = shares[0].config, shares[0].seconds
+    if len(shares) == 1:
+        with FleetPart(shares[0]) as part:
+            for second in range(1, seconds + 1):
+                part.advance(second * SECOND_US, [])
+                on_progress(config.peer_count)
+            return [part.result()]
+    parts = [share.cells for share in shares]
+    owners = {cell: at for at, part in enumerate(parts) for cell in part}
+    done = 0
+    with Windows(
+        FleetPart,
+        shares,
+        lambda number: owners[number // config.cell_size],
+        lookahead_us(config, parts),
+    ) as windows:
+        for now_us in windows.run(seconds * SECOND_US):
+            if now_us // SECOND_US > done:
+                on_progress((now_us // SECOND_US - done) * config.peer_count)
+                done = now_us // SECOND_US
+        return windows.results()
+
+
+def _run_apart(
+    config: FleetConfig, seed_and_seconds: tuple[int, int], manner: Manner, on_progress: Progress
+) -> tuple[list[Share], list[Ran]]:
+    """Portion by portion, but for those that the checkpoint holds."""
+    seed, seconds = seed_and_seconds
+    size = -(-manner.portion_peers // config.cell_size)
+    firsts = range(0, config.cell_count, size)
+    cells = [tuple(range(first, min(first + size, config.cell_count))) for first in firsts]
+    shares = [Share(config, seed, seconds, manner.mode, at, c) for at, c in enumerate(cells)]
+    spec = {"fleet": asdict(config), "seed": seed, "seconds": seconds, "cells": size}
+    kept = Checkpoint(manner.checkpoint, {**spec, "mode": manner.mode.value, "build": build()})
+    rans = {row["portion"]: Ran(**row) for row in kept.rows}
+    for ran in rans.values():
+        on_progress(ran.peer_count * seconds)
+    waiting = [share for share in shares if share.portion not in rans]
+    for ran in _run_all(waiting, manner.worker_count):
+        rans[ran.portion] = ran
+        kept.keep(asdict(ran))
+        on_progress(ran.peer_count * seconds)
+    return shares, [rans[share.portion] for share in shares]
+
+
+def _run_all(shares: list[Share], worker_count: int) -> Iterator[Ran]:
+    if worker_count == 1:
+        yield from map(run_share, shares)
+        return
+    with Pool(run_share, worker_count) as pool:
+        for share, ran in pool.run(shares):
+            if isinstance(ran, Died):
+                raise StateError(
+                    f"seed {share.seed}: the worker of portion {share.portion} died with exit "
+                    f"code {ran.exit_code}",
+                    hint="smaller portions need less memory; a checkpoint keeps what is done",
+                )
+            yield ran

@@ -1,0 +1,312 @@
+"""Builds cells of peers that start converged.
+
+A cell's members share one trust state and base membership view. Node and agent signatures are
+placeholders; trust records and freshness statements are really signed. Peers use the internet
+settings without DHT lookups. Super-peers start with the contacts they need to form rings.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from functools import cache
+from typing import Any, Final
+
+from hive.errors import ConfigError
+from hive.memory.authoring import Draft
+from hive.memory.bodies import MemoryBody
+from hive.memory.delta import Kind
+from hive.policy.durability import LocalDurability
+from hive.policy.epochs import OneEpoch
+from hive.policy.rules import CapabilityRules
+from hive.protocol.config import PeerConfig, PeerPorts
+from hive.protocol.connections.handshake import KnownPeer
+from hive.protocol.core import OwnNode
+from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.discovery.contact import Contact
+from hive.protocol.discovery.records import PeerRecord, SignedRecord
+from hive.protocol.dissemination.config import DisseminationConfig
+from hive.protocol.events import Endpoint
+from hive.protocol.membership.cell import scope_of
+from hive.protocol.membership.config import SwimConfig
+from hive.protocol.membership.events import Introduction
+from hive.protocol.membership.messages import SIGNED_LABEL, Standing, Statement
+from hive.protocol.membership.messages import Signed as SignedStatement
+from hive.protocol.membership.view import Member, View
+from hive.protocol.peer import Peer
+from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.store.memory_store import MemoryStore
+from hive.trust.envelope import Signed, parse_untrusted
+from hive.trust.issuing import NodePlace, issue_agent, issue_node
+from hive.trust.keys import Ed25519Key, PublicKey
+from hive.trust.records import NodeRecord
+from hive.trust.state import TrustConfig, TrustState
+from hive.trust.verdicts import Admitted
+from hive.wire import merkle
+from hive.wire.clock import MILLISECOND_US, MonotonicUs
+from hive.wire.ids import Digest, Inception, PeerId
+
+from ..components.membership import signature_of
+from ..engine.randomness import Draws, entity_key
+from ..world.federation import (
+    COMMONS,
+    FOUNDED_MS,
+    START_US,
+    Federation,
+    Org,
+    found,
+    own_node,
+    peer_record,
+)
+from .message_modes import Mode
+from .roster import ORGS, FleetConfig, Roster, digest_of, key_of
+
+BOOT: Final = 1
+INCARNATION: Final = BOOT << 20
+LABEL: Final = "fleet"
+PORT: Final = 7_000
+NOW_MS: Final = START_US // MILLISECOND_US
+FOR_ALL: Final = f"{COMMONS}/all"
+"""What some agents write to, and everybody wants."""
+
+
+class Keys:
+    """The keys of one node: an issuer's in earnest, its own and its agent's so or as stand-ins."""
+
+    __slots__ = ("_is_earnest", "_publics", "_signers")
+
+    def __init__(self, own: Ed25519Key, mode: Mode) -> None:
+        self._is_earnest = mode is Mode.EARNEST
+        self._publics: tuple[PublicKey, ...] = (own.public,)
+        self._signers: tuple[Ed25519Key, ...] = (own,) if self._is_earnest else ()
+
+    def holds(self, key: Digest) -> bool:
+        """Whether signatures by this key will be made."""
+        return any(held.digest == key for held in self._publics)
+
+    def take(self, key: Ed25519Key) -> None:
+        """An agent's key comes to lie here."""
+        self._publics = (*self._publics, key.public)
+        if self._is_earnest:
+            self._signers = (*self._signers, key)
+
+    def take_issuer(self, signer: Ed25519Key) -> None:
+        """An issuer's key comes to lie here."""
+        self._publics = (*self._publics, signer.public)
+        self._signers = (*self._signers, signer)
+
+    def sign(self, key: Digest, label: str, digest: Digest) -> bytes:
+        """The signature by the key of this digest."""
+        for signer in self._signers:
+            if signer.public.digest == key:
+                return signer.sign(label, digest)
+        (public,) = (held for held in self._publics if held.digest == key)
+        return signature_of(public.octets, label, digest)
+
+
+@dataclass(slots=True)
+class Settler:
+    """One peer of a settled cell, and what its driver keeps for it."""
+
+    peer: Peer
+    id: PeerId
+    store: MemoryStore
+    keys: Keys
+    contacts: tuple[Introduction, ...] = ()
+    """Whom it has met in other cells."""
+    agent: Inception | None = None
+    tick_at: int | None = None
+    due_at: int | None = None
+    streams: dict[int, bool] = field(default_factory=dict)
+    """With whom it has a stream, or (False) asked for one."""
+    bytes_sent: int = 0
+    is_up: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class _Person:
+    number: int
+    org: Org
+    own: OwnNode
+    key: Ed25519Key
+    record: Signed[NodeRecord]
+    listing: SignedRecord
+    listed: PeerRecord
+    at: Endpoint
+    introduction: Introduction
+    contact: Contact
+
+
+class WarmStart:
+    """Makes cells by number; equal numbers and seeds make equal cells in any process."""
+
+    def __init__(self, config: FleetConfig, seed: bytes, mode: Mode = Mode.BYTES) -> None:
+        self._mode = mode
+        self.config = config
+        self.seed = seed
+        self.federation: Federation = found(ORGS, LABEL, config.peer_count)
+        self.roster = Roster(config, self.federation)
+        self._speaker = cache(self._person)
+        self._peer_config = PeerConfig(
+            trust=TrustConfig.for_simulation(),
+            membership=SwimConfig.for_internet(),
+            discovery=replace(DiscoveryConfig.for_internet(), lookups_max=0, lookups_waiting_max=0),
+            dissemination=DisseminationConfig.for_internet(),
+            reconciliation=ReconciliationConfig.for_internet(),
+        )
+
+    def settle(self, cell: int) -> list[Settler]:
+        """The peers of a cell, introduced and alive to each other."""
+        trust = TrustState(self.federation.id, self._peer_config.trust)
+        for envelope in self.federation.records:
+            _admit(trust, parse_untrusted(envelope))
+        people = [self._person(number) for number in self.config.numbers(cell)]
+        for person in people:
+            _admit(trust, person.record)
+        base = View.of(self._member(person) for person in people)
+        config = replace(self._peer_config, interest=(namespace_of(cell), FOR_ALL))
+        settlers = [self._settler(person, config, trust, base) for person in people]
+        for place, settler in enumerate(settlers):
+            for other in contacts_of(place, len(people), self.config.contact_count):
+                _introduce(settler, people[other], trust)
+            self._acquaint(settler, cell, trust)
+            self._employ(settler, people[place], place, trust)
+        return settlers
+
+    def _person(self, number: int) -> _Person:
+        org = self.federation.orgs[ORGS[number % len(ORGS)]]
+        key, place = key_of(number, "node"), self.config.place(number // self.config.cell_size)
+        signed = issue_node(
+            org.issuer,
+            org.issuer_key,
+            name=f"node-{number}",
+            key=key.public,
+            datagram_key=digest_of(number, "datagrams"),
+            next_key_digest=Digest(digest_of(number, "next")),
+            place=NodePlace(place.region, "zone-1", f"{place.cluster}/{place.cell}"),
+            custody_class="memory",
+            not_before_ms=FOUNDED_MS,
+        )
+        own = own_node(signed, BOOT)
+        at = endpoint_of(number)
+        listing = peer_record(own, key, at)
+        listed = PeerRecord.from_body_untrusted(listing.body)
+        met = Introduction(own.peer, own.key.algorithm, own.key.octets, own.org, place)
+        contact = Contact(own.peer, own.org, listed.addresses, listed.sequence)
+        return _Person(number, org, own, key, signed, listing, listed, at, met, contact)
+
+    def _settler(
+        self, person: _Person, config: PeerConfig, trust: TrustState, base: View
+    ) -> Settler:
+        store, keys, own = MemoryStore(), Keys(person.key, self._mode), person.own
+        ports = PeerPorts(
+            reader=store,
+            custody=keys,
+            epochs=OneEpoch(),
+            law=CapabilityRules(),
+            durability=LocalDurability(),
+            trust=trust,
+            members=base.copy_for(own.peer),
+        )
+        peer = Peer(config, self.federation.id, own, person.listing, ports, seed=self.seed)
+        return Settler(peer, own.peer, store, keys)
+
+    def _member(self, person: _Person) -> Member:
+        own, introduction = person.own, person.introduction
+        scope = scope_of(introduction.place.cell_scope)
+        statement = Statement.of(scope, own.peer, own.peer, Standing.ALIVE, INCARNATION)
+        root = merkle.root([statement.to_body()])
+        signature = Keys(person.key, self._mode).sign(own.key.digest, SIGNED_LABEL, root)
+        proof = SignedStatement.of(statement, signature)
+        return Member(introduction, Standing.ALIVE, INCARNATION, proof, (), MonotonicUs(0))
+
+    def _acquaint(self, settler: Settler, cell: int, trust: TrustState) -> None:
+        """A speaker meets those with whom it shares a ring."""
+        own = (ring.members for ring in self.roster.rings() if settler.id in ring.members)
+        met = {number: None for members in own for number in members.values()}
+        strangers = [self._speaker(at) for at in met if at not in self.config.numbers(cell)]
+        for person in strangers:
+            _admit(trust, person.record)
+            _introduce(settler, person, trust)
+        settler.contacts = tuple(person.introduction for person in strangers)
+
+    def _employ(self, settler: Settler, person: _Person, place: int, trust: TrustState) -> None:
+        """The first of a cell hold issuers' keys; one in so many has an agent."""
+        if place < len(ORGS):
+            settler.keys.take_issuer(person.org.issuer_key)
+        if person.number not in self.config.authors:
+            return
+        key = key_of(person.number, "agent")
+        signed = issue_agent(
+            person.org.issuer,
+            person.org.issuer_key,
+            name=f"agent-{person.number}",
+            key=key.public,
+            next_key_digest=Digest(digest_of(person.number, "agent-next")),
+            custody_class="memory",
+            capabilities=self.federation.orgs[person.org.name].agent("any").record.capabilities,
+            not_before_ms=FOUNDED_MS,
+        )
+        _admit(trust, signed)
+        settler.keys.take(key)
+        settler.agent = Inception(signed.record.inception)
+        settler.peer.recordkeeping.agents[settler.agent] = signed.id
+
+
+def _introduce(settler: Settler, person: _Person, trust: TrustState) -> None:
+    """A complete contact, whose record the cell has admitted."""
+    chain = trust.chain_of(person.own.record)
+    assert chain is not None
+    known = KnownPeer(
+        person.own.peer,
+        chain,
+        person.at,
+        person.record.record.datagram_key,
+        is_reached=True,
+        record=person.listed,
+        signed=person.listing,
+    )
+    settler.peer.introductions.known.put(chain.org, person.own.peer, known)
+    settler.peer.core.regions.put(person.own.peer, person.own.region)
+    if not len(settler.peer.discovery.table):
+        settler.peer.discovery.table.add_contact(person.contact)
+
+
+def endpoint_of(number: int) -> Endpoint:
+    """Where a peer listens."""
+    return Endpoint(f"node-{number}", PORT)
+
+
+def number_at(endpoint: Endpoint) -> int:
+    """Who listens there."""
+    return int(endpoint.host.removeprefix("node-"))
+
+
+def namespace_of(cell: int) -> str:
+    """What most agents of a cell write to, and its peers want."""
+    return f"{COMMONS}/cell-{cell}"
+
+
+def contacts_of(place: int, count: int, contact_count: int) -> tuple[int, ...]:
+    """The places in a ring of `count` that one is introduced to: near and far, both ways.
+
+    They stand at fixed distances, so contacts are mutual.
+    """
+    steps: dict[int, None] = {}
+    reach = max(1, count // (contact_count + 1))
+    for turn in range(contact_count // 2):
+        step = 1 + turn * reach
+        steps[(place + step) % count] = steps[(place - step) % count] = None
+    steps.pop(place, None)
+    return tuple(steps)
+
+
+def draft_of(number: int, seed: bytes) -> Draft:
+    """What the agent of a peer remembers."""
+    salt = Draws(seed, "salt", entity_key(number)).bits31().to_bytes(32, "big")
+    return Draft(Kind.MEMORY, MemoryBody(salt, f"peer {number} was here", "fleet", (), 0, 0))
+
+
+def _admit(trust: TrustState, signed: Signed[Any]) -> None:
+    verdict = trust.judge(signed, NOW_MS)
+    if not isinstance(verdict, Admitted):
+        raise ConfigError(f"a record of the fleet is refused: {verdict}")

@@ -1,0 +1,1 @@
+"""Checks of hive's guarantees against a running simulation."""

@@ -1,0 +1,143 @@
+"""Compares honest nodes after faults have ended, and reports the first difference."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from hive.memory.fork import parse_fork_untrusted
+from hive.protocol.membership.messages import Standing
+from hive.protocol.ports import KeptFork
+from hive.protocol.reconciliation.digests import replica_digest
+from hive.wire.ids import Digest
+
+from ..world.nodes import Node
+from ..world.simulation import World
+from .ground_truth import GroundTruth
+from .residency import Residency
+
+MISSING_COUNT_MAX = 100_000
+
+
+class Comparison(NamedTuple):
+    """What one node has against what others have, or what is true."""
+
+    promise: str
+    holds: bool
+    node: Node
+    text: str
+
+
+class Convergence:
+    """Compares the honest nodes of a world."""
+
+    def __init__(
+        self, world: World, nodes: Sequence[Node], truth: GroundTruth, residency: Residency
+    ) -> None:
+        self._world = world
+        self._nodes = nodes
+        self._truth = truth
+        self._residency = residency
+
+    def all(self) -> Iterator[Comparison]:
+        """Every comparison; of nodes that are down only that they are."""
+        down = [node for node in self._nodes if not node.is_up]
+        if down:
+            yield from (Comparison("M1", False, node, "is down") for node in down)
+            return
+        yield from self.replicas()
+        yield from self.bodies()
+        yield from self.forks()
+        yield from self.members()
+        yield from self.revocations()
+
+    def obstacle(self) -> str:
+        """What keeps the honest nodes from being one hive; "" when nothing does."""
+        wrong = next((each for each in self.all() if not each.holds), None)
+        return "" if wrong is None else f"{wrong.node.identity.name} {wrong.text}"
+
+    def replicas(self) -> Iterator[Comparison]:
+        """P9: who may hold the same holds the same."""
+        names = sorted({name for node in self._nodes for name in node.store.namespaces()})
+        for regions, shared in self._residency.groups(names):
+            holders = [n for n in self._nodes if regions is None or n.identity.region in regions]
+            if not shared or len(holders) < 2:
+                continue
+            first, *others = holders
+            digest = replica_digest(first.store, shared)
+            for node in others:
+                is_same = replica_digest(node.store, shared) == digest
+                text = f"has another replica than {first.identity.name}"
+                yield Comparison("P9", is_same, node, text)
+
+    def bodies(self) -> Iterator[Comparison]:
+        """P9: nobody lacks a body, but one of which a disk changed the only copy."""
+        for node in self._nodes:
+            for id in node.store.missing_bodies(MISSING_COUNT_MAX):
+                held = [n.store.delta(id) for n in self._nodes if id not in n.disk.flipped]
+                is_somewhere = any(each is not None and each.delta.body for each in held)
+                is_lost = not is_somewhere and id in self._world.flipped
+                yield Comparison("P9", is_lost, node, f"lacks the body of {id.hex()[:16]}")
+
+    def forks(self) -> Iterator[Comparison]:
+        """P5: every true fork is proven to everybody, and so is what somebody holds as proven."""
+        true = list(self._truth.forks())
+        standing = [_standing(node) for node in self._nodes]
+        proven = [fork for forks in standing for fork in forks]
+        names = {fork.chain: _namespace_of(fork) for fork in proven}
+        for node, forks in zip(self._nodes, standing, strict=True):
+            excluded = _exclusions(forks)
+            for fork in true:
+                if self._may_hold(node, fork.namespace):
+                    from_on = [at for (chain, _), at in excluded.items() if chain == fork.chain]
+                    is_proven = min(from_on, default=fork.sequence + 1) <= fork.sequence
+                    text = f"has no proof of the fork in {fork.namespace}"
+                    yield Comparison("P5", is_proven, node, text)
+            told = [fork for fork in proven if self._may_hold(node, names[fork.chain])]
+            if told:
+                is_agreed = _exclusions(told) == excluded
+                yield Comparison("P5", is_agreed, node, "does not hold every fork that was proven")
+
+    def members(self) -> Iterator[Comparison]:
+        """M1: whom a node watches, in its cell or in a ring, it sees alive."""
+        for node in self._nodes:
+            hierarchy = node.machine.hierarchy
+            for other in self._nodes:
+                standing = hierarchy.standing(other.id)
+                is_near = hierarchy.place == other.machine.hierarchy.place
+                if node is not other and (standing is not None or is_near):
+                    is_alive = standing in (Standing.ALIVE, Standing.SUSPECT)
+                    text = f"does not see {other.identity.name} alive"
+                    yield Comparison("M1", is_alive, node, text)
+
+    def revocations(self) -> Iterator[Comparison]:
+        """P4: what one node ever heard all have; a revocation that went down with the only disk
+        that had it is nobody's to hear of."""
+        for agent in self._truth.revocations:
+            knowing = [self._truth.is_ended_at(node, agent) for node in self._nodes]
+            is_heard = any(knowing) or self._truth.is_heard(agent)
+            if is_heard and len(knowing) > 1:
+                for node, is_known in zip(self._nodes, knowing, strict=True):
+                    yield Comparison("P4", is_known, node, "has not heard of every revocation")
+
+    def _may_hold(self, node: Node, namespace: str) -> bool:
+        return self._residency.may_be_in(node.identity.region, namespace)
+
+
+def _standing(node: Node) -> list[KeptFork]:
+    """The proofs that count for a node: no revocation took one of the two deltas away."""
+    knows = node.machine.core.quarantine.knows
+    return [fork for fork in node.store.forks() if knows(fork.id)]
+
+
+def _exclusions(forks: Iterable[KeptFork]) -> dict[tuple[Digest, int], int]:
+    """From where on each forked log is excluded, by generation: the lowest of all its proofs."""
+    lowest: dict[tuple[Digest, int], int] = {}
+    for fork in forks:
+        key = fork.chain, fork.generation
+        lowest[key] = min(fork.sequence, lowest.get(key, fork.sequence))
+    return lowest
+
+
+def _namespace_of(fork: KeptFork) -> str:
+    return parse_fork_untrusted(fork.proof).first.header.namespace

@@ -1,0 +1,87 @@
+"""The true identities, revocations and forks of a simulation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from hive.memory.delta import Delta
+from hive.trust.records import AgentRecord, NodeRecord
+from hive.wire.ids import DeltaId, Digest, Inception
+
+from ..world.nodes import Node
+
+
+@dataclass(frozen=True, slots=True)
+class Forked:
+    """A position of one log of which honest nodes hold different deltas."""
+
+    chain: Digest
+    sequence: int
+    author: Inception
+    namespace: str
+
+
+@dataclass(slots=True)
+class GroundTruth:
+    """Who is who, by record id; the ends that issuers signed, by agent; who keeps what."""
+
+    agents: dict[bytes, AgentRecord] = field(default_factory=dict)
+    orgs: dict[bytes, str] = field(default_factory=dict)
+    nodes: dict[bytes, NodeRecord] = field(default_factory=dict)
+    revocations: dict[Inception, bytes] = field(default_factory=dict)
+    _hearers: dict[Inception, dict[int, None]] = field(default_factory=dict)
+    _keepers: dict[tuple[Digest, int], dict[DeltaId, dict[int, None]]] = field(default_factory=dict)
+    _forks: dict[tuple[Digest, int], Forked] = field(default_factory=dict)
+
+    def learn(self, node: Node) -> None:
+        """A node and its agents are genuine."""
+        self.nodes[node.identity.record.id] = node.identity.record.record
+        for agent in node.identity.agents:
+            self.agents[agent.id] = agent.record
+            self.orgs[agent.id] = node.identity.org
+
+    def kept(self, node: Node, delta: Delta) -> None:
+        """A delta is durable at an honest node."""
+        header = delta.header
+        position = header.chain, header.sequence
+        branches = self._keepers.setdefault(position, {})
+        for keepers in branches.values():
+            keepers.pop(node.number, None)
+        branches.setdefault(delta.id, {})[node.number] = None
+        if len(branches) > 1:
+            self._forks[position] = Forked(*position, Inception(header.author), header.namespace)
+
+    def heard(self, node: Node, envelope: bytes) -> bool:
+        """A record is durable at an honest node; whether it is the first to know of an end."""
+        for agent, revocation in self.revocations.items():
+            if revocation == envelope and self.is_ended_at(node, agent):
+                hearers = self._hearers.setdefault(agent, {})
+                hearers[node.number] = None
+                return len(hearers) == 1
+        return False
+
+    def is_heard(self, agent: Inception) -> bool:
+        """Whether a disk that was never replaced once held the revocation of an agent."""
+        return bool(self._hearers.get(agent))
+
+    def lost(self, number: int) -> None:
+        """A node's disk was replaced: what only it kept, nobody can prove."""
+        for hearers in self._hearers.values():
+            hearers.pop(number, None)
+        for branches in self._keepers.values():
+            for keepers in branches.values():
+                keepers.pop(number, None)
+
+    def forks(self) -> Iterator[Forked]:
+        """Every fork whose sides lie on honest disks, but those of authors who were ended: their
+        logs are cut, whichever side they show."""
+        for position, fork in self._forks.items():
+            sides = [keepers for keepers in self._keepers[position].values() if keepers]
+            if len(sides) > 1 and fork.author not in self.revocations:
+                yield fork
+
+    def is_ended_at(self, node: Node, agent: Inception) -> bool:
+        """Whether the node's disk holds the revocation of an agent."""
+        revocation = self.revocations.get(agent)
+        return revocation is not None and revocation in node.disk.store.records()

@@ -1,0 +1,384 @@
+"""Checks hive's numbered guarantees in a running simulation.
+
+The checks use ground truth instead of the peers' own logic: they verify signatures again and look
+for acknowledged writes on disk. A guarantee that is not implemented is never counted as kept.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hive.errors import MalformedFrame, StoreError
+from hive.memory.bodies import ForgetBody, parse_body_untrusted
+from hive.memory.delta import Delta, Header, Kind, commitment_of, parse_delta_untrusted
+from hive.memory.log import State
+from hive.memory.receipt import Receipt, parse_receipt_untrusted
+from hive.protocol import events as ev
+from hive.protocol.commands import Answer, Authored, Recalled
+from hive.protocol.machine import Check
+from hive.protocol.ports import PutDelta, PutForget, PutRecord, PutRun, Row, Write
+from hive.trust.capability import covers_namespace
+from hive.trust.keys import PublicKey
+from hive.wire.clock import MILLISECOND_US, SECOND_US
+from hive.wire.ids import DeltaId, Digest, Inception, PeerId
+
+from ..faults.catalogue import ClockFault, Fault, LyingDisk, OtherDisk, TornRecord
+from ..world.federation import COMMONS, START_US
+from ..world.nodes import Node
+from ..world.simulation import World
+from .convergence import Comparison, Convergence
+from .ground_truth import GroundTruth
+from .residency import Residency, Table
+from .table_sizes import ENTRY_COUNT_MAX, largest_table
+
+FRESHNESS_MS_MAX: Final = 50_000
+"""40 s, and what honest clocks may differ by."""
+REVOKED_WITHIN_US: Final = 60 * SECOND_US
+"""How long after the last fault a revocation may need to reach everybody."""
+
+PROMISES: Final[dict[str, str]] = {
+    "P1": "nothing unproven is stored",
+    "P2": "one content, one id",
+    "P3": "rights only narrow",
+    "P4": "revocations reach everybody in 60 s and end what they name; who hears none is silent",
+    "P5": "forks are proven everywhere",
+    "P6": "law before write",
+    "P7": "data stays in its jurisdiction",
+    "P8": "an acknowledged write survives",
+    "P9": "replicas converge",
+    "P10": "the past is fixed",
+    "P11": "forgetting wins",
+    "P12": "recall is honest",
+    "P13": "no input kills a node, and its memory is bounded",
+    "P14": "same seed, same history",
+    "M1": "who lives and is reachable is not held dead",
+}
+NOT_BUILT: Final = ("P6", "P10", "P12")
+"""Their machinery (rail, frontier, hive-wide recall) is not there yet."""
+
+
+@dataclass(frozen=True, slots=True)
+class Violation:
+    """A promise that was broken, when, and where."""
+
+    promise: str
+    at_us: int
+    node: str
+    text: str
+
+
+class Guarantees:
+    """Watches one world."""
+
+    def __init__(self, world: World, liars: Sequence[int] = (), table: Table | None = None) -> None:
+        self.violations: list[Violation] = []
+        self.checked: dict[str, int] = dict.fromkeys(PROMISES, 0)
+        self.liars = frozenset(liars)
+        self.truth = GroundTruth()
+        self.residency = Residency(table or {})
+        self._world = world
+        self._bytes_of: dict[DeltaId, bytes] = {}
+        self._proven: dict[bytes, None] = {}
+        self._acknowledged: dict[tuple[int, DeltaId], int] = {}
+        self._forgets: dict[tuple[DeltaId, DeltaId], Header] = {}
+        self._odd_clocks: dict[int, None] = {}
+        self._foreign: dict[int, None] = {}
+        self._met_hostile: dict[int, None] = {}
+        self.honest = [node for node in world.nodes if node.number not in self.liars]
+        """The nodes whose word counts."""
+        self._convergence = Convergence(world, self.honest, self.truth, self.residency)
+        for node in world.nodes:
+            self.truth.learn(node)
+
+    def expect(self, promise: str, holds: bool, node: Node | None, text: str) -> None:
+        """One check."""
+        self.checked[promise] += 1
+        if not holds:
+            name = "" if node is None else node.identity.name
+            self.violations.append(Violation(promise, self._world.now_us, name, text))
+
+    # What the world tells.
+
+    def begun(self, fault: Fault) -> None:
+        """A fault has begun; some of them no promise covers."""
+        if isinstance(fault, OtherDisk | LyingDisk):
+            self._is_other(fault.node)
+        if isinstance(fault, ClockFault):
+            self._odd_clocks[fault.node] = None
+
+    def _is_other(self, number: int) -> None:
+        """A node has another disk than it wrote, and with it another identity."""
+        self.truth.learn(self._world.nodes[number])
+        self.truth.lost(number)
+        self._foreign[number] = None
+        for at in [at for at in self._acknowledged if at[0] == number]:
+            del self._acknowledged[at]
+
+    def ended(self, fault: Fault) -> None:
+        """A fault is over; what a lying disk took was never safe, and a torn one is replaced."""
+        if isinstance(fault, LyingDisk):
+            self.begun(fault)
+        if isinstance(fault, TornRecord):
+            self._is_other(fault.node)
+
+    def revoked(self, agent: Inception, revocation: bytes) -> None:
+        """An agent was ended by its issuer, who signed this."""
+        self.truth.revocations[agent] = revocation
+
+    def committed(self, node: Node, writes: Sequence[Write]) -> None:
+        """See `Watcher`."""
+        if self.residency:
+            self._resides(node, writes)
+        if node.number in self.liars:
+            return
+        for write in writes:
+            match write:
+                case PutDelta():
+                    self._stored(node, write.delta, write.state)
+                case PutRun():
+                    for delta in write.run.deltas:
+                        self._stored(node, delta, State.LIVE)
+                case PutForget():
+                    self._forgotten(node, DeltaId(write.forget.target))
+                case PutRecord() if self.truth.heard(node, write.envelope):
+                    self._world.note("agent revoked")
+                case _:
+                    pass
+
+    def answered(self, node: Node, request: int, answer: Answer) -> None:
+        """See `Watcher`."""
+        if node.number in self.liars:
+            return
+        match answer:
+            case Authored():
+                for id in answer.ids:
+                    self._acknowledged[node.number, id] = self._world.now_us
+                    held = node.store.delta(id)
+                    text = f"{id.hex()[:16]} is acknowledged and not on the disk"
+                    self.expect("P8", held is not None, node, text)
+                    if held is not None:
+                        self._is_fresh(node, held.delta)
+            case Recalled():
+                for hit in answer.hits:
+                    self._forgotten(node, hit.held.delta.id)
+                    text = f"answers with {hit.held.delta.id.hex()[:16]}, which its disk changed"
+                    self.expect("P1", _is_whole(hit.held.delta), node, text)
+            case _:
+                pass
+
+    def told(self, node: Node, news: ev.Effect) -> None:
+        """See `Watcher`."""
+
+    def failed(self, node: Node, event: ev.Event, error: Exception) -> None:
+        """See `Watcher`."""
+        if isinstance(error, StoreError) and node.disk.store.is_torn:
+            self._world.note("stopped by its disk")
+            return
+        kind, fault = type(event).__name__, type(error).__name__
+        self.expect("P13", False, node, f"{kind} raised {fault}: {error}")
+
+    def stormed(self, node: Node, text: str) -> None:
+        """A node is kept busy without end; the run ends here."""
+        self.expect("P13", False, node, text)
+
+    def delivered(self, node: Node, sender: PeerId, payload: bytes) -> None:
+        """See `Listener`: what a liar tells is no honest node's breach."""
+        source, region = self._world.number_of(sender), node.identity.region
+        if source in self.liars:
+            self._met_hostile[node.number] = None
+            return
+        if not self.residency.is_at_stake(region):
+            return
+        leak = self.residency.leak(region, payload)
+        self.expect("P7", not leak, node, f"was told {leak[:8].hex()}, bound to other regions")
+
+    # While it runs.
+
+    def _resides(self, node: Node, writes: Sequence[Write]) -> None:
+        for write in writes:
+            if isinstance(write, PutDelta):
+                self.residency.learn(write.delta)
+            elif isinstance(write, PutRun):
+                for delta in write.run.deltas:
+                    self.residency.learn(delta)
+            if node.number not in self.liars:
+                is_kept = self.residency.kept(node.identity.region, write)
+                self.expect("P7", not is_kept, node, f"keeps {type(write).__name__} from outside")
+
+    def _stored(self, node: Node, delta: Delta, state: State) -> None:
+        if delta.id not in self._bytes_of:
+            self._bytes_of[delta.id] = delta.header_bytes
+        is_same = self._bytes_of[delta.id] == delta.header_bytes
+        is_canonical = DeltaId(Header.id_of(delta.header_bytes)) == delta.id and _is_parsed(delta)
+        self.expect("P2", is_same and is_canonical, node, f"{delta.id.hex()[:16]} has two forms")
+        if state is State.LIVE:
+            self.expect("P1", self._is_proven(delta), node, f"{delta.id.hex()[:16]} is unproven")
+            self.expect("P3", self._is_allowed(delta), node, f"wrote {delta.header.namespace}")
+            self._note_forget(delta)
+            self._is_ended(node, delta)
+        self.truth.kept(node, delta)
+        if node.disk.store.forgets_of(delta.id):
+            self._forgotten(node, delta.id)
+
+    def _is_ended(self, node: Node, delta: Delta) -> None:
+        """Who holds the revocation of an author takes nothing more of it, nor keeps what it has."""
+        author = Inception(delta.header.author)
+        if not self.truth.is_ended_at(node, author):
+            return
+        held = node.disk.store.delta(delta.id)
+        is_gone = held is None or held.state is not State.LIVE
+        self.expect("P4", is_gone, node, f"holds {delta.id.hex()[:16]} of an author it knows ended")
+
+    def _note_forget(self, delta: Delta) -> None:
+        """What a forget says by its own body, whatever a machine makes of it."""
+        if delta.header.kind == Kind.FORGET and delta.body:
+            body = parse_body_untrusted(delta.header.kind, delta.body)
+            for target in body.targets if isinstance(body, ForgetBody) else ():
+                self._forgets[DeltaId(target), delta.id] = delta.header
+
+    def _is_proven(self, delta: Delta) -> bool:
+        if delta.body and commitment_of(delta.body) != delta.header.commitment:
+            return False
+        key = delta.id + delta.receipt
+        if key not in self._proven:
+            if not self._is_signed(delta):
+                return False
+            self._proven[key] = None
+        return True
+
+    def _is_signed(self, delta: Delta) -> bool:
+        agent = self.truth.agents.get(delta.header.leaf)
+        subject = delta.signed_subject()
+        if agent is None or subject is None or not delta.receipt:
+            return False
+        try:
+            proof = parse_receipt_untrusted(delta.receipt)
+        except MalformedFrame:
+            return False
+        writer = self.truth.nodes.get(proof.receipt.node_record)
+        if writer is None or writer.inception != delta.header.writer or not proof.covers(delta.id):
+            return False
+        return self._verifies(agent.key, *subject, delta.proof.signature) and self._verifies(
+            writer.key, Receipt.LABEL, proof.subject, proof.signature
+        )
+
+    def _verifies(self, key: PublicKey, label: str, subject: Digest, signature: bytes) -> bool:
+        return self._world.verdicts.of(Check(key.algorithm, key.octets, label, subject, signature))
+
+    def _is_allowed(self, delta: Delta) -> bool:
+        org = self.truth.orgs.get(delta.header.leaf)
+        if org is None:
+            return False
+        namespace = delta.header.namespace
+        return any(covers_namespace(prefix, namespace) for prefix in (org, COMMONS))
+
+    def _forgotten(self, node: Node, target: DeltaId) -> None:
+        held = node.disk.store.delta(target)
+        if held is None:
+            return
+        binding = [f for f in node.disk.store.forgets_of(target) if f.binds(held.delta.header)]
+        if binding:
+            is_gone = held.state is not State.LIVE and not held.delta.body
+            self.expect("P11", is_gone, node, f"{target.hex()[:16]} is back")
+
+    def _is_fresh(self, node: Node, delta: Delta) -> None:
+        if node.number in self._odd_clocks or not delta.receipt:
+            return
+        index = parse_receipt_untrusted(delta.receipt).receipt.freshness_index
+        age_ms = (START_US + self._world.now_us) // MILLISECOND_US - index
+        text = f"authored on knowledge {age_ms} ms old"
+        self.expect("P4", age_ms <= FRESHNESS_MS_MAX, node, text)
+
+    # When faults have ended.
+
+    def unconverged(self) -> str:
+        """What keeps the honest nodes from being one hive; "" when nothing does."""
+        return self._convergence.obstacle()
+
+    def expect_revocations(self) -> None:
+        """P4's bound has passed since the last fault ended."""
+        self._expect_all(self._convergence.revocations())
+
+    def _expect_all(self, comparisons: Iterable[Comparison]) -> None:
+        for promise, holds, node, text in comparisons:
+            self.expect(promise, holds, node, text)
+
+    def conclude(self) -> None:
+        """The end: the world has become one hive, or its time to do so is over."""
+        self._expect_all(self._convergence.all())
+        for node in self.honest:
+            self._has_forgotten(node)
+            self._keeps_whole(node)
+            if self.residency and node.number not in self._foreign:
+                outside = [n for n in node.store.namespaces() if not self._may_hold(node, n)]
+                self.expect("P7", not outside, node, f"holds {outside}")
+            if node.changed_count or node.number in self._met_hostile:
+                self._remembers_little(node)
+        for (number, id), at_us in self._acknowledged.items():
+            self._survives(self._world.nodes[number], id, at_us)
+
+    def _may_hold(self, node: Node, namespace: str) -> bool:
+        return self.residency.may_be_in(node.identity.region, namespace)
+
+    def _remembers_little(self, node: Node) -> None:
+        """What hostile bytes leave behind does not grow with them: in the peer, nor in the machine
+        of its datagrams, which hears them first."""
+        carrier = None if node.datagrams is None else node.datagrams.machine
+        count, name = max(largest_table(node.peer), largest_table(carrier))
+        held_count = len(node.store.rows_after(Row(0), 100_000))
+        text = f"remembers {count} entries in {name}"
+        self.expect("P13", count <= ENTRY_COUNT_MAX + held_count, node, text)
+
+    def _keeps_whole(self, node: Node) -> None:
+        """A body that a disk changed is found on that disk and on no other, and all others are
+        there, whatever the store lists as missing."""
+        for held in node.store.rows_after(Row(0), 100_000):
+            is_bare = held.state is State.LIVE and not held.delta.body
+            if is_bare and held.delta.id not in self._world.flipped:
+                self.expect("P9", False, node, f"holds {held.delta.id.hex()[:16]} without words")
+            if held.delta.body and held.delta.id not in node.disk.flipped:
+                text = f"{held.delta.id.hex()[:16]} has another body than its author gave it"
+                self.expect("P1", _is_whole(held.delta), node, text)
+            if held.state is State.LIVE:
+                self._is_ended(node, held.delta)
+
+    def _has_forgotten(self, node: Node) -> None:
+        for (target, forgetting), said in self._forgets.items():
+            forget, held = node.disk.store.delta(forgetting), node.disk.store.delta(target)
+            if forget is None or held is None or forget.state is not State.LIVE:
+                continue
+            theirs = held.delta.header
+            if (theirs.author, theirs.namespace) == (said.author, said.namespace):
+                is_gone = held.state is not State.LIVE and not held.delta.body
+                self.expect("P11", is_gone, node, f"{target.hex()[:16]} was not forgotten")
+
+    def _survives(self, node: Node, id: DeltaId, at_us: int) -> None:
+        """With its words: no law of a world ends them, and only a forget or a disk takes them."""
+        held = node.disk.store.delta(id)
+        if held is None and self._is_excused(id):
+            return
+        state = State.VOID if held is None else held.state
+        has_words = held is not None and (bool(held.delta.body) or id in self._world.flipped)
+        is_there = state is State.FORGOTTEN or (state is State.LIVE and has_words)
+        text = f"{id.hex()[:16]}, acknowledged at {at_us / 1e6:.3f} s, is gone"
+        self.expect("P8", is_there, node, text)
+
+    def _is_excused(self, id: DeltaId) -> bool:
+        """Whether its author was revoked: a seal takes what it does not call good."""
+        header_bytes = self._bytes_of.get(id)
+        if header_bytes is None:
+            return False
+        return Header.from_body_untrusted(header_bytes).author in self.truth.revocations
+
+
+def _is_whole(delta: Delta) -> bool:
+    return commitment_of(delta.body) == delta.header.commitment
+
+
+def _is_parsed(delta: Delta) -> bool:
+    try:
+        return parse_delta_untrusted(delta.to_bytes()).id == delta.id
+    except MalformedFrame:
+        return False

@@ -1,0 +1,52 @@
+"""Walks a state machine's objects to find collections that grow without bound."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from typing import Any, Final
+
+ENTRY_COUNT_MAX: Final = 1_024
+"""In one table, beside what is held in the store. The largest in the scenarios that come with hive
+has some two hundred; liars there tell thousands of forged deltas."""
+
+_INSIDE: Final = (
+    "hive.protocol",
+    "hive.trust",
+    "hive.memory",
+    "hive.policy",
+    "hive.transport",
+    "kademlia",
+)
+_PLAIN: Final = (int, bytes, str, float, type(None))
+
+
+def largest_table(machine: object) -> tuple[int, str]:
+    """The table with the most entries, and by which attributes it is reached."""
+    return max(_tables(machine), default=(0, ""))
+
+
+def _tables(machine: object) -> Iterator[tuple[int, str]]:
+    seen: dict[int, None] = {}
+    waiting = deque(_parts(machine))
+    while waiting:
+        path, held = waiting.popleft()
+        if isinstance(held, _PLAIN) or id(held) in seen:
+            continue
+        seen[id(held)] = None
+        if isinstance(held, dict | list | set | deque | tuple):
+            yield len(held), path
+            entries = held.values() if isinstance(held, dict) else held
+            waiting += [(path, entry) for entry in entries]
+        elif type(held).__module__.startswith(_INSIDE):
+            waiting += [(f"{path}.{name}", value) for name, value in _parts(held)]
+
+
+def _parts(owner: object) -> Iterator[tuple[str, Any]]:
+    """Every attribute, wherever its class keeps it."""
+    yield from getattr(owner, "__dict__", {}).items()
+    for cls in type(owner).__mro__:
+        slots = cls.__dict__.get("__slots__", ())
+        for name in (slots,) if isinstance(slots, str) else slots:
+            if hasattr(owner, name):
+                yield name, getattr(owner, name)

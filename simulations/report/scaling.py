@@ -1,0 +1,138 @@
+"""The report section on cost as the number of peers grows."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hive.protocol.dissemination.config import ViewConfig
+
+from ..components.gossip import INGRESS_US
+from ..components.gossip_figures import IN_ZONE_US
+from ..runs.rows import Result, Results
+from . import theory
+from .components import MEASURE, SPREAD, by_setting, told
+from .pages import Section, Table
+from .plots import DASHED, DOTS, Chart, Series, chart_svg
+
+TIME, BYTES, MEMORY, SPEED = "time", "bytes", "memory", "speed"
+MEASURES: Final = {
+    TIME: ("Time until 99 % of deliveries", "ms"),
+    BYTES: ("Traffic", "bytes a peer and second"),
+    MEMORY: ("Memory at its highest", "bytes"),
+    SPEED: ("Speed", "events a cpu-second"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Kind:
+    """What was run in growing numbers: the setting that says how many, and its figures."""
+
+    experiment: str
+    name: str
+    setting: str
+    figures: dict[str, str]
+    machine: str = ""
+    """Which compiled twin; empty where the experiment has one kind of rows."""
+
+    @property
+    def command(self) -> str:
+        """What of `hive simulate` makes its rows."""
+        return f"{self.experiment} {self.machine}".strip()
+
+    def groups(self, results: Results) -> list[list[Result]]:
+        """Its rows by their settings."""
+        groups = results.groups(self.experiment).values()
+        return [rows for rows in groups if rows[0].settings.get("machine", "") == self.machine]
+
+
+KINDS: Final = (
+    Kind(
+        "scaling",
+        "dissemination, real code",
+        "nodes",
+        {TIME: "p99 ms", BYTES: "bytes a node a second", MEMORY: "rss_bytes"},
+    ),
+    Kind(
+        "fleet",
+        "whole peers, real code",
+        "peers",
+        {TIME: "delivery_p99_ms", BYTES: "median_bytes_per_s", MEMORY: "resident_bytes"},
+    ),
+    Kind(
+        "kernel",
+        "membership, compiled twin",
+        "peers",
+        {BYTES: "median_bytes_per_s", MEMORY: "peak_bytes"},
+        "membership",
+    ),
+    Kind(
+        "kernel",
+        "dissemination, compiled twin",
+        "nodes",
+        {TIME: "p99 ms", BYTES: "bytes a node a second", MEMORY: "rss_bytes"},
+        "dissemination",
+    ),
+)
+
+
+def scaling(results: Results) -> Section:
+    """As the number of peers grows."""
+    found = {kind.name: kind.groups(results) for kind in KINDS}
+    table = [
+        [kind.name, rows[0].label, *(told(rows, _figure(kind, each)) for each in MEASURES)]
+        for kind in KINDS
+        for rows in found[kind.name]
+    ]
+    return Section(
+        title="Scaling",
+        about=(
+            "Dissemination: shipped views and trees of one region, every node a machine of its "
+            "own. Whole peers: settled cells, as many at once as the settings say. Twins: their "
+            "histories are to the bit those of the real code. Memory is that of all "
+            f"processes at its highest, of whole peers what holding them added. {SPREAD}"
+        ),
+        command=f"{MEASURE} scaling --set nodes=100,1000,10000 --seeds 0:3 --to DIR",
+        used=[row for groups in found.values() for rows in groups for row in rows],
+        plots=[_plot(found, measure) for measure in MEASURES],
+        tables=[Table(["points", "settings", *(" in ".join(m) for m in MEASURES.values())], table)],
+        notes=tuple(
+            f"No rows of {kind.name}: `hive simulate {kind.command} … --rows DIR/"
+            f"{kind.experiment}.jsonl` makes them."
+            for kind in KINDS[1:]
+            if not found[kind.name]
+        ),
+    )
+
+
+def _figure(kind: Kind, measure: str) -> str:
+    return kind.figures.get(measure, "events_per_cpu_s" if measure == SPEED else "")
+
+
+def _plot(found: dict[str, list[list[Result]]], measure: str) -> str:
+    series = []
+    for colour, kind in enumerate(KINDS):
+        points, band = by_setting(found[kind.name], kind.setting, _figure(kind, measure))
+        series.append(Series(name=kind.name, points=points, band=band, colour=colour))
+        series.append(Series(name="", points=points, style=DOTS, colour=colour))
+    if measure == TIME:
+        series.append(_least(found[KINDS[0].name]))
+    title, y_label = MEASURES[measure]
+    chart = Chart(
+        title=title,
+        x_label="peers",
+        y_label=y_label,
+        series=[one for one in series if one.points],
+        is_x_log=True,
+        is_y_log=True,
+    )
+    return chart_svg(chart)
+
+
+def _least(groups: Sequence[Sequence[Result]]) -> Series:
+    """What the farthest node must wait at least, by theory."""
+    counts = sorted({int(rows[0].settings["nodes"]) for rows in groups})
+    hop_ms, active = (IN_ZONE_US + INGRESS_US) / 1e3, ViewConfig().active_max
+    points = [(float(n), theory.hops_at_least(n, active) * hop_ms) for n in counts]
+    return Series(name="theory: the farthest, least", points=points, style=DASHED, colour=7)

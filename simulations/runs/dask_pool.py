@@ -1,0 +1,113 @@
+"""Runs sweeps on a local or remote Dask cluster, with the same contract as `pool`.
+
+The scheduler must have `allowed-failures` 0, so that a crashing task is reported and not retried.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
+from typing import Any, Final, Generic, TypeVar
+
+from hive.errors import ConfigError
+
+from .pool import Died
+
+Task = TypeVar("Task")
+Result = TypeVar("Result")
+
+CONNECT_S: Final = 20
+SETTINGS: Final = {
+    "distributed.scheduler.allowed-failures": 0,
+    "distributed.scheduler.worker-saturation": 1.0,
+}
+
+
+class DaskPool(Generic[Task, Result]):
+    """So many workers of a cluster of our own, or those of the scheduler at an address."""
+
+    def __init__(self, work: Callable[[Task], Result], count: int, scheduler: str = "") -> None:
+        self._work = work
+        self._count = count
+        self._scheduler = scheduler
+        self._dask = _installed()
+        self._open = ExitStack()
+        self._client: Any = None
+
+    def __enter__(self) -> DaskPool[Task, Result]:
+        with ExitStack() as opening:
+            if self._scheduler:
+                self._client = opening.enter_context(self._join())
+            else:
+                self._client = opening.enter_context(self._found(opening))
+            self._open = opening.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._open.close()
+
+    def run(self, tasks: Iterable[Task]) -> Iterator[tuple[Task, Result | Died[Task]]]:
+        """Results as they come, each with its task."""
+        waiting, out = iter(tasks), {}
+        done = self._dask.as_completed()
+
+        def give() -> None:
+            for task in waiting:
+                future = self._client.submit(self._work, task, pure=False, retries=0)
+                out[future] = task
+                done.add(future)
+                return
+
+        for _ in range(self._count):
+            give()
+        while out:
+            future = next(done)
+            task = out.pop(future)
+            yield task, self._taken(future, task)
+            give()
+
+    def _taken(self, future: Any, task: Task) -> Result | Died[Task]:
+        if future.status != "finished":
+            return Died(task, None)
+        result: Result = future.result()
+        return result
+
+    def _found(self, opening: ExitStack) -> Any:
+        """A cluster of worker processes on this machine, without a dashboard."""
+        import dask
+
+        opening.enter_context(dask.config.set(SETTINGS))
+        cluster = self._dask.LocalCluster(
+            n_workers=self._count, threads_per_worker=1, processes=True, dashboard_address=None
+        )
+        return self._dask.Client(opening.enter_context(cluster))
+
+    def _join(self) -> Any:
+        try:
+            client = self._dask.Client(self._scheduler, timeout=CONNECT_S)
+        except (OSError, ValueError) as error:
+            hint = "start one with `dask scheduler` and name it as tcp://host:8786"
+            raise ConfigError(f"no Dask scheduler at {self._scheduler}", hint=hint) from error
+        allowed = client.run_on_scheduler(_allowed_failures)
+        if allowed:
+            client.close()
+            raise ConfigError(
+                f"the scheduler tries a task of a dead worker again, {allowed} times",
+                hint="start it with DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES=0",
+            )
+        self._count = max(1, sum(client.nthreads().values()))
+        return client
+
+
+def _allowed_failures(dask_scheduler: Any) -> int:
+    return int(dask_scheduler.allowed_failures)
+
+
+def _installed() -> Any:
+    try:
+        import distributed
+    except ImportError:
+        raise ConfigError(
+            "the engine dask is not installed", hint="pip install 'hive[dask]'"
+        ) from None
+    return distributed

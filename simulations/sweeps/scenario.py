@@ -1,0 +1,401 @@
+"""Reads scenario files (TOML), reporting errors by line.
+
+[world]       nodes, organisations, geography, always-on loss
+[phases]      seconds: everybody joins, faults are injected, and how long healing may take
+[users]       what users do
+[faults]      class of faults -> how likely a seed draws it (0 to 1); `all` for every other
+[liars]       how many nodes lie, and how
+[residency]   prefix of namespaces -> the regions that may hold what lies below it
+
+The top-level keys are `about`, `exercises` (guarantees that must be checked) and `occurs` (faults
+and situations that must be seen).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import tomllib
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, fields, replace
+from pathlib import Path
+from typing import Any, Final
+
+from hive.errors import ConfigError
+from hive.memory.namespaces import is_namespace
+
+from ..engine.randomness import MILLION
+from ..engine.topology import ONE_WAY_US, REGIONS, matrix_of_round_trips
+from ..faults.byzantine import LIES
+from ..faults.swarm import DRAWS
+from ..invariants.coverage import SITUATIONS
+from ..invariants.guarantees import PROMISES
+from ..world.federation import COMMONS
+from ..world.workload import UserConfig
+from .line_numbers import line_of
+
+SCENARIOS: Final = Path(__file__).parents[1] / "scenarios"
+NODE_COUNT_MAX: Final = 1_000
+NETWORKS: Final = ("lan", "internet")
+UNDRAWN: Final = ("lying disk",)
+"""What `all` leaves out: no promise survives it, so a scenario must ask for it by name."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WorldConfig:
+    """Who is there, and where."""
+
+    nodes: int = 5
+    """How many nodes; the first of each org holds its issuer. Sane: 1–60, more is slow."""
+    orgs: tuple[str, ...] = ("acme", "bell")
+    """Names of the organisations, dealt to the nodes in turn."""
+    regions: tuple[str, ...] = REGIONS
+    """Names of at most three regions."""
+    clusters: int = 3
+    zones: int = 3
+    """Clusters in all, dealt to the regions in turn, and zones in each."""
+    cells: int = 1
+    """Cells in each cluster; one node of every zone enters a cell before the next cell's turn."""
+    network: str = "internet"
+    """Which presets the peers use: `lan` or `internet`."""
+    loss: float = 0.0
+    """Share of packets that is always lost, healed or not. Sane: 0–0.1."""
+    matrix: str = ""
+    """A file of round trips in milliseconds between sites, beside the scenario; else generated."""
+
+    def __post_init__(self) -> None:
+        if not 1 <= len(self.orgs) <= self.nodes <= NODE_COUNT_MAX:
+            raise ConfigError(
+                f"nodes must be between the number of orgs and {NODE_COUNT_MAX}",
+                hint="each org's issuer lives on a node of its own",
+            )
+        for name in ("orgs", "regions"):
+            if len(set(getattr(self, name))) < len(getattr(self, name)):
+                raise ConfigError(f"{name}: two have one name")
+        for org in self.orgs:
+            if "/" in org or org == COMMONS or not is_namespace(org):
+                hint = "it owns a namespace of its name: lower-case letters, digits and dashes"
+                raise ConfigError(f"orgs: {org!r} names no organisation", hint=hint)
+        if not 1 <= len(self.regions) <= min(self.clusters, len(ONE_WAY_US)) or self.zones < 1:
+            raise ConfigError(
+                f"regions must be 1 to {len(ONE_WAY_US)} and no more than clusters",
+                hint="every region needs a cluster",
+            )
+        if self.cells < 1:
+            raise ConfigError("cells must be at least 1", hint="every node stands in a cell")
+        if self.network not in NETWORKS:
+            raise ConfigError("network must be lan or internet")
+        if not 0 <= self.loss < 1:
+            raise ConfigError("loss must be at least 0 and below 1", hint="it is a share, not %")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PhaseConfig:
+    """Seconds of virtual time."""
+
+    warm_s: int = 15
+    """Everybody joins, nothing goes wrong. Sane: 2 for one node, 30 for fifty."""
+    inject_s: int = 45
+    """Faults and users. More meets more situations and costs more."""
+    converge_s: int = 180
+    """The bound within which a healed hive must be one."""
+
+    def __post_init__(self) -> None:
+        for name in ("warm_s", "inject_s", "converge_s"):
+            if getattr(self, name) < 1:
+                raise ConfigError(f"{name} must be at least 1", hint="seconds of virtual time")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LiarConfig:
+    """Who lies."""
+
+    count: int = 0
+    """How many of the nodes lie; those that hold an issuer never do."""
+    kinds: tuple[str, ...] = ()
+    """The kinds of lies of which each liar draws up to three; empty for all but `ASKED_FOR`."""
+
+    def __post_init__(self) -> None:
+        if self.count < 0:
+            raise ConfigError("count cannot be below 0", hint="how many of the nodes lie")
+        for kind in self.kinds:
+            if kind not in LIES:
+                hint = f"one of: {', '.join(LIES)}"
+                raise ConfigError(f"kinds names {kind}, which is no lie", hint=hint)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Scenario:
+    """A kind of world; with a seed it is one world."""
+
+    name: str
+    about: str = ""
+    world: WorldConfig = field(default_factory=WorldConfig)
+    phases: PhaseConfig = field(default_factory=PhaseConfig)
+    users: UserConfig = field(default_factory=UserConfig)
+    faults: tuple[tuple[str, float], ...] = ()
+    liars: LiarConfig = field(default_factory=LiarConfig)
+    exercises: tuple[str, ...] = ()
+    occurs: tuple[str, ...] = ()
+    residency: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    matrix_text: str = ""
+
+    def __post_init__(self) -> None:
+        if self.liars.count > self.world.nodes - len(self.world.orgs):
+            raise ConfigError(
+                "count: more liars than peers that may lie",
+                hint="the issuers' nodes (one an org) stay honest",
+            )
+
+    @property
+    def chances_ppm(self) -> dict[str, int]:
+        """How likely each class of faults is drawn, in millionths."""
+        given = dict(self.faults)
+        every = given.pop("all", 0.0)
+        chances = {name: every for name in DRAWS if name not in UNDRAWN}
+        return {name: int(share * MILLION) for name, share in {**chances, **given}.items()}
+
+
+_SECTIONS: Final[dict[str, type]] = {
+    "world": WorldConfig,
+    "phases": PhaseConfig,
+    "users": UserConfig,
+    "liars": LiarConfig,
+}
+_OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
+_KINDS: Final = {
+    int: "a whole number",
+    float: "a number",
+    str: "a text",
+    tuple: "a list of texts",
+}
+_USERS: Final = {f"{name}s": f"{name}_count" for name in ("write", "forget", "recall", "revoke")}
+
+
+def names() -> list[str]:
+    """The scenarios that come with hive."""
+    return sorted(path.stem for path in SCENARIOS.glob("*.toml"))
+
+
+def load(name: str) -> Scenario:
+    """A scenario by name or path. ConfigError: no such file, or a wrong line in it."""
+    path = SCENARIOS / f"{name}.toml" if name in names() else Path(name)
+    try:
+        text = path.read_text(encoding="utf-8")
+    except (OSError, UnicodeDecodeError):
+        raise ConfigError(
+            f"no scenario called {name}", hint=f"a TOML file, or one of: {', '.join(names())}"
+        ) from None
+    return parse(text, path.stem, path.parent)
+
+
+def parse(text: str, name: str, folder: Path = SCENARIOS) -> Scenario:
+    """A scenario from TOML; files it names lie beside it."""
+    try:
+        data = tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        raise ConfigError(f"{name}: {error}", hint="the file is no TOML") from None
+    return of_plain(data, name, folder, text)
+
+
+def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -> Scenario:
+    """A scenario from parsed TOML or JSON, whose text says on which line something is wrong."""
+    file = _File(name, text)
+    file.refuse_unknown(data, {*_SECTIONS, *_OTHERS}, "")
+    parts = {section: _made(file, cls, data, section) for section, cls in _SECTIONS.items()}
+    about, faults = data.get("about", ""), _chances(file, data)
+    exercises = _names(file, data, "exercises", PROMISES)
+    occurs = _names(file, data, "occurs", SITUATIONS)
+    residency = _bounds(file, data, parts["world"].regions)
+    if not isinstance(about, str):
+        raise file.wrong("about must be a text", "", "about")
+    try:
+        scenario = Scenario(
+            name=name,
+            about=about,
+            faults=faults,
+            exercises=exercises,
+            occurs=occurs,
+            residency=residency,
+            **parts,
+        )
+    except ConfigError as error:
+        raise file.wrong(str(error), "liars", "count", hint=error.hint) from None
+    return _with_matrix(file, scenario, folder)
+
+
+@dataclass(frozen=True, slots=True)
+class _File:
+    """Where a scenario was read, for errors that name the line."""
+
+    name: str
+    text: str
+
+    def wrong(self, said: str, section: str, *keys: str, hint: str = "") -> ConfigError:
+        line = line_of(self.text, section, *keys)
+        place = f"{self.name} [{section}]" if section else self.name
+        return ConfigError(
+            f"{self.name}, line {line}: {said}" if line else f"{place}: {said}", hint=hint
+        )
+
+    def refuse_unknown(self, given: Mapping[str, Any], known: set[str], section: str) -> None:
+        for key in given:
+            if key not in known:
+                hint = f"known here: {', '.join(sorted(known))}"
+                raise self.wrong(f"unknown key {key}", section, key, hint=hint)
+
+    def table(self, data: Mapping[str, Any], section: str) -> dict[str, Any]:
+        held = data.get(section, {})
+        if not isinstance(held, dict):
+            raise self.wrong(f"{section} must be a table", "", section, hint=f"write [{section}]")
+        return dict(held)
+
+
+def _chances(file: _File, data: Mapping[str, Any]) -> tuple[tuple[str, float], ...]:
+    faults = file.table(data, "faults")
+    file.refuse_unknown(faults, {*DRAWS, "all"}, "faults")
+    for key, share in faults.items():
+        is_number = isinstance(share, int | float) and not isinstance(share, bool)
+        if not is_number or not 0 <= share <= 1:
+            hint = "how likely a seed draws it"
+            raise file.wrong(f"{key} must be between 0 and 1", "faults", key, hint=hint)
+    return tuple(faults.items())
+
+
+def _names(
+    file: _File, data: Mapping[str, Any], key: str, known: Collection[str]
+) -> tuple[str, ...]:
+    given = data.get(key, ())
+    if not isinstance(given, list | tuple):
+        raise file.wrong(f"{key} must be a list", "", key, hint=f'{key} = ["…"]')
+    wrong = [each for each in given if not isinstance(each, str) or each not in known]
+    if wrong:
+        hint = f"one of: {', '.join(known)}"
+        raise file.wrong(f"{key} names {wrong[0]}, which is none", "", key, hint=hint)
+    return tuple(given)
+
+
+def _bounds(
+    file: _File, data: Mapping[str, Any], known: tuple[str, ...]
+) -> tuple[tuple[str, tuple[str, ...]], ...]:
+    bounds = file.table(data, "residency")
+    for prefix, regions in bounds.items():
+        if not is_namespace(prefix):
+            raise file.wrong(f"{prefix} is no namespace", "residency", prefix)
+        is_list = isinstance(regions, list | tuple) and bool(regions)
+        if not is_list or any(region not in known for region in regions):
+            said = f"{prefix} must be bound to some of {', '.join(known)}"
+            raise file.wrong(said, "residency", prefix)
+    return tuple((prefix, tuple(regions)) for prefix, regions in bounds.items())
+
+
+def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
+    matrix = scenario.world.matrix
+    if not matrix:
+        return scenario
+    try:
+        table = (folder / matrix).read_text(encoding="utf-8")
+    except (OSError, UnicodeDecodeError):
+        hint = f"put it into {folder} or name it whole"
+        raise file.wrong(f"no matrix file {matrix}", "world", "matrix", hint=hint) from None
+    try:
+        matrix_of_round_trips(table, scenario.world.clusters, b"")
+    except ConfigError as error:
+        hint = "rows of numbers, parted by tabs or spaces"
+        raise file.wrong(f"{matrix}: {error}", "world", "matrix", hint=hint) from None
+    return replace(scenario, matrix_text=table)
+
+
+def _made(file: _File, cls: type, data: Mapping[str, Any], section: str) -> Any:
+    """One section; its errors begin with the key that is wrong."""
+    given = file.table(data, section)
+    names = {_USERS.get(key, key): key for key in given} if section == "users" else {}
+    given = {_USERS.get(key, key) if names else key: value for key, value in given.items()}
+    defaults = {each.name: each.default for each in fields(cls)}
+    file.refuse_unknown(given, set(defaults), section)
+    for key, value in given.items():
+        given[key] = _fitting(file, section, names.get(key, key), value, type(defaults[key]))
+    try:
+        return cls(**given)
+    except ConfigError as error:
+        said = str(error)
+        said_as = {held: key for key, held in _USERS.items()}
+        wrong = next((key for key in given if said.startswith(said_as.get(key, key))), "")
+        raise file.wrong(said, section, names.get(wrong, wrong), hint=error.hint) from None
+
+
+def _fitting(file: _File, section: str, key: str, value: Any, wanted: type) -> Any:
+    """The value as its field has it."""
+    is_listed = isinstance(value, list | tuple) and all(isinstance(each, str) for each in value)
+    if wanted is tuple and is_listed:
+        return tuple(value)
+    if wanted is float and isinstance(value, int | float) and not isinstance(value, bool):
+        return float(value)
+    if wanted is not type(value):
+        kind = _KINDS[wanted]
+        raise file.wrong(f"{key} must be {kind}", section, key, hint=f"not {value!r}")
+    return value
+
+
+def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
+    """The scenario with single values replaced: `loss`, `world.nodes` or `faults.crash`.
+
+    A matrix is a file of the folder in which hive runs, or is named whole.
+    """
+    data = to_plain(scenario)
+    for key, value in settings.items():
+        section, leaf = _place_of(key)
+        held = data.setdefault(section, {})
+        held[leaf] = _value(value)
+    changed = of_plain(data, scenario.name, Path())
+    if changed.matrix_text or not scenario.matrix_text:
+        return changed
+    matrix_of_round_trips(scenario.matrix_text, changed.world.clusters, b"")
+    return replace(changed, matrix_text=scenario.matrix_text)
+
+
+def digest_of(scenario: Scenario) -> str:
+    """What tells two scenarios of one name apart."""
+    said = json.dumps([to_plain(scenario), scenario.matrix_text], sort_keys=True)
+    return hashlib.sha256(said.encode()).hexdigest()
+
+
+def _place_of(key: str) -> tuple[str, str]:
+    section, _, leaf = key.rpartition(".")
+    if section:
+        return section, leaf
+    for name, cls in _SECTIONS.items():
+        if leaf in {each.name for each in fields(cls)} or (name == "users" and leaf in _USERS):
+            return name, leaf
+    if leaf in DRAWS or leaf == "all":
+        return "faults", leaf
+    raise ConfigError(f"no setting is called {key}", hint="name it as section.key")
+
+
+def _value(text: str) -> Any:
+    try:
+        return tomllib.loads(f"value = {text}")["value"]
+    except tomllib.TOMLDecodeError:
+        return text
+
+
+def to_plain(scenario: Scenario) -> dict[str, Any]:
+    """The scenario for JSON; the matrix stays a name, its text travels beside."""
+    data: dict[str, Any] = {
+        section: {
+            each.name: _listed(getattr(getattr(scenario, section), each.name))
+            for each in fields(cls)
+        }
+        for section, cls in _SECTIONS.items()
+    }
+    data["world"]["matrix"] = ""
+    data["faults"] = dict(scenario.faults)
+    data["about"] = scenario.about
+    data["exercises"] = list(scenario.exercises)
+    data["occurs"] = list(scenario.occurs)
+    data["residency"] = {prefix: list(at) for prefix, at in scenario.residency}
+    return data
+
+
+def _listed(value: Any) -> Any:
+    return list(value) if isinstance(value, tuple) else value

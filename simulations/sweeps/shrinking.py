@@ -1,0 +1,194 @@
+"""Shrinks a failing case by delta debugging.
+
+Removes faults, then reduces peers, user actions and durations. The healing bound is kept if
+convergence is what failed.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Final, TypeVar
+
+from hive.errors import StateError
+from hive.wire.clock import SECOND_US
+
+from ..faults.catalogue import Fault, Weather
+from ..world.case_fields import named_by
+from .trial import Case, Outcome, run
+
+T = TypeVar("T")
+
+SECONDS_MAX: Final = 60
+BY_TALKING: Final = ("P4", "P5", "P9", "M1")
+"""What a healed hive keeps by talking: without the time for it each of these breaks by itself."""
+
+
+@dataclass(frozen=True, slots=True)
+class Shrunk:
+    """What remains, which promise it breaks, how many runs that took, and whether the search came
+    to its own end or was interrupted."""
+
+    case: Case
+    outcome: Outcome
+    promise: str
+    run_count: int
+    is_whole: bool = True
+
+
+class Shrinker:
+    """Shrinks one case within a bound of processor time."""
+
+    def __init__(
+        self,
+        case: Case,
+        *,
+        seconds_max: float = SECONDS_MAX,
+        judge: Callable[[Case], Outcome] = run,
+        on_run: Callable[[Case], None] = lambda _: None,
+    ) -> None:
+        self._judge = judge
+        self._on_run = on_run
+        self._until = time.process_time() + seconds_max
+        self.run_count = 0
+        self.case = case
+        self.outcome = self._run(case)
+        if not self.outcome.violations:
+            raise StateError("the case breaks no promise", hint="is it of this version of hive?")
+        self.promise = self.outcome.violations[0].promise
+
+    def shrink(self) -> Shrunk:
+        """The smallest case that was found; an interrupt ends the search and loses none of it."""
+        is_whole = True
+        try:
+            self._search()
+        except KeyboardInterrupt:
+            is_whole = False
+        return Shrunk(self.case, self.outcome, self.promise, self.run_count, is_whole)
+
+    def _search(self) -> None:
+        self._list(lambda case: case.faults, lambda case, kept: replace(case, faults=kept))
+        self._peers()
+        self._list(lambda case: case.deeds, lambda case, kept: replace(case, deeds=kept))
+        self._horizon()
+        for number in range(len(self.case.faults)):
+            self._shorten(number)
+
+    def _run(self, case: Case) -> Outcome:
+        self.run_count += 1
+        self._on_run(case)
+        return self._judge(case)
+
+    def _try(self, case: Case) -> bool:
+        if time.process_time() > self._until:
+            return False
+        outcome = self._run(case)
+        if self.promise not in [violation.promise for violation in outcome.violations]:
+            return False
+        self.case, self.outcome = case, outcome
+        return True
+
+    def _list(
+        self,
+        items_of: Callable[[Case], tuple[T, ...]],
+        with_items: Callable[[Case, tuple[T, ...]], Case],
+    ) -> None:
+        """Delta debugging: ever finer parts are left out while the promise stays broken."""
+        parts = 1
+        while items := items_of(self.case):
+            parts = min(parts, len(items))
+            for chunk in _chunks(items, parts):
+                kept = tuple(item for item in items if not any(item is c for c in chunk))
+                if self._try(with_items(self.case, kept)):
+                    parts = max(1, parts - 1)
+                    break
+            else:
+                if parts >= len(items):
+                    return
+                parts *= 2
+
+    def _peers(self) -> None:
+        """As few peers as there are organisations, or half of those above, and ever more."""
+        world = self.case.scenario.world
+        few, many = len(world.orgs), world.nodes
+        while few < many:
+            count = (few + many) // 2
+            if self._try(_with_peers(self.case, count)):
+                many = count
+            else:
+                few = count + 1
+
+    def _horizon(self) -> None:
+        """What comes behind the break is left out; before it, ever earlier ends are tried."""
+        phases = self.case.scenario.phases
+        broken_us = next(v.at_us for v in self.outcome.violations if v.promise == self.promise)
+        inject_s = broken_us // SECOND_US - phases.warm_s + 1
+        if 1 <= inject_s < phases.inject_s:
+            converge_s = phases.converge_s if self.promise in BY_TALKING else 1
+            self._try(_until(self.case, inject_s, converge_s))
+        while (inject_s := self.case.scenario.phases.inject_s // 2) >= 1:
+            if not self._try(_until(self.case, inject_s)):
+                return
+
+    def _shorten(self, number: int) -> None:
+        """Halves how long a fault lasts, down to a second."""
+        while True:
+            faults = list(self.case.faults)
+            shorter: Fault = replace(faults[number], for_us=faults[number].for_us // 2)
+            if shorter.for_us < 500_000:
+                return
+            faults[number] = shorter
+            if not self._try(replace(self.case, faults=tuple(faults))):
+                return
+
+
+def _with_peers(case: Case, count: int) -> Case:
+    """The case of the first peers alone; what names others is left out."""
+    scenario = case.scenario
+    liars = min(scenario.liars.count, count - len(scenario.world.orgs))
+    return replace(
+        case,
+        scenario=replace(
+            scenario,
+            world=replace(scenario.world, nodes=count),
+            liars=replace(scenario.liars, count=liars),
+        ),
+        faults=tuple(fault for each in case.faults if (fault := _among(each, count)) is not None),
+        deeds=tuple(deed for deed in case.deeds if max(named_by(deed), default=0) < count),
+    )
+
+
+def _among(fault: Fault, count: int) -> Fault | None:
+    if not isinstance(fault, Weather):
+        return fault if max(named_by(fault), default=0) < count else None
+    ends = (fault.disturbance.sources, fault.disturbance.destinations)
+    kept = [tuple(node for node in end if node < count) for end in ends]
+    if any(before and not after for before, after in zip(ends, kept, strict=True)):
+        return None
+    sources, destinations = kept
+    disturbance = replace(fault.disturbance, sources=sources, destinations=destinations)
+    return replace(fault, disturbance=disturbance)
+
+
+def _until(case: Case, inject_s: int, converge_s: int | None = None) -> Case:
+    """The case with a shorter time of faults and users, what would come later left out: healing
+    ends every fault, so none lasts longer."""
+    phases = case.scenario.phases
+    end_us = (phases.warm_s + inject_s) * SECOND_US
+    shorter = replace(phases, inject_s=inject_s, converge_s=converge_s or phases.converge_s)
+    return replace(
+        case,
+        scenario=replace(case.scenario, phases=shorter),
+        faults=tuple(
+            replace(fault, for_us=min(fault.for_us, end_us - fault.at_us))
+            for fault in case.faults
+            if fault.at_us < end_us
+        ),
+        deeds=tuple(deed for deed in case.deeds if deed.at_us < end_us),
+    )
+
+
+def _chunks(items: Sequence[T], parts: int) -> list[Sequence[T]]:
+    size = -(-len(items) // parts)
+    return [items[at : at + size] for at in range(0, len(items), size)]

@@ -1,0 +1,271 @@
+"""Runs many seeds of a scenario over a grid of settings.
+
+Rows are appended to a JSONL file, from which a sweep can resume. Some seeds run twice and must give
+the same digest (P14).
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import shlex
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+from hive.errors import ConfigError
+
+from ..invariants.guarantees import PROMISES
+from ..runs.dask_pool import DaskPool
+from ..runs.pool import Died, Pool
+from ..runs.provenance import build, origin
+from ..runs.rows import drop_torn_line
+from ..runs.statistics import percentile
+from .scenario import Scenario, digest_of, load, with_settings
+from .trial import Case, case_of, run, standing
+
+Settings = tuple[tuple[str, str], ...]
+Row = dict[str, Any]
+Key = tuple[str, int, int]
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """One seed of one cell of the grid; `turn` 1 is the second run of the same.
+
+    `source`: the name or file that the scenario was loaded by. `world`: a digest of the scenario,
+    its settings and the build; only rows of the same world are results of this task.
+    """
+
+    scenario: Scenario
+    settings: Settings
+    seed: int
+    turn: int = 0
+    source: str = ""
+    world: str = ""
+
+    @property
+    def key(self) -> Key:
+        """What names it in a file of rows."""
+        return self.world, self.seed, self.turn
+
+    @property
+    def named(self) -> Row:
+        """What its row begins with, whatever became of it."""
+        return {
+            "scenario": self.scenario.name,
+            "settings": dict(self.settings),
+            "seed": self.seed,
+            "turn": self.turn,
+            "source": self.source,
+            "world": self.world,
+        }
+
+
+Engine = Pool[Task, Row] | DaskPool[Task, Row]
+
+
+def _text_of(settings: Settings) -> str:
+    return ",".join(f"{key}={value}" for key, value in settings)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SweepConfig:
+    """Which seeds and settings are run, by how many workers."""
+
+    first: int
+    end: int
+    """The seeds: from `first` up to below `end`."""
+    grid: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    """Settings of the scenario and their values; every combination is run."""
+    worker_count: int = 2
+    """Processes. More than there are cores makes each slower."""
+    twice_every: int = 20
+    """Every so many seeds one is run twice; 0 never."""
+
+    def __post_init__(self) -> None:
+        if not 0 <= self.first < self.end:
+            raise ConfigError("seeds are a range A:B with A below B", hint="--seeds 0:100")
+        if self.worker_count < 1 or self.twice_every < 0:
+            raise ConfigError("a sweep needs a worker")
+
+
+def tasks_of(name: str, config: SweepConfig) -> list[Task]:
+    """Every task of a sweep. ConfigError: a scenario or setting that is none."""
+    scenario = load(name)
+    keys = [key for key, _ in config.grid]
+    found = []
+    for values in itertools.product(*(values for _, values in config.grid)):
+        settings = tuple(zip(keys, values, strict=True))
+        cell = with_settings(scenario, dict(settings)) if settings else scenario
+        world = sha256((digest_of(cell) + build()).encode()).hexdigest()[:16]
+        for seed in range(config.first, config.end):
+            found.append(Task(cell, settings, seed, 0, name, world))
+            if config.twice_every and (seed - config.first) % config.twice_every == 0:
+                found.append(Task(cell, settings, seed, 1, name, world))
+    return found
+
+
+def work(task: Task) -> Row:
+    """What a worker does with a task."""
+    row = run(case_of(task.scenario, task.seed)).to_plain()
+    return {**task.named, **row, "origin": origin()}
+
+
+@dataclass(slots=True)
+class Summary:
+    """What a sweep found so far."""
+
+    row_count: int = 0
+    event_count: int = 0
+    cpu_s: float = 0.0
+    checked: dict[str, int] = field(default_factory=lambda: dict.fromkeys(PROMISES, 0))
+    sometimes: dict[str, int] = field(default_factory=dict)
+    faults: dict[str, int] = field(default_factory=dict)
+    findings: list[Row] = field(default_factory=list)
+    converged_us: list[int] = field(default_factory=list)
+    _digests: dict[tuple[str, str, int], str] = field(default_factory=dict)
+
+    def add(self, row: Row) -> None:
+        """Takes a row; one that broke a promise, or whose worker died, is a finding."""
+        self.row_count += 1
+        if "died" in row:
+            self.findings.append(row)
+            return
+        self.event_count += row["event_count"]
+        self.cpu_s += row["cpu_s"]
+        for mine, theirs in (
+            (self.checked, row["checked"]),
+            (self.sometimes, row["sometimes"]),
+            (self.faults, row["faults"]),
+        ):
+            for name, count in theirs.items():
+                mine[name] = mine.get(name, 0) + count
+        if row["converged_us"] is not None:
+            self.converged_us.append(row["converged_us"])
+        if row["violations"]:
+            self.findings.append(row)
+        self._compare(row)
+
+    def _compare(self, row: Row) -> None:
+        settings = _text_of(tuple(row["settings"].items()))
+        key = (row["scenario"], settings, row["seed"])
+        other = self._digests.get(key)
+        if other is None:
+            self._digests[key] = row["digest"]
+            return
+        self.checked["P14"] += 1
+        if other != row["digest"]:
+            text = f"two histories: {other[:16]} and {row['digest'][:16]}"
+            broken = {"promise": "P14", "at_us": 0, "node": "", "text": text}
+            self.findings.append({**row, "violations": [broken]})
+
+    def unexercised(self, scenario: Scenario) -> list[str]:
+        """What the scenario means to exercise and did not."""
+        missed = [promise for promise in scenario.exercises if not self.checked[promise]]
+        seen = {**self.faults, **self.sometimes}
+        return missed + [situation for situation in scenario.occurs if not seen.get(situation)]
+
+    def to_plain(self) -> dict[str, Any]:
+        """For JSON."""
+        return {
+            "rows": self.row_count,
+            "findings": self.findings,
+            "promises": {name: standing(name, self.checked[name]) for name in PROMISES},
+            "faults": dict(sorted(self.faults.items())),
+            "fault_classes": len(self.faults),
+            "sometimes": dict(sorted(self.sometimes.items())),
+            "converged_s": {
+                name: percentile(self.converged_us, share) / 1e6
+                for name, share in (("p50", 50), ("p90", 90), ("max", 100))
+                if self.converged_us
+            },
+            "events_per_cpu_s": round(self.event_count / max(self.cpu_s, 1e-9)),
+            "cpu_s_per_seed": round(self.cpu_s / max(self.row_count, 1), 3),
+        }
+
+
+class Sweep:
+    """One sweep; `rows` keeps what is done when it is interrupted."""
+
+    def __init__(self, tasks: Sequence[Task], rows: Path | None = None) -> None:
+        self.summary = Summary()
+        self._rows = rows
+        self._tasks = {task.key: task for task in tasks}
+        done = {} if rows is None else self._read(rows)
+        for row in done.values():
+            self.summary.add(row)
+        self.waiting = [task for task in tasks if task.key not in done]
+
+    def _read(self, rows: Path) -> dict[Key, Row]:
+        """What an earlier run of this very sweep has done; the file may hold others too."""
+        drop_torn_line(rows)
+        done = {}
+        lines = rows.read_text(encoding="utf-8").splitlines() if rows.exists() else []
+        for number, line in enumerate(lines, 1):
+            try:
+                row = json.loads(line)
+                key = _key_of(row)
+            except (ValueError, KeyError, TypeError, AttributeError):
+                hint = "rows are what `hive simulate sweep --rows` writes"
+                raise ConfigError(f"{rows}, line {number}: no row of a sweep", hint=hint) from None
+            if key in self._tasks:
+                done[key] = row
+        return done
+
+    def broken_case(self) -> Case | None:
+        """The case of the first finding that a run by itself shows again; None: there is none."""
+        for row in self.summary.findings:
+            if any(each["promise"] != "P14" for each in row.get("violations", ())):
+                task = self._tasks[_key_of(row)]
+                return case_of(task.scenario, task.seed)
+        return None
+
+    def run(self, pool: Engine, on_row: Callable[[Row], None] = lambda _: None) -> Summary:
+        """Runs what waits; an interrupt leaves what is done in rows and summary."""
+        if self._rows is not None:
+            self._rows.parent.mkdir(parents=True, exist_ok=True)
+        try:
+            for row in _results(self.waiting, pool):
+                if self._rows is not None:
+                    with self._rows.open("a", encoding="utf-8") as file:
+                        file.write(json.dumps(row) + "\n")
+                self.summary.add(row)
+                on_row(row)
+        finally:
+            places = {key: place for place, key in enumerate(self._tasks)}
+            self.summary.findings.sort(key=lambda row: places[_key_of(row)])
+        return self.summary
+
+
+def _key_of(row: Row) -> Key:
+    return row.get("world", ""), row["seed"], row["turn"]
+
+
+def engine_of(name: str, worker_count: int, scheduler: str = "") -> Engine:
+    """Who runs the tasks: `pool`, processes of ours, or `dask`. ConfigError: it is not there."""
+    if name == "dask":
+        return DaskPool(work, worker_count, scheduler)
+    if scheduler:
+        raise ConfigError("only the engine dask has a scheduler", hint="--engine dask")
+    return Pool(work, worker_count)
+
+
+def _results(tasks: Iterable[Task], pool: Engine) -> Iterator[Row]:
+    with pool:
+        for task, result in pool.run(tasks):
+            yield _death(task, result) if isinstance(result, Died) else result
+
+
+def _death(task: Task, died: Died[Task]) -> Row:
+    return {**task.named, "died": died.exit_code}
+
+
+def replay_line(source: str, seed: int, settings: Mapping[str, str]) -> str:
+    """The command that runs a seed of a scenario again, as a shell takes it."""
+    words = ["hive", "simulate", "run", source, "--seed", str(seed)]
+    for key, value in settings.items():
+        words += ["--set", f"{key}={value}"]
+    return shlex.join(words)

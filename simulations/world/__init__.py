@@ -1,0 +1,1 @@
+"""A simulated federation of whole peers with disks, clocks, links and users."""

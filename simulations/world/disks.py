@@ -1,0 +1,214 @@
+"""A simulated disk with group commit and atomic batches.
+
+The history of durable batches is kept, so a false sync or a restored snapshot is a prefix of it.
+Bit flips and torn records are applied on top of that history.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from typing import Final
+
+from hive.errors import HiveError, StoreError
+from hive.memory.delta import Kind
+from hive.memory.log import Held, State
+from hive.protocol import events as ev
+from hive.protocol.ports import Row, Summary, Write
+from hive.store.errors import DAMAGED_HINT, full
+from hive.store.memory_store import MemoryStore, is_refused_when_full
+from hive.wire.clock import Hlc
+from hive.wire.ids import DeltaId, Digest
+
+SYNC_US: Final = 400
+GROUP_COUNT_MAX: Final = 64
+
+Batch = tuple[Write, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Waiting:
+    """A batch that is not durable yet, and what must not happen before it is."""
+
+    store: ev.Store
+    behind: tuple[ev.Effect, ...]
+
+
+class _Rows(dict[int, Held]):
+    """Rows, some of which do not decode any more."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.torn: dict[int, None] = {}
+
+    def __getitem__(self, row: int) -> Held:
+        if row in self.torn:
+            raise StoreError("an entry does not decode", hint=DAMAGED_HINT)
+        return super().__getitem__(row)
+
+    @contextmanager
+    def as_written(self) -> Iterator[None]:
+        """As if all of them decoded."""
+        torn, self.torn = self.torn, {}
+        try:
+            yield
+        finally:
+            self.torn = torn
+
+
+class Platter(MemoryStore):
+    """A store whose records can be damaged where they lie; its indexes are elsewhere and whole."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._rows: _Rows = _Rows()
+
+    @property
+    def is_torn(self) -> bool:
+        """Whether some record does not decode."""
+        return bool(self._rows.torn)
+
+    def flip(self, number: int, at: int) -> DeltaId | None:
+        """Flips the lowest bit of one byte of a body, both counted round; None: it has none."""
+        row = self._damageable(number)
+        if row is None:
+            return None
+        held = self._rows[row]
+        body = bytearray(held.delta.body)
+        body[at % len(body)] ^= 1
+        self._rows[row] = replace(held, delta=replace(held.delta, body=bytes(body)))
+        return held.delta.id
+
+    def tear(self, number: int) -> bool:
+        """Leaves half of a record; False where there is none."""
+        row = self._damageable(number)
+        if row is not None:
+            self._rows.torn[row] = None
+        return row is not None
+
+    def _damageable(self, number: int) -> int | None:
+        """A live record with a body, and no forget: where the only copy of one changes, its log
+        goes on nowhere else, as nobody takes a forget whose targets are not known."""
+        rows = [
+            row
+            for row, held in self._rows.items()
+            if held.state is State.LIVE
+            and held.delta.body
+            and held.delta.header.kind != Kind.FORGET
+            and row not in self._rows.torn
+        ]
+        return rows[number % len(rows)] if rows else None
+
+    def _carry_out(self, write: Write) -> None:
+        """Forgets and cuts reach what does not decode too."""
+        with self._rows.as_written():
+            super()._carry_out(write)
+
+    def delta(self, id: DeltaId) -> Held | None:
+        """What does not decode is passed over, here and below."""
+        return None if self._row_of.get(id) in self._rows.torn else super().delta(id)
+
+    def chain_slice(self, chain: Digest, first: int, count_max: int) -> tuple[Held, ...]:
+        with self._rows.as_written():
+            found = super().chain_slice(chain, first, count_max)
+        return tuple(held for held in found if held.row not in self._rows.torn)
+
+    def rows_after(self, row: Row, count_max: int) -> Sequence[Held]:
+        found = super().rows_after(row, count_max + len(self._rows.torn))
+        return [held for held in found if held.row not in self._rows.torn][:count_max]
+
+    def summaries(
+        self, namespace: str, first: Hlc, last: Hlc, count_max: int, behind: bytes = b""
+    ) -> tuple[Summary, ...]:
+        """From an index, which a torn record does not touch."""
+        with self._rows.as_written():
+            return super().summaries(namespace, first, last, count_max, behind)
+
+
+class Disk:
+    """What a node keeps: `store` shows what is durable, `waiting` what is not."""
+
+    __slots__ = (
+        "_is_syncing",
+        "flipped",
+        "history",
+        "is_failing",
+        "is_full",
+        "slowness",
+        "store",
+        "unsafe_from",
+        "waiting",
+    )
+
+    def __init__(self) -> None:
+        self.store = Platter()
+        self.flipped: dict[DeltaId, None] = {}
+        self.history: list[Batch] = []
+        self.waiting: deque[Waiting] = deque()
+        self.is_full = False
+        self.is_failing = False
+        self.slowness = 1
+        self.unsafe_from: int | None = None
+        self._is_syncing = False
+
+    def submit(self, waiting: Waiting) -> int | None:
+        """Queues a batch; gives the time to the sync that must now be waited for, if any."""
+        self.waiting.append(waiting)
+        return self.next_sync_us()
+
+    def next_sync_us(self) -> int | None:
+        """Begins the next sync where something waits and none is under way."""
+        if self._is_syncing or not self.waiting:
+            return None
+        self._is_syncing = True
+        return SYNC_US * self.slowness
+
+    def synced(self) -> list[Waiting]:
+        """The group whose sync has ended, to be committed one by one."""
+        self._is_syncing = False
+        count = min(len(self.waiting), GROUP_COUNT_MAX)
+        return [self.waiting.popleft() for _ in range(count)]
+
+    def commit(self, batch: Batch) -> HiveError | None:
+        """Makes a batch durable, or says why not."""
+        if self.is_failing:
+            return StoreError("the disk is gone")
+        if self.is_full and any(map(is_refused_when_full, batch)):
+            return full()
+        try:
+            self.store.apply(batch)
+        except HiveError as error:
+            return error
+        self.history.append(batch)
+        return None
+
+    def crash(self, survivors: int) -> tuple[int, list[Batch]]:
+        """Power is lost: the first `survivors` waiting batches had reached the disk, unless it
+        refuses them; the rest are gone, with whatever the disk only claimed to have. Gives how many
+        were lost, and those that were kept."""
+        waiting = [waiting.store.writes for waiting in self.waiting]
+        self.waiting.clear()
+        self._is_syncing = False
+        lost = len(waiting)
+        if self.unsafe_from is not None:
+            lost += len(self.history) - self.unsafe_from
+            self.put(self.history[: self.unsafe_from])
+            self.unsafe_from = None
+        kept = [batch for batch in waiting[:survivors] if self.commit(batch) is None]
+        return lost - len(kept), kept
+
+    def lie(self) -> None:
+        """From now on the disk says that it synced and does not."""
+        if self.unsafe_from is None:
+            self.unsafe_from = len(self.history)
+
+    def put(self, history: Sequence[Batch]) -> None:
+        """The content becomes that of another time or place."""
+        self.store = Platter()
+        self.flipped = {}
+        self.history = []
+        for batch in history:
+            self.store.apply(batch)
+            self.history.append(batch)

@@ -1,0 +1,122 @@
+"""The events that a simulated node can receive.
+
+`boot` keeps events from before a restart away from the new process. `KIND` and the payload are
+hashed into the trace.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import ClassVar, TypeAlias
+from zlib import crc32
+
+from hive.protocol import events as ev
+from hive.wire.brisk import brisk
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class Inside:
+    """An event of the node's own driver: verdicts, signatures, answers of the disk, commands."""
+
+    KIND: ClassVar[int] = 1
+    boot: int
+    event: ev.Event
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class Alarm:
+    """The deadline of the peer, or of its datagram machine."""
+
+    KIND: ClassVar[int] = 2
+    boot: int
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class Synced:
+    """The disk ended a sync."""
+
+    KIND: ClassVar[int] = 3
+    boot: int
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class Turn:
+    """The processor is free again."""
+
+    KIND: ClassVar[int] = 4
+    boot: int
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class PowerCut:
+    """The power goes while a write is under way; `survivors` batches had reached the disk."""
+
+    KIND: ClassVar[int] = 10
+    boot: int
+    survivors: int
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class Datagram:
+    """A datagram as it arrives: first contact, sealed, or changed on its way."""
+
+    KIND: ClassVar[int] = 5
+    payload: bytes
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class Syn:
+    """Opens a stream."""
+
+    KIND: ClassVar[int] = 6
+    stream: int
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class SynTaken:
+    """The stream is open."""
+
+    KIND: ClassVar[int] = 7
+    stream: int
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class Frame:
+    """One frame on a stream."""
+
+    KIND: ClassVar[int] = 8
+    stream: int
+    payload: bytes
+
+
+@brisk
+@dataclass(frozen=True, slots=True)
+class Broken:
+    """A stream is gone, or could not be made."""
+
+    KIND: ClassVar[int] = 9
+    entity: int
+    stream: int
+
+
+Happening: TypeAlias = (
+    Inside | Alarm | Synced | Turn | PowerCut | Datagram | Syn | SynTaken | Frame | Broken
+)
+
+
+def mark_of(happening: Happening) -> int:
+    """What the trace folds in: the kind, and a checksum of what travels."""
+    match happening:
+        case Datagram() | Frame():
+            return crc32(happening.payload) << 4 | happening.KIND
+        case _:
+            return happening.KIND

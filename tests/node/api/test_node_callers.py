@@ -1,0 +1,233 @@
+"""Hundreds of local programs ask one node: each hears its own answer, or why there is none."""
+
+from __future__ import annotations
+
+import math
+import os
+import signal
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+
+import pytest
+from node_processes import Process
+
+from hive.client.client import SILENCE_S, Remote
+from hive.errors import ConfigError, StateError, TransportError
+from hive.node import clocks
+from hive.node.home import Home, initialise
+from hive.server.control import SESSION_COUNT_MAX
+from hive.wire.clock import SECOND_US
+
+WAITING_COUNT = 100
+AWAY_S = 0.3
+DESCRIPTOR_COUNT = 128
+SERVED_AGAIN_US = 5 * SECOND_US
+
+
+@pytest.fixture
+def node(tmp_path: Path, start: Callable[..., Process]) -> Process:
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    return start(Home(tmp_path / "home"))
+
+
+@pytest.fixture
+def crowd() -> Iterator[ExitStack]:
+    with ExitStack() as held:
+        yield held
+
+
+def connected(node: Process, crowd: ExitStack) -> None:
+    caller = crowd.enter_context(socket.socket(socket.AF_UNIX))
+    caller.setblocking(False)
+    caller.connect(str(node.home.socket))
+
+
+def test_who_calls_while_many_wait_for_a_busy_node_waits_too(
+    node: Process, crowd: ExitStack
+) -> None:
+    node.signal(signal.SIGSTOP)
+    again = threading.Timer(AWAY_S, node.signal, [signal.SIGCONT])
+    again.start()
+    for _ in range(WAITING_COUNT):
+        connected(node, crowd)
+    with node.client() as client:
+        assert client.remember("otters hold hands")["sequence"] == 1
+    again.join()
+
+
+def test_who_calls_waits_for_a_place_in_a_queue_that_is_full(
+    tmp_path: Path, crowd: ExitStack
+) -> None:
+    path = tmp_path / "control.sock"
+    listening = crowd.enter_context(socket.socket(socket.AF_UNIX))
+    listening.bind(str(path))
+    listening.listen(0)
+    first = crowd.enter_context(socket.socket(socket.AF_UNIX))
+    first.connect(str(path))
+    accepting = threading.Timer(AWAY_S, lambda: crowd.enter_context(listening.accept()[0]))
+    accepting.start()
+    with closing(Remote(path)):
+        accepting.join()
+
+
+def test_an_answer_that_came_too_late_is_nobody_elses(node: Process) -> None:
+    with closing(Remote(node.home.socket, AWAY_S)) as link:
+        node.signal(signal.SIGSTOP)
+        with pytest.raises(TransportError, match="does not answer"):
+            link.call("agents", {})
+        node.signal(signal.SIGCONT)
+        assert "namespace" in link.call("destination", {})
+
+
+def test_a_client_outlives_its_node(node: Process, start: Callable[..., Process]) -> None:
+    with node.client() as client:
+        assert client.status()
+        node.stop()
+        for _ in range(2):
+            with pytest.raises(TransportError):
+                client.status()
+        start(node.home)
+        assert client.status()
+
+
+def test_a_connection_kept_over_a_restart_serves_the_next_call(
+    node: Process, start: Callable[..., Process]
+) -> None:
+    with node.client() as client:
+        assert client.remember("otters hold hands")["sequence"] == 1
+        node.stop()
+        start(node.home)
+        assert client.remember("otters sleep afloat")["sequence"] == 2
+
+
+def test_who_waits_for_an_answer_hears_that_the_client_was_closed(node: Process) -> None:
+    client = node.client()
+    node.signal(signal.SIGSTOP)
+    with ThreadPoolExecutor(WAITING_COUNT) as threads:
+        asked = [threads.submit(client.status) for _ in range(WAITING_COUNT)]
+        wait(asked, AWAY_S)
+        client.close()
+        told, late = wait(asked, SILENCE_S / 2)
+    assert late == set()
+    assert {type(each.exception()) for each in told} == {TransportError, StateError}
+    assert all("closed" in str(each.exception()) for each in told)
+
+
+def test_what_no_line_can_say_is_refused_as_other_input_is(node: Process) -> None:
+    with node.client() as client:
+        with pytest.raises(ConfigError, match="set is not"):
+            client.call("remember", text="otters hold hands", tags={"sea"})
+        assert client.remember("otters hold hands")["sequence"] == 1
+
+
+def test_a_closed_client_connects_no_more(node: Process) -> None:
+    with node.client() as client:
+        pass
+    for _ in range(2):
+        with pytest.raises(StateError, match="closed"):
+            client.status()
+
+
+def test_patience_holds_for_threads_that_share_a_connection(node: Process) -> None:
+    node.signal(signal.SIGSTOP)
+    with (
+        closing(Remote(node.home.socket, AWAY_S)) as link,
+        ThreadPoolExecutor(WAITING_COUNT) as threads,
+    ):
+        asked = [threads.submit(link.call, "agents", {}) for _ in range(WAITING_COUNT)]
+        told, late = wait(asked, WAITING_COUNT * AWAY_S / 3)
+    assert late == set()
+    assert {str(each.exception()) for each in told} == {"the node does not answer"}
+
+
+def test_patience_may_have_no_end(node: Process) -> None:
+    for endless_s in (math.inf, 1e12):
+        with closing(Remote(node.home.socket, endless_s)) as link:
+            assert "namespace" in link.call("destination", {})
+
+
+def test_patience_holds_for_an_answer_that_comes_in_crumbs(
+    tmp_path: Path, crowd: ExitStack
+) -> None:
+    listening = crowd.enter_context(socket.socket(socket.AF_UNIX))
+    listening.bind(str(tmp_path / "control.sock"))
+    listening.listen()
+    link = crowd.enter_context(closing(Remote(tmp_path / "control.sock", AWAY_S)))
+    served = crowd.enter_context(listening.accept()[0])
+    is_over = threading.Event()
+
+    def crumble() -> int:
+        count = 0
+        while not is_over.wait(AWAY_S / 4) and count < WAITING_COUNT:
+            count += served.send(b" ")
+        return count
+
+    with ThreadPoolExecutor(1) as threads:
+        crumbs = threads.submit(crumble)
+        with pytest.raises(TransportError, match="does not answer"):
+            link.call("status", {})
+        is_over.set()
+        assert crumbs.result() < WAITING_COUNT
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_forked_process_takes_no_answers_of_its_parent(node: Process) -> None:
+    with node.client() as client:
+        child = os.fork()
+        if child == 0:
+            refused = False
+            try:
+                client.status()
+            except StateError:
+                client.close()
+                refused = True
+            finally:
+                os._exit(0 if refused else 1)
+        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
+        assert client.status()
+
+
+def is_served_soon(node: Process) -> bool:
+    """Whether a caller finds a place once the node has heard that others are gone."""
+    until_us = clocks.read().monotonic_us + SERVED_AGAIN_US
+    while clocks.read().monotonic_us < until_us:
+        with node.client() as client, suppress(StateError):
+            return bool(client.status())
+    return False
+
+
+def test_who_finds_all_places_taken_is_told_so(node: Process, crowd: ExitStack) -> None:
+    for _ in range(SESSION_COUNT_MAX):
+        crowd.enter_context(node.client()).call("destination")
+    with node.client() as client, pytest.raises(StateError, match="programs") as told:
+        client.status()
+    assert told.value.hint
+    crowd.close()
+    assert is_served_soon(node)
+
+
+def test_a_node_whose_places_are_all_taken_is_stopped_all_the_same(
+    node: Process, crowd: ExitStack
+) -> None:
+    for _ in range(SESSION_COUNT_MAX + 1):
+        connected(node, crowd)
+    with node.client() as client:
+        assert client.call("stop") == {}
+    assert node.wait() == 0
+
+
+def test_local_programs_leave_a_node_the_descriptors_that_it_needs(
+    tmp_path: Path, start: Callable[..., Process], crowd: ExitStack
+) -> None:
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    node = start(Home(tmp_path / "home"), descriptor_count_max=DESCRIPTOR_COUNT)
+    first = crowd.enter_context(node.client())
+    for _ in range(DESCRIPTOR_COUNT):
+        connected(node, crowd)
+    with node.client() as client, pytest.raises(StateError, match="programs"):
+        client.status()
+    assert first.remember("otters hold hands")["sequence"] == 1

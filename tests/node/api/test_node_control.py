@@ -1,0 +1,108 @@
+"""A defect inside a verb ends that request and not the node, and a stop ends no request."""
+
+from __future__ import annotations
+
+import io
+import json
+import pickle
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+import trio
+import trio.testing
+
+from hive.api.service import Api
+from hive.client import client
+from hive.client.client import Remote
+from hive.custody.signer import CustodyUnavailable
+from hive.errors import HiveError, NotPermitted, Refused, ResourceError, StoreError
+from hive.node.home import Home, initialise
+from hive.node.logs import Log
+from hive.node.node import running
+from hive.protocol.ports import Write
+from hive.server import control
+from hive.store.errors import StoreFull
+
+
+async def defective() -> dict[str, Any]:
+    raise ZeroDivisionError("a bug")
+
+
+async def unspeakable() -> dict[str, Any]:
+    return {"value": object()}
+
+
+def test_a_defect_in_a_verb_is_told_and_logged_and_the_node_goes_on(tmp_path: Path) -> None:
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    home, lines = Home(tmp_path / "home"), io.StringIO()
+
+    async def main() -> list[dict[str, Any]]:
+        settings = home.settings()
+        async with running(home, settings, None, is_online=False, log=Log(lines)) as node:
+            api = Api(node)
+            api.verbs = {**api.verbs, "defective": defective, "unspeakable": unspeakable}
+            asked = [b'{"verb": "defective"}', b'{"verb": "unspeakable"}', b'{"verb": "status"}']
+            return [json.loads(await control._answered(api, line)) for line in asked]
+
+    broken, mute, well = trio.run(main)
+    assert "ZeroDivisionError" in broken["error"]["message"]
+    assert "TypeError" in mute["error"]["message"]
+    assert well["ok"]["node"]["name"] == "laptop"
+    assert "verb_failed" in lines.getvalue()
+
+
+@pytest.mark.parametrize(
+    ("raised", "heard"),
+    [(CustodyUnavailable, ResourceError), (StoreFull, StoreError), (NotPermitted, NotPermitted)],
+)
+def test_a_client_hears_whose_fault_it_is(raised: type[HiveError], heard: type[HiveError]) -> None:
+    plain = control._failure(raised("it did not serve", hint="wait"))
+    told = client._error(plain["error"])
+    assert (type(told), str(told), told.hint) == (heard, "it did not serve", "wait")
+
+
+def test_a_refusal_in_a_worker_process_reaches_who_started_it() -> None:
+    refused = Refused("not_covered", 5, detail="acme/pumps", hint="ask acme")
+    told = pickle.loads(pickle.dumps(refused))
+    assert (type(told), str(told), vars(told)) == (Refused, str(refused), vars(refused))
+
+
+def test_who_waits_for_the_disk_while_the_node_stops_hears_the_answer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    home = Home(tmp_path / "home")
+    answers: list[dict[str, Any]] = []
+
+    def ask() -> None:
+        with closing(Remote(home.socket)) as link:
+            answers.append(link.call("remember", {"text": "otters hold hands"}))
+
+    async def main() -> None:
+        async with running(home, home.settings(), None, is_online=False) as node:
+            submit, is_asked = node.store.submit, trio.Event()
+            held: list[tuple[Sequence[Write], Callable[[HiveError | None], None]]] = []
+
+            def hold(writes: Sequence[Write], done: Callable[[HiveError | None], None]) -> None:
+                held.append((writes, done))
+                is_asked.set()
+
+            async def go_on() -> None:
+                await trio.testing.wait_all_tasks_blocked()
+                for each in held:
+                    submit(*each)
+
+            async with trio.open_nursery() as asking, trio.open_nursery() as serving:
+                await serving.start(control.serve, node)
+                monkeypatch.setattr(node.store, "submit", hold)
+                asking.start_soon(trio.to_thread.run_sync, ask)
+                await is_asked.wait()
+                serving.cancel_scope.cancel()
+                asking.start_soon(go_on)
+            monkeypatch.undo()
+
+    trio.run(main)
+    assert [answer["sequence"] for answer in answers] == [1]

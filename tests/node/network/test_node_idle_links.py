@@ -1,0 +1,115 @@
+"""Goal: a quiet node needs no streams, and nobody notices. Method: nodes in this process with real
+sockets, whose links rest after a moment.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+import pytest
+from node_world import Living, Skew, federation, found, living, run, settled, until
+
+from hive.node import clocks
+from hive.node import node as node_module
+from hive.node.network.links import LinkConfig
+from hive.wire.clock import MILLISECOND_US
+
+STEP_MS = 5_000
+
+
+@pytest.fixture(autouse=True)
+def _links_rest_soon(monkeypatch: pytest.MonkeyPatch) -> None:
+    config = LinkConfig(rest_after_us=400 * MILLISECOND_US, wake_interval_us=200 * MILLISECOND_US)
+    monkeypatch.setattr(node_module, "link_config", lambda settings: config)
+
+
+def is_at_rest(nodes: Sequence[Living]) -> bool:
+    """Whether all of these have links, and none a stream."""
+    links = [each.node.driver.links for each in nodes]
+    return all(each is not None and 0 < len(each.peers) == each.resting_count for each in links)
+
+
+async def until_at_rest(nodes: Sequence[Living]) -> None:
+    await until(lambda: is_at_rest(nodes), "no stream is left")
+
+
+def test_what_is_written_after_a_rest_reaches_the_other_at_once(tmp_path: Path) -> None:
+    realm = found(tmp_path, ("acme", "bell"))
+
+    async def main() -> None:
+        async with federation(realm.member("acme"), realm.member("bell")) as nodes:
+            for writer, reader in (nodes, nodes[::-1]):
+                await until_at_rest(nodes)
+                assert all(each.is_settled for each in nodes)
+                await until(
+                    lambda: not any(each.node.streams.accepted_count for each in nodes),
+                    "nobody has a stream open here",
+                )
+                told = await writer.call("remember", text="otters", namespace="commons")
+                await until(lambda: reader.holds(told["id"]), "it is there", within_s=3)  # noqa: B023
+            for each in nodes:
+                assert each.node.metrics.counts["deltas_reconciled"] == 0, "it was pushed"
+
+    run(main)
+
+
+def test_two_nodes_stay_fresh_for_minutes_without_a_stream(tmp_path: Path, skew: Skew) -> None:
+    realm = found(tmp_path, ("acme", "bell"))
+
+    async def main() -> None:
+        async with federation(realm.member("acme"), realm.member("bell")) as nodes:
+            await until_at_rest(nodes)
+            accepted = 0
+            for _ in range(40):
+                skew.ms += STEP_MS
+                ages = [each.node.peer.core.freshness for each in nodes]
+                await until(
+                    lambda: all(age.age_us(clocks.read()) < 2 * STEP_MS * 1_000 for age in ages),  # noqa: B023
+                    "the next statements are heard",
+                )
+                accepted += not is_at_rest(nodes)
+            assert accepted <= 8, "only while replicas are still compared often"
+
+    run(main)
+
+
+def test_a_resting_link_to_a_node_that_restarted_is_made_anew(tmp_path: Path) -> None:
+    realm = found(tmp_path, ("acme", "bell"))
+    acme, bell = realm.member("acme"), realm.member("bell")
+
+    async def main() -> None:
+        async with AsyncExitStack() as stack:
+            here = await stack.enter_async_context(living(acme))
+            async with living(bell) as there:
+                await settled([here, there])
+                await until_at_rest([here, there])
+            async with living(bell) as there:
+                await settled([here, there])
+                told = await here.call("remember", text="otters", namespace="commons")
+                await until(lambda: there.holds(told["id"]), "it is there")
+
+    run(main)
+
+
+def test_a_revoked_node_hears_so_over_a_resting_link_and_loses_it(tmp_path: Path) -> None:
+    realm = found(tmp_path, ("acme", "bell"))
+    homes = realm.member("acme"), realm.member("bell"), realm.member("bell", "bell-2")
+
+    async def main() -> None:
+        async with federation(*homes) as nodes:
+            acme, bell, revoked = nodes
+            await until_at_rest(nodes)
+            own = revoked.node.peer.core.own
+            await bell.call("revoke", name="bell-2")
+            for each in (acme, bell):
+                links = each.node.driver.links
+                assert links is not None
+                await until(lambda: own.peer not in links.peers, "its link ended")  # noqa: B023
+            await until(
+                lambda: revoked.node.peer.core.live_chain(own.record, clocks.read()) is None,
+                "it knows",
+            )
+
+    run(main)

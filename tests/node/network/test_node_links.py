@@ -1,0 +1,292 @@
+"""Streams to peers: where they are accepted, and what who is thrown out still hears."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Awaitable, Callable
+
+import pytest
+import trio
+import trio.lowlevel
+import trio.testing
+from node_world import run, until
+
+from hive.node.network.links import LinkConfig, Links, free_port_like
+from hive.protocol import events as ev
+from hive.transport.frames import FrameStream, StreamPeer
+from hive.transport.loopback import LoopbackNetwork, LoopbackStreams
+from hive.transport.stream_config import StreamConfig
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import Inception, PeerId, RecordId, peer_id
+
+CONFIG = LinkConfig()
+REST_S = CONFIG.rest_after_us / SECOND_US
+
+
+def test_a_port_on_which_somebody_listens_is_not_taken_for_streams() -> None:
+    with socket.socket() as other:
+        other.bind(("127.0.0.1", 0))
+        other.listen()
+        taken = other.getsockname()[1]
+        assert free_port_like("127.0.0.1", taken) == 0
+    assert free_port_like("127.0.0.1", taken) == taken
+
+
+class End:
+    """One node's links, and what they tell its peer."""
+
+    def __init__(self, network: LoopbackNetwork, name: bytes) -> None:
+        node, org = Inception(name * 32), Inception(b"o" * 32)
+        self.peer, self.node, self.host = peer_id(node, org), node, name.decode()
+        self.own = own = StreamPeer(node, org, RecordId(name * 32))
+        self.events: list[ev.Event] = []
+        self.others: dict[PeerId, End] = {}
+        """Whom it reaches by datagram, for a stream to be asked for."""
+        self.carrier = LoopbackStreams(network, StreamConfig(), (self.host, 1), own)
+        self.links = Links(self.carrier, self._post, self._has_room, self._at_desk, CONFIG)
+
+    def _post(self, event: ev.Event) -> None:
+        """Keeps it; a missing stream is seen to as `neighbours` would."""
+        self.events.append(event)
+        other = self.others.get(event.peer) if isinstance(event, ev.StreamMissed) else None
+        if isinstance(event, ev.StreamMissed) and other is not None:
+            (self.dial(other) if event.is_ours else other.dial(self))
+
+    def dial(self, other: End) -> None:
+        self.links.open(ev.OpenStream(other.peer, other.node, other.host, 1))
+
+    async def _has_room(self, sender: PeerId) -> None:
+        await trio.lowlevel.checkpoint()
+
+    async def _at_desk(self, stream: FrameStream, untrusted: bytes) -> bool:
+        return False
+
+    @property
+    def heard(self) -> list[bytes]:
+        """The frames that its peer was given."""
+        return [
+            each.untrusted_payload for each in self.events if isinstance(each, ev.FrameReceived)
+        ]
+
+    @property
+    def news(self) -> list[type[ev.Event]]:
+        """What its peer was told of links."""
+        kinds = (ev.StreamOpened, ev.StreamClosed)
+        return [type(each) for each in self.events if isinstance(each, kinds)]
+
+
+async def linked(nursery: trio.Nursery) -> tuple[End, End]:
+    """Two ends with a link between them; the first dialled."""
+    network = LoopbackNetwork()
+    here, there = End(network, b"a"), End(network, b"b")
+    here.others[there.peer], there.others[here.peer] = there, here
+    for end in (here, there):
+        await nursery.start(end.links.run, [(end.host, 1)])
+    here.dial(there)
+    await until(lambda: there.links.peers and here.links.peers, "a stream")
+    return here, there
+
+
+def test_who_is_retired_hears_what_was_said_before_and_nothing_after() -> None:
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            here, there = await linked(nursery)
+            said = [bytes([number]) * 60_000 for number in range(100)]
+            for payload in said:
+                here.links.send(there.peer, payload)
+            here.links.retire(there.peer)
+            here.links.send(there.peer, b"too late")
+            await until(lambda: not (there.links.peers or here.links.peers), "it is closed")
+            assert there.heard == said
+            nursery.cancel_scope.cancel()
+
+    run(main)
+
+
+def at_rest(body: Callable[[End, End], Awaitable[None]]) -> None:
+    """Runs a test in virtual time, with two ends whose link rests."""
+
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            here, there = await linked(nursery)
+            await trio.sleep(2 * REST_S)
+            assert (here.links.resting_count, there.links.resting_count) == (1, 1)
+            assert here.news == there.news == [ev.StreamOpened]
+            await body(here, there)
+            nursery.cancel_scope.cancel()
+
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+def test_a_stream_that_this_end_closed_does_not_count_as_broken() -> None:
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            here, there = await linked(nursery)
+            here.links.close(there.peer)
+            await until(lambda: ev.StreamClosed in there.news, "the other end noticed")
+            assert here.news == there.news == [ev.StreamOpened, ev.StreamClosed]
+            assert not here.links.drops["stream_broken"]
+            nursery.cancel_scope.cancel()
+
+    run(main)
+
+
+@pytest.mark.parametrize("is_dialler", [True, False])
+def test_a_quiet_link_rests_and_its_next_frame_opens_a_stream_unnoticed(is_dialler: bool) -> None:
+    async def body(here: End, there: End) -> None:
+        sender, receiver = (here, there) if is_dialler else (there, here)
+        said = [bytes([9, number]) for number in range(50)]
+        for payload in said:
+            sender.links.send(receiver.peer, payload)
+        await trio.sleep(1)
+        assert receiver.heard == said
+        assert here.links.resting_count == there.links.resting_count == 0
+        assert here.news == there.news == [ev.StreamOpened]
+        await trio.sleep(2 * REST_S)
+        assert here.links.resting_count == there.links.resting_count == 1
+
+    at_rest(body)
+
+
+def test_a_link_that_is_used_does_not_rest_and_loses_nothing() -> None:
+    async def body(here: End, there: End) -> None:
+        for number in range(200):  # about the moment at which it would rest, ever again
+            sender, receiver = (here, there) if number % 2 else (there, here)
+            sender.links.send(receiver.peer, bytes([9, number]))
+            await trio.sleep(REST_S * (0.9 + number / 400))
+        assert here.heard == [bytes([9, number]) for number in range(0, 200, 2)]
+        assert there.heard == [bytes([9, number]) for number in range(1, 200, 2)]
+        assert here.news == there.news == [ev.StreamOpened]
+
+    at_rest(body)
+
+
+@pytest.mark.parametrize("is_dialler", [True, False])
+def test_a_link_over_which_only_one_end_talks_stays(is_dialler: bool) -> None:
+    async def body(here: End, there: End) -> None:
+        sender, receiver = (here, there) if is_dialler else (there, here)
+        said = [bytes([9, number]) for number in range(60)]
+        for payload in said:
+            sender.links.send(receiver.peer, payload)
+            await trio.sleep(REST_S / 3)
+        assert receiver.heard == said
+        assert here.news == there.news == [ev.StreamOpened]
+
+    at_rest(body)
+
+
+def test_who_talks_on_when_a_link_is_to_rest_does_not_hold_back_what_waits_here() -> None:
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            network = LoopbackNetwork()
+            here, there = End(network, b"a"), End(network, b"b")
+            babble = LoopbackStreams(network, StreamConfig(), (there.host, 1), there.own)
+            await nursery.start(babble.serve, (there.host, 1), _talks_on, nursery)
+            await nursery.start(here.links.run, [(here.host, 1)])
+            here.dial(there)
+            await trio.sleep(3 * REST_S)
+            here.links.send(there.peer, b"waits")
+            await trio.sleep(2 * CONFIG.wake_deadline_us / SECOND_US)
+            assert here.news == [ev.StreamOpened, ev.StreamClosed]
+            nursery.cancel_scope.cancel()
+
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+async def _talks_on(stream: FrameStream) -> None:
+    """Agrees to a link, is quiet until it is to rest, and never lets it."""
+    await stream.send(await stream.receive() or b"")
+    while await stream.receive() != b"":
+        pass
+    while True:
+        await stream.send(b"news")
+        await trio.sleep(1)
+
+
+def test_a_flood_of_signs_of_life_is_paid_for() -> None:
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            network = LoopbackNetwork()
+            here, there = End(network, b"a"), End(network, b"b")
+            flood = LoopbackStreams(network, StreamConfig(), (there.host, 1), there.own)
+            await nursery.start(flood.serve, (there.host, 1), _only_listens, nursery)
+            await nursery.start(here.links.run, [(here.host, 1)])
+            here.dial(there)
+            await trio.sleep(1)
+            assert len(here.heard) == 99
+            nursery.cancel_scope.cancel()
+
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+def test_who_opens_streams_and_greets_on_none_holds_one_place() -> None:
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            network = LoopbackNetwork()
+            here, there = End(network, b"a"), End(network, b"b")
+            await nursery.start(here.links.run, [(here.host, 1)])
+            held = [await there.carrier.dial((here.host, 1), here.node) for _ in range(20)]
+            await trio.sleep(1)
+            assert here.carrier.accepted_count == 1
+            await held[-1].send(b"\0")
+            await trio.sleep(1)
+            assert here.links.peers == (there.peer,)
+            nursery.cancel_scope.cancel()
+
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+async def _only_listens(stream: FrameStream) -> None:
+    """Agrees to a link, and says a hundred times that it listens."""
+    held = await stream.receive() or b""
+    await stream.send(held)
+    for _ in range(100):
+        await stream.send(b"\1")
+    await trio.sleep_forever()
+
+
+@pytest.mark.parametrize("is_dialler", [True, False])
+def test_whose_other_end_forgot_the_link_greets_it_anew(is_dialler: bool) -> None:
+    async def body(here: End, there: End) -> None:
+        sender, receiver = (here, there) if is_dialler else (there, here)
+        receiver.links.close(sender.peer)  # as a restart does, and nobody is told
+        sender.links.attempt(receiver.peer)
+        await trio.sleep(1)
+        anew = [ev.StreamOpened, ev.StreamClosed, ev.StreamOpened]
+        assert sender.news == receiver.news == anew
+
+    at_rest(body)
+
+
+@pytest.mark.parametrize("is_dialler", [True, False])
+def test_a_resting_link_to_who_is_gone_ends_when_it_is_tried(is_dialler: bool) -> None:
+    async def body(here: End, there: End) -> None:
+        sender, gone = (here, there) if is_dialler else (there, here)
+        sender.others.clear()
+        sender.links.attempt(gone.peer)
+        await trio.sleep(CONFIG.wake_deadline_us / SECOND_US + 1)
+        assert not sender.links.peers
+        assert sender.news == [ev.StreamOpened, ev.StreamClosed]
+
+    at_rest(body)
+
+
+def test_a_link_that_rests_very_long_is_tried_by_itself() -> None:
+    async def body(here: End, there: End) -> None:
+        there.links.close(here.peer)
+        await trio.sleep(CONFIG.rest_longest_us / SECOND_US + REST_S)
+        assert here.news == [ev.StreamOpened, ev.StreamClosed, ev.StreamOpened]
+
+    at_rest(body)
+
+
+def test_a_resting_link_ends_with_the_record_of_its_other_end() -> None:
+    async def body(here: End, there: End) -> None:
+        here.links.close_ended(lambda end: end.inception != there.node)
+        there.links.retire(here.peer)
+        await trio.lowlevel.checkpoint()
+        assert not here.links.peers
+        await trio.sleep(1)
+        assert not there.links.peers
+
+    at_rest(body)

@@ -1,0 +1,33 @@
+"""A sleep ends when it was last told to, and no ring is lost to a later move."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+import trio.testing
+
+from hive.node.runtime.alarm import Alarm
+from hive.wire.clock import SECOND_US
+
+
+@pytest.mark.parametrize(
+    ("moved_to_s", "is_rung", "woke_at_s"),
+    [(5, False, 5), (2, False, 2), (9, False, 9), (-1, False, 0), (9, True, 0)],
+)
+def test_a_sleep_ends_where_it_was_moved_to_or_at_a_ring(
+    moved_to_s: int, is_rung: bool, woke_at_s: int
+) -> None:
+    async def main() -> float:
+        alarm = Alarm()
+        alarm.ring()  # nobody sleeps yet
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(alarm.sleep, 5 * SECOND_US, 0)
+            await trio.testing.wait_all_tasks_blocked()
+            assert alarm.has_sleeper
+            if is_rung:
+                alarm.ring()
+            alarm.move(moved_to_s * SECOND_US, 0)
+        assert not alarm.has_sleeper
+        return trio.current_time()
+
+    assert trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0)) == woke_at_s

@@ -1,0 +1,281 @@
+"""Goal: the driver's loop leaves room for whoever brings a user's command.
+
+Method: a shipped peer under the shipped driver; the clock moves on with each reading, as if every
+event took a millisecond.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import pairwise
+
+import pytest
+import trio
+import trio.testing
+from node_world import run
+
+from cli.bench.fixtures.in_process_peer import InProcessPeer
+from cli.bench.peers import realm_of
+from hive.errors import HiveError
+from hive.node import clocks
+from hive.node.runtime.driver import QUEUE_BYTES_MAX, QUEUE_COUNT_MAX, YIELD_EVERY
+from hive.node.runtime.scheduling import BETWEEN_US, BETWEEN_US_MAX, PAUSE_US_MAX, Scheduler
+from hive.protocol.commands import AdmitRecords
+from hive.protocol.events import Asked, Effect, Event, FrameReceived, Stored
+from hive.protocol.machine import Ticked, Token
+from hive.protocol.peer import Peer
+from hive.protocol.ports import Write
+from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
+from hive.wire.ids import PeerId
+
+FRAMES_COUNT = 2 * YIELD_EVERY
+
+
+class SlowClock:
+    """Each reading is a millisecond after the one before."""
+
+    def __init__(self) -> None:
+        self.now = clocks.read()
+
+    def read(self) -> Now:
+        later = MonotonicUs(self.now.monotonic_us + MILLISECOND_US)
+        self.now = Now(later, self.now.wall_us)
+        return self.now
+
+
+def test_a_command_waits_for_a_bounded_time_of_frames_however_many_wait(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    resident = InProcessPeer(realm_of(1), 0, "peer-0", issues=True)
+    monkeypatch.setattr(clocks, "read", SlowClock().read)
+
+    async def main() -> None:
+        driver = resident.driver
+        async with trio.open_nursery() as nursery:
+            await nursery.start(driver.run)
+            await trio.testing.wait_all_tasks_blocked()
+            for number in range(FRAMES_COUNT):
+                sender = PeerId(number.to_bytes(20, "big"))
+                driver.post(FrameReceived(sender, b"junk"))
+            left = []
+            while len(driver.inbox):
+                left.append(len(driver.inbox))
+                await trio.lowlevel.checkpoint()
+            taken = [before - after for before, after in pairwise(left)]
+            assert max(taken) <= 2
+            nursery.cancel_scope.cancel()
+        resident.carrier.close()
+
+    trio.run(main)
+
+
+def test_a_flood_is_not_read_on_and_whoever_sends_little_does_not_wait_for_it() -> None:
+    resident = InProcessPeer(realm_of(1), 0, "peer-0", issues=True)
+    driver = resident.driver
+    flooder, honest = PeerId(b"f" * 20), PeerId(b"h" * 20)
+    read_on: list[PeerId] = []
+
+    async def read(sender: PeerId) -> None:
+        await driver.has_room(sender)
+        read_on.append(sender)
+
+    async def main() -> None:
+        for _ in range(2 * QUEUE_COUNT_MAX):
+            driver.post(FrameReceived(flooder, b"junk"))
+        driver.post(FrameReceived(honest, b"junk"))
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(read, flooder)
+            nursery.start_soon(read, honest)
+            await trio.testing.wait_all_tasks_blocked()
+            assert not read_on, "what both sent waits"
+            await nursery.start(driver.run)
+            while honest not in read_on:
+                await trio.lowlevel.checkpoint()
+            assert read_on == [honest]
+            assert len(driver.inbox) > QUEUE_COUNT_MAX
+            nursery.cancel_scope.cancel()
+        resident.carrier.close()
+
+    trio.run(main)
+
+
+def test_who_receives_a_datagram_lets_readers_go_on_whose_frames_it_did() -> None:
+    """Else they wait for the loop, which sleeps until something is due."""
+    resident = InProcessPeer(realm_of(1), 0, "peer-0", issues=True)
+    driver, sender = resident.driver, PeerId(b"f" * 20)
+    read_on: list[PeerId] = []
+
+    async def read() -> None:
+        await driver.has_room(sender)
+        read_on.append(sender)
+
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            await nursery.start(driver.run)
+            await trio.testing.wait_all_tasks_blocked()
+            driver.inbox.put(FrameReceived(sender, bytes(QUEUE_BYTES_MAX + 1)))
+            nursery.start_soon(read)
+            await trio.testing.wait_all_tasks_blocked()
+            assert not read_on
+            driver.attend(lambda: None)
+            await trio.testing.wait_all_tasks_blocked()
+            assert read_on == [sender]
+            nursery.cancel_scope.cancel()
+        resident.carrier.close()
+
+    trio.run(main)
+
+
+class HeldClock:
+    """Stands until moved."""
+
+    def __init__(self) -> None:
+        self.now = clocks.read()
+
+    def read(self) -> Now:
+        return self.now
+
+    def move(self, by_us: int) -> None:
+        self.now = Now(MonotonicUs(self.now.monotonic_us + by_us), self.now.wall_us)
+
+
+def test_frames_come_one_by_one_while_somebody_here_waits_and_always_have_a_turn(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    realm = realm_of(1)
+    resident = InProcessPeer(realm, 0, "peer-0", issues=True)
+    driver, clock = resident.driver, HeldClock()
+    monkeypatch.setattr(clocks, "read", clock.read)
+    told: list[Callable[[], None]] = []
+
+    def hold(writes: Sequence[Write], done: Callable[[HiveError | None], None]) -> None:
+        told.append(partial(done, None))
+
+    monkeypatch.setattr(driver.store, "submit", hold)
+
+    async def left_after(moved_us: int) -> int:
+        clock.move(moved_us)
+        driver.post(Ticked())
+        await trio.testing.wait_all_tasks_blocked()
+        return len(driver.inbox)
+
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            await nursery.start(driver.run)
+            nursery.start_soon(driver.ask, AdmitRecords(realm.records[:3]))
+            await trio.testing.wait_all_tasks_blocked()
+            for number in range(FRAMES_COUNT):
+                driver.post(FrameReceived(PeerId(number.to_bytes(20, "big")), b"junk"))
+            assert await left_after(0) == FRAMES_COUNT - 1
+            assert await left_after(0) == FRAMES_COUNT - 1
+            assert await left_after(PAUSE_US_MAX) == FRAMES_COUNT - 2
+            told.pop()()
+            await trio.testing.wait_all_tasks_blocked()
+            assert await left_after(BETWEEN_US_MAX) == 0, "nobody waits any more"
+            nursery.cancel_scope.cancel()
+        resident.carrier.close()
+
+    trio.run(main)
+
+
+class Flawed:
+    """A peer with a defect: some events end in an error that is nobody's."""
+
+    def __init__(self, peer: Peer) -> None:
+        self._peer = peer
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._peer, name)
+
+    def handle(self, event: Event, now: Now) -> Sequence[Effect]:
+        if isinstance(event, FrameReceived | Asked | Stored):
+            raise IndexError("a defect")
+        return self._peer.handle(event, now)
+
+
+def test_a_defect_that_others_can_trigger_ends_their_event_and_not_the_node() -> None:
+    realm = realm_of(1)
+    resident = InProcessPeer(realm, 0, "peer-0", issues=True)
+    driver = resident.driver
+    driver.peer = Flawed(resident.peer)  # type: ignore[assignment]
+
+    async def main() -> None:
+        try:
+            async with trio.open_nursery() as nursery:
+                await nursery.start(driver.run)
+                driver.post(FrameReceived(PeerId(b"p" * 20), b"poison"))
+                with pytest.raises(HiveError, match="IndexError"):
+                    await driver.ask(AdmitRecords(realm.records[:3]))
+                assert driver.metrics.counts["events_failed"] == 2
+                driver.post(Stored(Token(1)))
+                await trio.sleep_forever()
+        finally:
+            resident.carrier.close()
+
+    with pytest.raises(IndexError, match="a defect"):
+        run(main)
+
+
+def test_whoever_waits_until_all_is_durable_waits_for_those_who_left_and_not_for_ever(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    realm = realm_of(1)
+    resident = InProcessPeer(realm, 0, "peer-0", issues=True)
+    driver = resident.driver
+    told: list[Callable[[], None]] = []
+
+    def hold(writes: Sequence[Write], done: Callable[[HiveError | None], None]) -> None:
+        told.append(partial(done, None))
+
+    monkeypatch.setattr(driver.store, "submit", hold)
+
+    async def main() -> None:
+        settled = trio.Event()
+
+        async def settle() -> None:
+            await driver.settled()
+            settled.set()
+
+        async with trio.open_nursery() as nursery:
+            await nursery.start(driver.run)
+            async with trio.open_nursery() as asking:
+                asking.start_soon(driver.ask, AdmitRecords(realm.records[:3]))
+                await trio.testing.wait_all_tasks_blocked()
+                nursery.start_soon(settle)
+                await trio.testing.wait_all_tasks_blocked()
+                asking.cancel_scope.cancel()
+            await trio.testing.wait_all_tasks_blocked()
+            assert not settled.is_set()
+            while told:
+                told.pop()()
+                await trio.testing.wait_all_tasks_blocked()
+            assert settled.is_set()
+            nursery.cancel_scope.cancel()
+        resident.carrier.close()
+
+    trio.run(main)
+
+
+@pytest.mark.parametrize(
+    ("took_us", "kept_us"), [(100, BETWEEN_US), (4_000, 12_000), (10**6, BETWEEN_US_MAX)]
+)
+def test_the_slower_an_answer_the_longer_its_asker_keeps_its_place(
+    took_us: int, kept_us: int
+) -> None:
+    precedence = Scheduler()
+    precedence.begin()
+    precedence.took_frame(2**20, took_us)
+    precedence.end(0, took_us)
+    assert precedence.frames_at_us == took_us + kept_us
+
+
+def test_while_indexes_lag_bulk_waits_longer_and_single_deltas_do_not() -> None:
+    def pause_us(size: int, is_behind: bool) -> int:
+        precedence = Scheduler()
+        precedence.begin()
+        precedence.took_frame(size, 0, is_behind=is_behind)
+        return precedence.frames_at_us
+
+    assert pause_us(5_000, is_behind=True) == 4 * pause_us(5_000, is_behind=False)
+    assert pause_us(900, is_behind=True) == pause_us(900, is_behind=False)

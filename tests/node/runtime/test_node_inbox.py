@@ -1,0 +1,134 @@
+"""A flood waits behind itself: own events go first, and every peer has its turn."""
+
+from __future__ import annotations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from hive.node.runtime.inbox import DATAGRAMS_OF_PEER_MAX, OWN_IN_A_ROW, QUESTION_LIFE_US, Inbox
+from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.discovery.messages import Ping, Pong, encode_message
+from hive.protocol.events import (
+    DISCOVERY,
+    MEMBERSHIP,
+    DatagramOpened,
+    Endpoint,
+    Event,
+    FrameReceived,
+    Greeted,
+    StreamClosed,
+    StreamOpened,
+)
+from hive.protocol.machine import Ticked
+from hive.wire.clock import Now
+from hive.wire.ids import PeerId
+
+FLOODER, HONEST = PeerId(b"f" * 20), PeerId(b"h" * 20)
+
+
+def drained(inbox: Inbox) -> list[Event]:
+    taken = []
+    while (event := inbox.take()) is not None:
+        taken.append(event)
+    return taken
+
+
+def test_an_honest_peers_frame_waits_for_one_frame_of_a_flooder_and_own_events_for_none() -> None:
+    inbox = Inbox()
+    for number in range(4_000):
+        inbox.put(FrameReceived(FLOODER, number.to_bytes(2, "big")))
+    inbox.put(FrameReceived(HONEST, b"honest"))
+    inbox.put(DatagramOpened(HONEST, MEMBERSHIP, b"ping"))
+    inbox.put(Ticked())
+    first = [inbox.take() for _ in range(4)]
+    assert first[0] == Ticked()
+    assert FrameReceived(HONEST, b"honest") in first
+    assert DatagramOpened(HONEST, MEMBERSHIP, b"ping") in first
+
+
+def test_while_the_disk_lags_behind_only_what_streams_brought_waits() -> None:
+    inbox = Inbox()
+    inbox.put(FrameReceived(FLOODER, b"flood"))
+    assert not inbox.has_next(with_streams=False)
+    assert inbox.take(with_streams=False) is None
+    inbox.put(DatagramOpened(HONEST, MEMBERSHIP, b"ping"))
+    inbox.put(Ticked())
+    taken = [inbox.take(with_streams=False) for _ in range(3)]
+    assert taken == [Ticked(), DatagramOpened(HONEST, MEMBERSHIP, b"ping"), None]
+    assert inbox.has_next()
+    assert inbox.take() == FrameReceived(FLOODER, b"flood")
+
+
+def test_own_events_without_end_do_not_starve_peers() -> None:
+    inbox = Inbox()
+    inbox.put(FrameReceived(HONEST, b"honest"))
+    for _ in range(1_000):
+        inbox.put(Ticked())
+    taken = [inbox.take() for _ in range(OWN_IN_A_ROW + 1)]
+    assert FrameReceived(HONEST, b"honest") in taken
+
+
+def test_greetings_of_strangers_are_bounded_and_delay_neither_users_nor_peers() -> None:
+    """Each costs its sender two datagrams, and this node the look at a chain."""
+    inbox = Inbox()
+    answer = Greeted(b"answer", Endpoint("192.0.2.1", 7), (b"record",), is_called=True)
+    inbox.put(answer)
+    for number in range(3 * DATAGRAMS_OF_PEER_MAX):
+        inbox.put(Greeted(number.to_bytes(16, "big"), Endpoint("203.0.113.9", 9), (b"record",)))
+    inbox.put(FrameReceived(HONEST, b"honest"))
+    inbox.put(Ticked())
+    assert len(inbox) == DATAGRAMS_OF_PEER_MAX + 3
+    first = [inbox.take() for _ in range(4)]
+    assert first[:2] == [answer, Ticked()], "whom this node called is not one of them"
+    assert FrameReceived(HONEST, b"honest") in first
+
+
+def test_datagrams_of_one_peer_that_wait_are_bounded_and_the_newest_are_kept() -> None:
+    inbox = Inbox()
+    for number in range(3 * DATAGRAMS_OF_PEER_MAX):
+        inbox.put(DatagramOpened(FLOODER, MEMBERSHIP, number.to_bytes(2, "big")))
+    inbox.put(DatagramOpened(HONEST, MEMBERSHIP, b"ping"))
+    assert len(inbox) == DATAGRAMS_OF_PEER_MAX + 1
+    assert inbox.dropped_count == 2 * DATAGRAMS_OF_PEER_MAX
+    assert DatagramOpened(HONEST, MEMBERSHIP, b"ping") in [inbox.take(), inbox.take()]
+
+
+def test_a_node_that_is_behind_drops_old_questions_and_nothing_else() -> None:
+    now_us = 0
+    inbox = Inbox(lambda: Now(now_us, 0))
+    old, fresh = (DatagramOpened(HONEST, DISCOVERY, encode_message(Ping(n))) for n in (8, 9))
+    answer = DatagramOpened(HONEST, DISCOVERY, encode_message(Pong(8)))
+    probe = DatagramOpened(HONEST, MEMBERSHIP, old.untrusted_payload)
+    for event in (old, answer, old, probe, old):
+        inbox.put(event)
+    now_us = 1
+    inbox.put(fresh)
+    now_us = QUESTION_LIFE_US
+    assert drained(inbox) == [answer, probe, fresh]
+    assert (inbox.dropped_count, len(inbox)) == (3, 0)
+    assert DiscoveryConfig().rto_max_us <= QUESTION_LIFE_US
+
+
+@given(st.lists(st.tuples(st.sampled_from([FLOODER, HONEST]), st.sampled_from("ofc"))))
+def test_what_one_stream_says_stays_in_order_and_nothing_is_lost(
+    said: list[tuple[PeerId, str]],
+) -> None:
+    inbox = Inbox()
+    put: list[Event] = []
+    for number, (peer, what) in enumerate(said):
+        match what:
+            case "o":
+                put.append(StreamOpened(peer))
+            case "c":
+                put.append(StreamClosed(peer))
+            case _:
+                put.append(FrameReceived(peer, number.to_bytes(4, "big")))
+        inbox.put(put[-1])
+    taken = drained(inbox)
+    assert len(inbox) == inbox.bytes_count == 0
+    for peer in (FLOODER, HONEST):
+        assert [e for e in taken if _peer_of(e) == peer] == [e for e in put if _peer_of(e) == peer]
+
+
+def _peer_of(event: Event) -> PeerId:
+    return event.sender if isinstance(event, FrameReceived) else event.peer  # type: ignore[union-attr]

@@ -1,0 +1,419 @@
+"""What follows the store: it saves on its way, and not for longer than its share of the time."""
+
+from __future__ import annotations
+
+import resource
+import shutil
+import threading
+import unicodedata
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+import trio
+import trio.testing
+from node_world import living, run, until
+
+from hive.client.client import connect
+from hive.errors import StoreError
+from hive.memory.delta import Delta
+from hive.memory.log import Held
+from hive.node import clocks
+from hive.node.home import Home, initialise
+from hive.node.runtime import indexer
+from hive.node.runtime.indexer import (
+    FEED_ROWS,
+    FEW_ROWS,
+    FORGOTTEN_ROWS,
+    GRAPHED_ROWS,
+    SAVE_SHARE,
+    Indexer,
+)
+from hive.protocol.ports import DropBody, PutDelta, PutForget, Row, Truncate
+from hive.search.embedders.static import StaticEmbedder
+from hive.search.hnsw import VectorsConfig
+from hive.search.index import Entry, SearchIndex, SearchIndexConfig
+from hive.search.tombstones import TombstoneLog
+from hive.store.memory_store import MemoryStore
+from tests.store.store_deltas import chain_of, pen, put
+
+COUNT = 12 * FEED_ROWS
+
+
+class Watched(SearchIndex):
+    """Notes when it was saved, and for how long."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory, StaticEmbedder())
+        self.saves: list[tuple[int, int]] = []
+
+    def snapshot(self) -> None:
+        began_us = clocks.read().monotonic_us
+        super().snapshot()
+        self.saves.append((began_us, clocks.read().monotonic_us))
+
+
+def test_a_long_tail_is_saved_on_the_way_and_at_most_one_part_in_fifty(
+    tmp_path: Path, monkeypatch: Any
+) -> None:
+    monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", FEED_ROWS - 1)
+    store = MemoryStore()
+    store.apply(put(chain_of(COUNT)))
+    projection = Watched(tmp_path)
+    following = Indexer(store, lambda: projection)
+    trio.run(following.catch_up)
+    assert projection.last_row == COUNT
+    assert projection.saves
+    spans = zip(projection.saves, projection.saves[1:], strict=False)
+    for (began_us, ended_us), (next_us, _) in spans:
+        assert next_us - ended_us >= SAVE_SHARE * (ended_us - began_us) * 0.9
+    following.close()
+    assert SearchIndex(tmp_path, StaticEmbedder()).last_row == COUNT
+
+
+class Counted(SearchIndex):
+    """Notes how many rows it was fed at once."""
+
+    def __init__(self) -> None:
+        super().__init__(None, StaticEmbedder())
+        self.fed: list[int] = []
+
+    def feed(self, entries: Iterable[Entry]) -> int:
+        self.fed.append(super().feed(entries))
+        return self.fed[-1]
+
+
+async def in_background(
+    following: Indexer, is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]
+) -> None:
+    """Lets a projector follow its store until something else was done."""
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(following.run, lambda: is_awaited)
+        await trio.lowlevel.checkpoint()
+        await meanwhile(following)
+        nursery.cancel_scope.cancel()
+
+
+def followed(is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]) -> Counted:
+    """What a projector fed of a long tail in the background, until something else was done."""
+    store, projection = MemoryStore(), Counted()
+    store.apply(put(chain_of(COUNT)))
+    following = Indexer(store, lambda: projection)
+    following.start()
+
+    trio.run(in_background, following, is_awaited, meanwhile)
+    assert projection.last_row == COUNT == sum(projection.fed)
+    return projection
+
+
+@pytest.mark.parametrize("is_awaited", [True, False])
+def test_while_somebody_waits_little_is_fed_at_once_and_the_tail_gets_done(
+    is_awaited: bool, monkeypatch: Any
+) -> None:
+    monkeypatch.setattr(indexer, "GIVE_WAY_S", 0)
+
+    async def until_done(following: Indexer) -> None:
+        while following.projection.last_row < COUNT:
+            await trio.lowlevel.checkpoint()
+
+    most = FEW_ROWS if is_awaited else FEED_ROWS
+    assert max(followed(is_awaited, until_done).fed) == most
+
+
+def test_a_long_tail_is_told_until_it_is_short_again(monkeypatch: Any) -> None:
+    monkeypatch.setattr(indexer, "GIVE_WAY_S", 0)
+    told: list[bool] = []
+
+    async def until_done(following: Indexer) -> None:
+        while following.projection.last_row < COUNT:
+            told.append(following.is_behind)
+            await trio.lowlevel.checkpoint()
+
+    followed(True, until_done)
+    assert any(told)
+    assert not told[-1]
+
+
+class Graphed(SearchIndex):
+    """Makes a graph of whatever comes, and notes by how many rows it grew at once."""
+
+    def __init__(self, directory: Path | None = None) -> None:
+        config = SearchIndexConfig(vectors=VectorsConfig(exact_items_max=0))
+        super().__init__(directory, StaticEmbedder(), config)
+        self.counts: list[int] = []
+        self.is_grown = trio.Event()
+
+    def grow_graphs(self, count_max: int) -> int:
+        self.counts.append(count_max)
+        grown_count = super().grow_graphs(count_max)
+        if not grown_count:
+            trio.from_thread.run_sync(self.is_grown.set)
+        return grown_count
+
+
+@pytest.mark.parametrize("is_awaited", [True, False])
+def test_graphs_grow_in_the_background_and_little_at_once_while_somebody_waits(
+    is_awaited: bool, monkeypatch: Any
+) -> None:
+    """A flood of rows cost whoever wrote meanwhile up to a second, at some 0.5 ms a row."""
+    monkeypatch.setattr(indexer, "GATHER_S", 0)
+    store, projection = MemoryStore(), Graphed()
+    store.apply(put(chain_of(2 * FEW_ROWS)))
+    following = Indexer(store, lambda: projection)
+
+    async def main() -> None:
+        await following.catch_up()
+        assert projection.counts == []
+        await in_background(following, is_awaited, lambda _: projection.is_grown.wait())
+
+    trio.run(main)
+    assert projection.counts == ([FEW_ROWS] * 3 if is_awaited else [GRAPHED_ROWS] * 2)
+
+
+def test_a_crash_takes_little_of_what_graphs_grew(tmp_path: Path, monkeypatch: Any) -> None:
+    """They grow after all rows are fed: no snapshot would come before thousands of others."""
+    monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", FEED_ROWS)
+    monkeypatch.setattr(indexer, "SAVE_SHARE", 0)
+    store, projection = MemoryStore(), Graphed(tmp_path)
+    store.apply(put(chain_of(COUNT)))
+    following = Indexer(store, lambda: projection)
+
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(following.run, lambda: False)
+            await projection.is_grown.wait()
+            nursery.cancel_scope.cancel()
+
+    trio.run(main)
+    again = Graphed(tmp_path)
+    assert again.last_row == COUNT
+    assert SearchIndex.grow_graphs(again, COUNT) <= FEED_ROWS + GRAPHED_ROWS
+
+
+def test_recall_answers_while_the_disk_has_no_room_for_a_snapshot(
+    tmp_path: Path, monkeypatch: Any
+) -> None:
+    """A snapshot needs as much room as the index has, a write next to none."""
+    monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", COUNT // 2)
+    store, failures = MemoryStore(), list[str]()
+    deltas = chain_of(COUNT)
+    store.apply(put(deltas))
+    following = Indexer(store, lambda: SearchIndex(tmp_path, StaticEmbedder()), failures.append)
+    namespaces = (deltas[0].header.namespace,)
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (400_000, limits[1]))
+    try:
+        hits, _ = trio.run(following.search, "1", namespaces, 5, False)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert len(hits) == 5
+    assert len(failures) == 1
+    following.close()
+    assert SearchIndex(tmp_path, StaticEmbedder()).last_row == COUNT
+
+
+def test_how_far_it_followed_is_told_while_it_is_still_being_opened() -> None:
+    """`hive status` asks so on the event loop, where nobody may wait for an index of gigabytes."""
+    may_open = threading.Event()
+    store, projection = MemoryStore(), Counted()
+    store.apply(put(chain_of(3)))
+    following = Indexer(store, lambda: projection if may_open.wait(30) else Counted())
+    opening = threading.Thread(target=trio.run, args=(following.catch_up,))
+    opening.start()
+    assert following.followed_row is None
+    may_open.set()
+    opening.join()
+    assert following.followed_row == 3
+
+
+class Busy(MemoryStore):
+    """Somebody writes whenever a page of rows was read."""
+
+    def __init__(self, coming: list[Delta]) -> None:
+        super().__init__()
+        self._coming = coming
+
+    def rows_after(self, row: Row, count_max: int) -> Sequence[Held]:
+        found = super().rows_after(row, count_max)
+        self.apply(put(self._coming))
+        return found
+
+
+def test_what_is_written_while_the_index_passes_what_was_cut_is_found() -> None:
+    gone, kept = chain_of(3), chain_of(1, pen("bob"))
+    store, projection = Busy(kept), Counted()
+    store.apply([*put(gone), Truncate(gone[0].header.chain, 0)])
+    following = Indexer(store, lambda: projection)
+    trio.run(following.catch_up)
+    trio.run(following.catch_up)
+    assert projection.last_delta == kept[0].id
+
+
+def test_a_start_takes_out_what_the_index_still_holds_and_not_all_that_ever_ended(
+    tmp_path: Path,
+) -> None:
+    """Each command of a home where no node runs is a start."""
+    store, deltas = MemoryStore(), chain_of(9)
+    store.apply(put(deltas))
+    make = partial(SearchIndex, tmp_path, StaticEmbedder())
+
+    def taken_out() -> list[int]:
+        following = Indexer(store, make)
+        trio.run(following.forget_erased)
+        rows = TombstoneLog(tmp_path / "forgotten").rows()
+        trio.run(following.catch_up)
+        following.close()
+        return rows
+
+    assert taken_out() == []
+    store.apply([DropBody(delta.id) for delta in deltas[:6]])
+    assert taken_out() == [1, 2, 3, 4, 5, 6]
+    store.apply([DropBody(deltas[7].id)])
+    assert taken_out() == [8]
+
+
+class Refusing(Counted):
+    """Forgets the first row late, and the third at the second try."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.gates = {1: threading.Event(), 3: threading.Event()}
+        self.forgotten: list[int] = []
+
+    def forget(self, row_ids: Sequence[int]) -> None:
+        if len(row_ids) == 1:
+            gate = self.gates.pop(row_ids[0], None)
+            if gate is not None:
+                gate.wait(30)
+                if row_ids[0] == 3:
+                    raise OSError("the disk is full")
+        self.forgotten += row_ids
+
+
+def test_what_the_index_did_not_forget_is_tried_again_whoever_else_forgets_meanwhile() -> None:
+    projection = Refusing()
+    following = Indexer(MemoryStore(), lambda: projection)
+    late, refused = projection.gates[1], projection.gates[3]
+
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(following.forget, [1])
+            await until(lambda: 1 not in projection.gates, "the first is under way")
+            await following.forget([2])
+            async with trio.open_nursery() as inner:
+                inner.start_soon(fail)
+                await until(lambda: 3 not in projection.gates, "the third is under way")
+                late.set()
+                await until(lambda: projection.forgotten == [1, 2, 1], "the first is done")
+                await trio.testing.wait_all_tasks_blocked()
+                refused.set()
+        await following.forget([])
+
+    async def fail() -> None:
+        with pytest.raises(StoreError):
+            await following.forget([3])
+
+    trio.run(main)
+    assert projection.forgotten == [1, 2, 1, 3]
+
+
+class Forgetful(SearchIndex):
+    """Notes how many rows were taken out at once."""
+
+    def __init__(self) -> None:
+        super().__init__(None, StaticEmbedder())
+        self.counts: list[int] = []
+
+    def forget(self, row_ids: Sequence[int]) -> None:
+        self.counts.append(len(row_ids))
+        super().forget(row_ids)
+
+
+def test_a_search_does_not_wait_until_all_of_a_long_log_is_taken_out() -> None:
+    """Who revokes an agent with 10,000 memories would else stop recall for half a minute."""
+    store, projection = MemoryStore(), Forgetful()
+    store.apply(put(chain_of(COUNT)))
+    following = Indexer(store, lambda: projection)
+    trio.run(following.catch_up)
+    trio.run(following.forget, list(range(1, COUNT)))
+    assert projection.still_found(range(1, COUNT + 1)) == [COUNT]
+    assert max(projection.counts) == FORGOTTEN_ROWS
+
+
+def test_a_search_does_not_wait_for_what_gives_way() -> None:
+    assert max(followed(True, Indexer.catch_up).fed) == FEED_ROWS
+
+
+def test_what_is_forgotten_before_the_disk_has_it_leaves_the_index(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Another node brings a memory and its forget; this one's index follows between the two."""
+    initialise(tmp_path / "one", listen="127.0.0.1:0")
+    shutil.copytree(tmp_path / "one", tmp_path / "two")
+    brought: list[str] = []
+    held: list[Any] = []
+
+    async def write() -> None:
+        async with living(Home(tmp_path / "one"), is_online=False) as node:
+            id = (await node.call("remember", text="the code is 4711"))["id"]
+            brought.append((await node.call("bundle", ids=[id]))["bundle"])
+            (forget,) = (await node.call("forget", ids=[id]))["forgets"]
+            brought.append((await node.call("bundle", ids=[forget["id"]]))["bundle"])
+
+    async def follow() -> None:
+        async with living(Home(tmp_path / "two"), is_online=False) as node:
+            store, following = node.node.store, node.node.projector
+            submit = store.submit
+            monkeypatch.setattr(store, "submit", lambda *batch: held.append(batch))
+            for count, bundle in enumerate(brought, 1):
+                take = partial(node.call, "take_bundle", bundle=bundle)
+                node.node.nursery.start_soon(take)
+                await until(lambda count=count: len(deltas_in(held)) == count, "it waits")  # type: ignore[misc]
+            monkeypatch.undo()
+            for writes, done in held:
+                if forgets(writes):
+                    await until(lambda: store.heads("home"), "the memory is durable")
+                    await following.catch_up()
+                    assert following.projection.search("code", ["home"], 1).hits
+                submit(writes, done)
+            await until(
+                lambda: not following.projection.search("code", ["home"], 1).hits, "it left", 3
+            )
+
+    run(write)
+    run(follow)
+
+
+def deltas_in(held: list[Any]) -> list[object]:
+    return [write for writes, _ in held for write in writes if isinstance(write, PutDelta)]
+
+
+def forgets(writes: Iterable[object]) -> bool:
+    return any(isinstance(write, PutForget) for write in writes)
+
+
+def test_a_question_finds_the_same_however_its_accents_are_written(tmp_path: Path) -> None:
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    with connect(tmp_path / "home") as hive:
+        hive.remember("The café opens at nine")
+        hive.remember("The library opens at ten")
+        forms = [unicodedata.normalize(form, "café") for form in ("NFC", "NFD")]
+        scores = [[hit["score"] for hit in hive.recall(form)["hits"]] for form in forms]
+    assert scores[0] == scores[1]
+
+
+def test_nobody_else_reads_the_words_of_memories_in_a_folder_that_was_there(tmp_path: Path) -> None:
+    """An administrator makes a service's folder first, and others may enter it."""
+    home = Home(tmp_path / "srv")
+    home.path.mkdir()
+    home.path.chmod(0o755)
+    initialise(home.path, listen="127.0.0.1:0")
+    with connect(home.path) as hive:
+        hive.remember("the walrus sleeps")
+        hive.recall("walrus")
+    modes = {
+        path.name: path.stat().st_mode & 0o077 for path in (home.keys, home.store, home.recall)
+    }
+    assert modes == dict.fromkeys(modes, 0)

@@ -1,0 +1,178 @@
+"""What the thief of a key that was rotated away can do to the log of whom it was stolen from."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+from hive.memory.delta import Delta
+from hive.memory.fork import ForkProof, fork_proof
+from hive.protocol.messages import Deltas, Forks, Records
+from hive.trust.envelope import parse_untrusted, sign_record
+from hive.trust.issuing import issue_session
+from hive.trust.records import SealEntry
+from hive.trust.revocation import COMPROMISED, make_revocation
+from hive.trust.rotation import rotate_agent, rotate_node
+from hive.wire.ids import FederationId, Inception
+from hive.wire.schema import Record
+from simulations.world.federation import Federation
+from tests.protocol.ingress.ingress_gate import Pen
+from tests.protocol.peer.peer_federation import EU, found, key
+from tests.protocol.peer.peer_history import (
+    AT_MS,
+    HOUR_MS,
+    PEERS,
+    digest_of,
+    log,
+    observer,
+    pen,
+    tell,
+)
+
+
+def rotated() -> tuple[Federation, list[Record], list[Delta], list[Delta], ForkProof]:
+    """Records, the log of erin's first key and of its second, and a fork by who stole the first."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    erin, writer = acme.agent("erin", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    stolen = pen(federation, erin, writer)
+    former = log(stolen, "e1", "e2")
+    rotation = rotate_agent(
+        acme.issuer,
+        acme.issuer_key,
+        erin,
+        revealed=key("erin-next"),
+        next_digest=key("erin-3").public.digest,
+        seal=[SealEntry(former[1].header.chain, 2, former[1].id)],
+        now_ms=AT_MS,
+    )
+    new = Pen(federation, rotation.record, writer, key("erin-next"), key("acme-1"))
+    later = log(new, "e3", "e4", after=former[1])
+    one, other = (log(stolen, text, after=former[1])[0] for text in ("yes", "no"))
+    signed = (erin, writer, rotation.record, rotation.revocation)
+    records: list[Record] = [Records((each.to_bytes(),)) for each in signed]
+    return federation, records, former, later, fork_proof(one, other)
+
+
+def test_a_fork_by_a_key_that_was_rotated_away_takes_nothing_that_its_successor_wrote() -> None:
+    federation, records, former, later, proof = rotated()
+    told = [Deltas((each.to_bytes(),)) for each in (*former, *later)]
+    accusation = Forks((proof.to_bytes(),))
+    digests = {}
+    for messages in permutations((records[2:], told[:2], told[2:], [accusation])):
+        _, node = observer(federation)
+        tell(_, node, [*records[:2], *(each for some in messages for each in some)])
+        held = [node.store.delta(each.id) is not None for each in (*former, *later)]
+        digests[digest_of(node)] = held
+    assert list(digests.values()) == [[True] * 4]
+
+
+def test_who_writes_anew_what_a_seal_took_is_no_forker_whatever_comes_first() -> None:
+    """A stolen session wrote, its end cut the log, and the agent went on from there."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    session = issue_session(
+        ann, key("ann"), key=key("stand-in").public, not_before_ms=AT_MS - HOUR_MS // 2
+    )
+    own = pen(federation, ann, writer)
+    first = log(own, "a1")
+    stolen = log(own, "a2", "a3", after=first[0], leaf=session.id, author_key=key("stand-in"))
+    anew = log(own, "A2", after=first[0])
+    seal = [SealEntry(first[0].header.chain, 1, first[0].id)]
+    end = make_revocation(
+        federation=FederationId(federation.id),
+        org=Inception(ann.record.org),
+        signer_record=acme.issuer.id,
+        subject=Inception(session.id),
+        generation=0,
+        reason=COMPROMISED,
+        at_ms=AT_MS,
+        seal=seal,
+    )
+    known = [Records((each.to_bytes(),)) for each in (ann, writer, session)]
+    parts: list[list[Record]] = [
+        [Records((sign_record(end, acme.issuer_key).to_bytes(),))],
+        [Deltas((each.to_bytes(),)) for each in stolen],
+        [Deltas((each.to_bytes(),)) for each in anew],
+        [Forks((fork_proof(stolen[0], anew[0]).to_bytes(),))],
+    ]
+    for order in permutations(parts):
+        world, node = observer(federation)
+        tell(world, node, [*known, Deltas((first[0].to_bytes(),))])
+        for some in (*order, *order):
+            tell(world, node, some)
+        held = [node.store.delta(each.id) is not None for each in (*stolen, *anew)]
+        assert held == [False, False, True]
+        again = world.add("bell", "observer", store=node.store, boot=2)
+        for each in (node, again):
+            assert not each.peer.core.quarantine.has_author(Inception(ann.record.inception), 0)
+
+
+def test_an_agent_that_goes_on_at_a_node_with_a_new_key_is_no_forker_to_who_hears_of_it_late() -> (
+    None
+):
+    """The seal of a node took what was written through its former key; its agents kept theirs."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    former = pen(federation, ann, writer)
+    taken = log(former, "a1", "a2", "a3")
+    rotation = rotate_node(
+        acme.issuer,
+        acme.issuer_key,
+        writer,
+        revealed=key("acme-1-next"),
+        next_digest=key("acme-1-third").public.digest,
+        datagram_key=writer.record.datagram_key,
+        seal=[SealEntry(taken[0].header.chain, 1, taken[0].id)],
+        now_ms=AT_MS,
+    )
+    new = Pen(federation, ann, rotation.record, key("ann"), key("acme-1-next"))
+    anew = log(new, "A2", after=taken[0])
+    known = [Records((each.to_bytes(),)) for each in (ann, writer, rotation.record)]
+    parts: list[list[Record]] = [
+        [Records((rotation.revocation.to_bytes(),))],
+        [Deltas((each.to_bytes(),)) for each in taken[1:]],
+        [Deltas((each.to_bytes(),)) for each in anew],
+    ]
+    for order in permutations(parts):
+        world, node = observer(federation)
+        tell(world, node, [*known, Deltas((taken[0].to_bytes(),))])
+        for some in (*order, *order):
+            tell(world, node, some)
+        held = [node.store.delta(each.id) is not None for each in (*taken, *anew)]
+        assert held == [True, False, False, True]
+        assert not node.store.forks()
+
+
+def test_a_later_generation_that_continues_nothing_held_cuts_nothing() -> None:
+    """Else its author could have peers drop and fetch a long log again and again."""
+    federation, records, former, later, _ = rotated()
+    world, node = observer(federation)
+    tell(world, node, [*records[:3], *(Deltas((each.to_bytes(),)) for each in former)])
+    acme = federation.orgs["acme"]
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    signed = parse_untrusted(records[2].envelopes[0])  # type: ignore[attr-defined]
+    new = Pen(federation, signed, writer, key("erin-next"), key("acme-1"))  # type: ignore[arg-type]
+    stray = new.write("stray", after=former[0], admitted_at_ms=AT_MS, previous=later[0].id)
+    tell(world, node, [Deltas((stray.to_bytes(),))])
+    assert [node.store.delta(each.id) is not None for each in former] == [True, True]
+
+
+def test_what_two_peers_brought_before_its_record_takes_the_place_of_what_a_former_key_wrote() -> (
+    None
+):
+    """Both wait together: the first has the log cut, and the second goes on from there."""
+    federation, records, former, *_ = rotated()
+    world, node = observer(federation)
+    known, renewed = records[:2], records[2]
+    tell(world, node, [*known, *(Deltas((each.to_bytes(),)) for each in former)])
+    writer = federation.orgs["acme"].node("acme-1", EU, AT_MS - HOUR_MS)
+    signed = parse_untrusted(renewed.envelopes[0])  # type: ignore[attr-defined]
+    new = Pen(federation, signed, writer, key("erin-next"), key("acme-1"))  # type: ignore[arg-type]
+    anew = log(new, "E2", after=former[0])[0]
+    for peer in PEERS:
+        tell(world, node, [Deltas((anew.to_bytes(),))], peer)
+    tell(world, node, [renewed])
+    assert node.store.delta(anew.id) is not None
+    assert node.store.delta(former[1].id) is None

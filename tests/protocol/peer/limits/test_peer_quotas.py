@@ -1,0 +1,431 @@
+"""Quotas: who takes how much of the store, fair under pressure, kept over a restart."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from hive.memory.log import State
+from hive.memory.run import alone as run_alone
+from hive.protocol.commands import Authored, Declined
+from hive.protocol.config import PeerConfig
+from hive.protocol.events import RefusedNews
+from hive.protocol.limits.quota import QuotaConfig, StorageQuotas, size_of
+from hive.protocol.messages import Deltas, Records
+from hive.protocol.ports import Usage
+from hive.store.memory_store import MemoryStore, MemoryStoreConfig
+from hive.trust.envelope import Signed
+from hive.trust.records import AgentRecord
+from hive.wire.clock import HLC_MAX, Hlc
+from hive.wire.ids import DeltaId, Inception
+from tests.protocol.peer.peer_federation import EU, found
+from tests.protocol.peer.peer_history import (
+    AT_MS,
+    COMMONS,
+    HOUR_MS,
+    PEERS,
+    log,
+    observer,
+    pen,
+    revoked,
+    tell,
+)
+from tests.protocol.peer.peer_world import Node, World
+
+
+def alone(quota: QuotaConfig, bytes_max: int = 1 << 30) -> tuple[World, Node, Signed[AgentRecord]]:
+    """A node of acme, in a federation with bell, that may write."""
+    federation = found("acme", "bell", threshold=1)
+    world = World(federation)
+    agent = federation.orgs["acme"].agent("ann")
+    store = MemoryStore(MemoryStoreConfig(bytes_max=bytes_max))
+    config = PeerConfig(quota=quota)
+    node = world.add("acme", "one", agents=(agent,), is_issuer=True, config=config, store=store)
+    world.run(2)
+    return world, node, agent
+
+
+def written(world: World, node: Node, agent: Signed[AgentRecord], count: int) -> list[str]:
+    """What became of so many memories of 1,000 letters, one after the other."""
+    outcomes = []
+    for number in range(count):
+        request = world.remember(node, agent, f"{number:04}".ljust(1_000, "x"))
+        world.run(2)
+        answer = node.answers[request]
+        is_written = isinstance(answer, Authored)
+        assert is_written or isinstance(answer, Declined)
+        outcomes.append("" if isinstance(answer, Authored) else answer.refusal.reason.code)
+    return outcomes
+
+
+def test_a_namespace_takes_so_many_bytes_of_one_organisation() -> None:
+    world, node, agent = alone(QuotaConfig(namespace_bytes_max=10_000))
+    outcomes = written(world, node, agent, 12)
+    assert outcomes[:5] == [""] * 5
+    assert outcomes[-1] == "over_quota"
+
+
+def test_who_is_beyond_its_share_of_a_filling_store_is_refused_and_others_are_not() -> None:
+    shares = StorageQuotas(QuotaConfig(reserved_permille=250), lambda leaf: None)
+    world, node, agent = alone(QuotaConfig())
+    written(world, node, agent, 1)
+    (head,) = node.store.heads("commons/notes")
+    held = node.store.delta(head.delta)
+    assert held is not None
+    acme, bell = Inception(b"a" * 32), Inception(b"b" * 32)
+    run = run_alone(held.delta)
+    shares.observe(Usage(0, 100_000), 2)
+    while not shares.lack(acme, run):
+        shares.charge(acme, run)
+    assert 75_000 <= shares.totals()[0][1].bytes_count <= 77_000
+    while not shares.lack(bell, run):
+        shares.charge(bell, run)
+    assert shares.totals()[1][1].bytes_count >= shares.guaranteed_bytes - 1_000
+    assert shares.guaranteed_bytes == 6_250, "as much again is for forgets"
+
+
+def test_an_organisation_alone_has_the_whole_store() -> None:
+    shares = StorageQuotas(QuotaConfig(), lambda leaf: None)
+    shares.observe(Usage(90_000, 100_000), 1)
+    assert shares.guaranteed_bytes == 100_000
+
+
+def test_forgetting_gives_room_back_and_needs_none() -> None:
+    world, node, agent = alone(QuotaConfig(namespace_bytes_max=10_000))
+    written(world, node, agent, 12)
+    (head,) = node.store.heads("commons/notes")
+    targets = [held.delta.id for held in node.store.chain_slice(head.chain, 1, 100)]
+    request = world.forget(node, agent, *targets)
+    world.run(2)
+    assert isinstance(node.answers[request], Authored)
+    assert written(world, node, agent, 1) == [""]
+
+
+def test_nobody_fills_a_store_by_forgetting() -> None:
+    world, node, agent = alone(QuotaConfig(namespace_bytes_max=10_000))
+    for number in range(12):
+        world.forget(node, agent, *(DeltaId(bytes([number, n]) * 16) for n in range(8)))
+        world.run(2)
+    ((_, count),) = node.peer.core.shares.totals()
+    assert 5_000 < count.bytes_count == count.forget_bytes <= 10_000
+    assert len(node.store.summaries("commons/notes", Hlc(0), Hlc(HLC_MAX), 99)) < 12
+    assert written(world, node, agent, 1) == [""], "what is for memories is still there"
+
+
+def test_counts_after_a_restart_are_those_before() -> None:
+    world, node, agent = alone(QuotaConfig(snapshot_every_count=4))
+    written(world, node, agent, 10)
+    shares = node.peer.core.shares
+    before = [(org, vars_of(count)) for org, count in shares.totals()]
+    assert node.store.meta("shares") is not None
+    again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+    again.recover(node.store)
+    assert [(org, vars_of(count)) for org, count in again.totals()] == before
+    afresh = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+    node.store._meta.clear()
+    afresh.recover(node.store)
+    assert [(org, vars_of(count)) for org, count in afresh.totals()] == before
+
+
+def test_room_that_was_given_back_before_a_restart_stays_given_back() -> None:
+    """What is forgotten lies before the row up to which the kept counts go."""
+    world, node, agent = alone(QuotaConfig(snapshot_every_count=10))
+    written(world, node, agent, 10)
+    (head,) = node.store.heads("commons/notes")
+    for targets in (
+        node.store.chain_slice(head.chain, 1, 3),
+        node.store.chain_slice(head.chain, 4, 3),
+    ):
+        world.forget(node, agent, *(held.delta.id for held in targets))
+        world.run(3)
+        again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+        again.recover(node.store)
+        before = [(org, vars_of(count)) for org, count in node.peer.core.shares.totals()]
+        assert [(org, vars_of(count)) for org, count in again.totals()] == before
+
+
+def test_a_body_that_came_late_and_a_log_that_was_cut_are_counted_once_after_a_restart() -> None:
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    deltas = log(pen(federation, agent, writer), *(f"{n:04}".ljust(8_000, "x") for n in range(9)))
+    config = PeerConfig(quota=QuotaConfig(snapshot_every_count=9))
+    world, node = observer(federation, config=config)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
+    tell(world, node, [Deltas((replace(delta, body=b"").to_bytes(),)) for delta in deltas])
+    world.run(3)
+    assert node.store.meta("shares") is not None
+    for message in (Deltas((deltas[0].to_bytes(),)), Records((revoked(acme, agent).to_bytes(),))):
+        tell(world, node, [message])
+        again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+        again.recover(node.store)
+        assert again.totals() == node.peer.core.shares.totals()
+    assert node.peer.core.shares.totals()[0][1].bytes_count == 0
+
+
+def test_namespaces_of_which_nothing_is_left_take_no_place() -> None:
+    """Else a stolen key that is ended keeps its organisation from beginning any other for ever."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    ann, eve = (acme.agent(name, not_before_ms=AT_MS - HOUR_MS) for name in ("ann", "eve"))
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    thief, author = pen(federation, eve, writer), pen(federation, ann, writer)
+    config = PeerConfig(quota=QuotaConfig(org_namespaces_max=3))
+    world, node = observer(federation, config=config)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (ann, eve, writer)])
+    names = [f"acme/n{number}" for number in range(3)]
+    junk = [thief.write("junk", namespace=name, admitted_at_ms=AT_MS) for name in names]
+    tell(world, node, [Deltas((delta.to_bytes(),)) for delta in junk])
+    assert node.store.namespaces() == tuple(names)
+    tell(world, node, [Records((revoked(acme, eve).to_bytes(),))])
+    good = author.write("good", namespace="acme/notes", admitted_at_ms=AT_MS)
+    tell(world, node, [Deltas((good.to_bytes(),))])
+    assert node.store.namespaces() == ("acme/notes",)
+
+
+def test_writes_that_the_disk_refuses_are_counted_anew_once_and_not_each_time(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A full store refuses all that peers bring, and would do nothing else but count."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    first, *others = log(pen(federation, agent, writer), *(f"{n:04}" for n in range(40)))
+    world, node = observer(federation)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
+    tell(world, node, [Deltas((first.to_bytes(),))])
+    count, shares = list[int](), node.peer.core.shares
+    recover = shares.recover
+    monkeypatch.setattr(
+        StorageQuotas, "recover", lambda self, reader: (count.append(1), recover(reader))
+    )
+    node.store_fails = True
+    for _ in range(10):
+        tell(world, node, [Deltas((delta.to_bytes(),)) for delta in others])
+    node.store_fails = False
+    world.run(3)
+    assert len(count) == 1
+    assert shares.totals()[0][1].bytes_count == size_of(first)
+
+
+@pytest.mark.parametrize("order", ["at once", "forget first", "target first"])
+def test_what_is_forgotten_takes_no_room_in_whatever_order_it_comes(order: str) -> None:
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    ann, bob = (acme.agent(name, not_before_ms=AT_MS - HOUR_MS) for name in ("ann", "bob"))
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    (target,) = log(pen(federation, ann, writer), "x" * 8_000)
+    forget = pen(federation, bob, writer).forget(target.id, admitted_at_ms=AT_MS)
+    world, node = observer(federation)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (ann, bob, writer)])
+    both = (forget, target) if order == "forget first" else (target, forget)
+    messages = [Deltas((delta.to_bytes(),)) for delta in both]
+    if order == "at once":
+        messages = [Deltas(tuple(delta.to_bytes() for delta in both))]
+    tell(world, node, messages)
+    held = node.store.delta(target.id)
+    assert held is not None
+    assert held.state is State.FORGOTTEN
+    ((_, count),) = node.peer.core.shares.totals()
+    assert count.bytes_count == size_of(forget) + size_of(replace(target, body=b""))
+
+
+def vars_of(count: object) -> tuple[int, ...]:
+    return tuple(
+        getattr(count, name) for name in ("bytes_count", "forget_bytes", "logs", "entities")
+    )
+
+
+def test_what_a_peer_brings_is_bounded_by_the_quota_too_and_the_peer_is_not_blamed() -> None:
+    federation = found("acme", "bell", threshold=1)
+    world = World(federation)
+    agent = federation.orgs["acme"].agent("ann")
+    writer = world.add("acme", "one", agents=(agent,), is_issuer=True)
+    small = PeerConfig(quota=QuotaConfig(namespace_bytes_max=10_000))
+    reader = world.add("bell", "two", config=small)
+    world.join_all(writer, reader)
+    world.run(5)
+    written(world, writer, agent, 12)
+    world.run(5)
+    assert len(writer.store.summaries("commons/notes", 0, 2**63, 100)) == 12  # type: ignore[arg-type]
+    held = reader.store.summaries("commons/notes", 0, 2**63, 100)  # type: ignore[arg-type]
+    assert 4 <= len(held) < 12
+    assert reader.peer.core.budgets.health(writer.peer.core.own.peer) == 1_000
+
+
+def test_who_passes_on_a_node_beyond_its_orgs_quota_is_not_blamed_for_it() -> None:
+    federation = found("acme", "bell", "corp", threshold=1, node_quota=1)
+    world = World(federation)
+    acme, corp = world.add("acme", "acme-1"), world.add("corp", "corp-1", is_issuer=True)
+    agent = federation.orgs["bell"].agent("bell-agent")
+    known, unknown = world.add("bell", "bell-1"), world.add("bell", "bell-2", agents=(agent,))
+    world.partition((known,), (corp, unknown))
+    world.partition((unknown,), (acme,))
+    world.join_all(acme, corp, known)
+    world.join_all(corp, unknown)
+    world.run(10)
+    for number in range(40):
+        world.remember(unknown, agent, f"note {number}")
+        world.run(0.1)
+    told = {each.refusal.reason.code: None for each in acme.news if isinstance(each, RefusedNews)}
+    assert list(told) == ["chain_unknown"]
+    assert acme.peer.core.budgets.health(corp.peer.core.own.peer) == 1_000
+
+
+def test_bodies_that_come_behind_their_headers_are_bounded_by_the_quota_too() -> None:
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    deltas = log(pen(federation, agent, writer), *(f"{n:04}".ljust(8_000, "x") for n in range(12)))
+    small = PeerConfig(quota=QuotaConfig(namespace_bytes_max=30_000))
+    world, node = observer(federation, config=small)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
+    tell(world, node, [Deltas((replace(delta, body=b"").to_bytes(),)) for delta in deltas])
+    assert len(node.store.missing_bodies(99)) == 12, "headers are small"
+    tell(world, node, [Deltas((delta.to_bytes(),)) for delta in deltas])
+    held = [node.store.delta(delta.id) for delta in deltas]
+    assert 8_000 <= sum(len(each.delta.body) for each in held if each) <= 30_000
+    refused = [each.refusal.reason.code for each in node.news if isinstance(each, RefusedNews)]
+    assert "over_quota" in refused
+    assert node.peer.core.budgets.health(PEERS[0]) == 1_000
+
+
+def test_voids_that_become_live_are_bounded_by_the_quota_too() -> None:
+    """Else a node of the organisation signs two receipts, of which the first makes a void."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    ann, last, voids, deltas = pen(federation, agent, writer), None, [], []
+    for number in range(12):
+        text = f"{number:04}".ljust(8_000, "x")
+        void = ann.write(text, after=last, admitted_at_ms=AT_MS, receipt_changes={"epochs": (1, 2)})
+        last = ann.write(text, after=last, admitted_at_ms=AT_MS)
+        voids.append(replace(void, body=b""))
+        deltas.append(last)
+    config = PeerConfig(quota=QuotaConfig(namespace_bytes_max=30_000, snapshot_every_count=12))
+    world, node = observer(federation, config=config)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
+    tell(world, node, [Deltas((delta.to_bytes(),)) for delta in voids])
+    world.run(2)
+    tell(world, node, [Deltas((delta.to_bytes(),)) for delta in deltas])
+    held = [each for delta in deltas if (each := node.store.delta(delta.id))]
+    assert len(held) == 12
+    assert 8_000 <= sum(len(each.delta.body) for each in held) <= 30_000
+    ((_, count),) = node.peer.core.shares.totals()
+    assert count.bytes_count == sum(size_of(each.delta) for each in held)
+    again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+    again.recover(node.store)
+    assert again.totals() == node.peer.core.shares.totals()
+
+
+def test_a_body_that_is_brought_many_times_at_once_is_counted_once() -> None:
+    """Else any peer could use up the quota of an author's organisation."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    (delta,) = log(pen(federation, agent, writer), "x" * 8_000)
+    world, node = observer(federation)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
+    tell(world, node, [Deltas((replace(delta, body=b"").to_bytes(),))])
+    tell(world, node, [Deltas((delta.to_bytes(),) * 50)])
+    held = node.store.delta(delta.id)
+    assert held is not None
+    assert held.delta.body == delta.body
+    ((_, count),) = node.peer.core.shares.totals()
+    assert count.bytes_count == size_of(delta)
+
+
+def test_a_memory_that_is_forgotten_many_times_at_once_gives_its_room_back_once() -> None:
+    """Else an organisation would forget one memory to write a thousand beyond its quota."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    ann = pen(federation, agent, writer)
+    deltas = log(ann, *(f"{n:04}".ljust(8_000, "x") for n in range(5)))
+    forgets = [ann.forget(*[deltas[0].id] * 9, after=deltas[-1], admitted_at_ms=AT_MS)]
+    forgets.append(ann.forget(deltas[0].id, after=forgets[0], admitted_at_ms=AT_MS))
+    world, node = observer(federation)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
+    tell(world, node, [Deltas(tuple(delta.to_bytes() for delta in deltas))])
+    tell(world, node, [Deltas(tuple(delta.to_bytes() for delta in forgets))])
+    ((_, count),) = node.peer.core.shares.totals()
+    assert count.bytes_count == sum(map(size_of, (*deltas, *forgets))) - len(deltas[0].body)
+
+
+def test_a_log_that_is_cut_twice_at_once_gives_its_room_back_once() -> None:
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    ann, eve = (acme.agent(name, not_before_ms=AT_MS - HOUR_MS) for name in ("ann", "eve"))
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    kept, cut = (
+        log(pen(federation, agent, writer), *(f"{n:04}".ljust(8_000, "x") for n in range(3)))
+        for agent in (ann, eve)
+    )
+    world, node = observer(federation)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (ann, eve, writer)])
+    tell(world, node, [Deltas(tuple(delta.to_bytes() for delta in (*kept, *cut)))])
+    ends = (revoked(acme, eve).to_bytes(), revoked(acme, eve, cut[0]).to_bytes())
+    tell(world, node, [Records(ends)])
+    assert node.store.delta(cut[0].id) is None
+    ((_, count),) = node.peer.core.shares.totals()
+    assert (count.bytes_count, count.logs) == (sum(map(size_of, kept)), 1)
+
+
+def test_what_is_cut_on_its_way_to_the_disk_gives_its_room_back() -> None:
+    """A log and its fork in one frame: the disk had nothing yet that could be counted back."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    agent = acme.agent("eve", not_before_ms=AT_MS - HOUR_MS)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    eve = pen(federation, agent, writer)
+    deltas = log(eve, *(f"{n:04}".ljust(8_000, "x") for n in range(5)))
+    rival = log(eve, "another third", after=deltas[1])
+    world, node = observer(federation)
+    tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
+    tell(world, node, [Deltas(tuple(delta.to_bytes() for delta in (*deltas, *rival)))])
+    world.run(3)
+    ((_, count),) = node.peer.core.shares.totals()
+    assert count.bytes_count == sum(map(size_of, deltas[:2]))
+
+
+@pytest.mark.parametrize("is_one_frame", [False, True])
+def test_a_namespace_takes_so_many_logs_of_one_organisation(is_one_frame: bool) -> None:
+    """The logs it has go on, and other namespaces and organisations count apart."""
+    federation = found("acme", "bell", threshold=1)
+    config = PeerConfig(quota=QuotaConfig(namespace_logs_max=2))
+    world, node = observer(federation, config=config)
+    pens = []
+    for org, name in (("acme", "ann"), ("acme", "bob"), ("acme", "eve"), ("bell", "joe")):
+        agent = federation.orgs[org].agent(name, not_before_ms=AT_MS - HOUR_MS)
+        writer = federation.orgs[org].node(f"{org}-1", EU, AT_MS - HOUR_MS)
+        tell(world, node, [Records((agent.to_bytes(), writer.to_bytes()))])
+        pens.append(pen(federation, agent, writer))
+    deltas = [log(each, "first", namespace=COMMONS)[0] for each in pens]
+    deltas += log(pens[0], "second", after=deltas[0], namespace=COMMONS) + log(pens[2], "elsewhere")
+    sent = tuple(delta.to_bytes() for delta in deltas)
+    tell(world, node, [Deltas(sent)] if is_one_frame else [Deltas((each,)) for each in sent])
+    assert [delta for delta in deltas if node.store.delta(delta.id) is None] == [deltas[2]]
+    (refusal,) = (each.refusal for each in node.news if isinstance(each, RefusedNews))
+    assert (refusal.reason.code, refusal.detail) == ("over_quota", f"2 logs in {COMMONS}")
+    assert node.peer.core.budgets.health(PEERS[0]) == 1_000
+
+
+def test_own_agents_that_begin_at_once_get_no_more_logs_than_the_quota() -> None:
+    world = World(found("acme", "bell", threshold=1))
+    agents = [world.federation.orgs["acme"].agent(name) for name in ("ann", "bob", "eve")]
+    config = PeerConfig(quota=QuotaConfig(namespace_logs_max=2))
+    node = world.add("acme", "one", agents=agents, is_issuer=True, config=config)
+    world.run(2)
+    for agent in agents:
+        world.remember(node, agent, "first")
+    world.run(2)
+    (declined,) = (each for each in node.answers.values() if isinstance(each, Declined))
+    assert declined.refusal.detail == f"2 logs in {COMMONS}"
+    assert len(node.store.heads(COMMONS)) == 2

@@ -1,0 +1,137 @@
+"""Records of other organisations are stored with what rests on them, and not before."""
+
+from __future__ import annotations
+
+import pytest
+
+from hive.memory.fork import fork_proof
+from hive.memory.run import alone as run_alone
+from hive.protocol.messages import Deltas, Forks, Records
+from hive.protocol.persistence.record_retention import RecordRetention
+from hive.protocol.ports import Usage
+from hive.trust.issuing import issue_session
+from hive.trust.rotation import rotate_agent
+from hive.wire.ids import Inception, RecordId
+from simulations.world.federation import Federation
+from tests.protocol.ingress.ingress_gate import Pen
+from tests.protocol.peer.peer_federation import EU, found, key
+from tests.protocol.peer.peer_history import (
+    AT_MS,
+    HOUR_MS,
+    LATER_MS,
+    log,
+    observer,
+    pen,
+    tell,
+)
+from tests.protocol.peer.peer_world import Node, World
+
+
+def restarted(federation: Federation, node: Node) -> Node:
+    """Another process on the same store."""
+    world = World(federation)
+    world.now_us = LATER_MS * 1_000
+    again = world.add("bell", "observer", store=node.store)
+    world.run(0.001)
+    return again
+
+
+def knows(node: Node, *records: RecordId) -> list[bool]:
+    """Which of these records the trust state holds."""
+    return [node.peer.core.trust.signed(record) is not None for record in records]
+
+
+@pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
+def test_whoever_signs_records_without_end_fills_no_store(
+    is_twin: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each is valid and small, and no quota counts what is no delta."""
+    if is_twin:
+        monkeypatch.setattr(RecordRetention, "_is_kept_at_once", lambda self, signed: True)
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    world, node = observer(federation)
+    before = len(list(node.store.records()))
+    agents = [acme.agent(f"agent-{number}", AT_MS - HOUR_MS) for number in range(50)]
+    tell(world, node, [Records((agent.to_bytes(),)) for agent in agents])
+    assert all(knows(node, *(agent.id for agent in agents)))
+    assert len(list(node.store.records())) == before + (50 if is_twin else 0)
+
+
+def test_a_delta_brings_all_that_it_rests_on_and_a_restart_knows_it() -> None:
+    """A session of the second generation of an agent: its signers, and the key before."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    erin, writer = acme.agent("erin", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    rotation = rotate_agent(
+        acme.issuer,
+        acme.issuer_key,
+        erin,
+        revealed=key("erin-next"),
+        next_digest=key("erin-3").public.digest,
+        seal=[],
+        now_ms=AT_MS,
+    )
+    session = issue_session(
+        rotation.record, key("erin-next"), key=key("stand-in").public, not_before_ms=AT_MS
+    )
+    new = Pen(federation, rotation.record, writer, key("erin-next"), key("acme-1"))
+    said = log(new, "e1", at_ms=AT_MS + 1, leaf=session.id, author_key=key("stand-in"))
+    used = (erin, writer, rotation.record, session)
+    unused = acme.agent("unused", AT_MS - HOUR_MS)
+    world, node = observer(federation)
+    told = [Records((each.to_bytes(),)) for each in (*used, unused, rotation.revocation)]
+    tell(world, node, [*told, *(Deltas((each.to_bytes(),)) for each in said)])
+    assert node.store.delta(said[0].id) is not None
+    again = restarted(federation, node)
+    assert knows(again, *(each.id for each in used), unused.id) == [True] * 4 + [False]
+
+
+def test_a_fork_proof_brings_the_record_that_it_names() -> None:
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    one, other = (log(pen(federation, ann, writer), text)[0] for text in ("yes", "no"))
+    world, node = observer(federation)
+    accusation = Forks((fork_proof(one, other).to_bytes(),))
+    tell(world, node, [Records((ann.to_bytes(),)), accusation])
+    assert len(list(node.store.forks())) == 1
+    assert knows(restarted(federation, node), ann.id) == [True]
+
+
+def test_records_count_for_whoever_signed_them_also_after_a_restart() -> None:
+    """Else a new one with each delta takes many times what the quota counts."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    writer, org = acme.node("acme-1", EU, AT_MS - HOUR_MS), Inception(acme.record.record.inception)
+    world, node = observer(federation)
+    for number in range(20):
+        agent = acme.agent(f"agent-{number}", AT_MS - HOUR_MS)
+        (said,) = log(pen(federation, agent, writer), "x")
+        records = [Records((each.to_bytes(),)) for each in (agent, writer)]
+        tell(world, node, [*records, Deltas((said.to_bytes(),))])
+    for each in (node, restarted(federation, node)):
+        shares = each.peer.core.shares
+        share = dict(shares.totals())[org].bytes_count + 5_000
+        store = 16 * share  # a quarter of it, for two organisations, and as much again for forgets
+        shares.observe(Usage(store, store + 1), 2)
+        assert shares.guaranteed_bytes == share
+        assert "the share of" in shares.lack(org, run_alone(said))
+
+
+def test_a_record_that_the_disk_refused_is_stored_with_the_next_delta_that_rests_on_it() -> None:
+    """Who is killed right after that would hold a delta whose author nobody knows any more."""
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    (said,) = log(pen(federation, ann, writer), "said twice")
+    world, node = observer(federation)
+    tell(world, node, [Records((each.to_bytes(),)) for each in (ann, writer)])
+    node.store_fails = True
+    for _ in range(20):
+        tell(world, node, [Deltas((said.to_bytes(),))])
+    assert not node.peer.stores._owed, "who is refused brings them again, however long it takes"
+    node.store_fails = False
+    tell(world, node, [Deltas((said.to_bytes(),))])
+    assert node.store.delta(said.id) is not None
+    assert knows(restarted(federation, node), ann.id, writer.id) == [True, True]
