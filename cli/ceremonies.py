@@ -61,7 +61,8 @@ def make_card_file(
     keyring = (opened if is_keyring(directory) else make)(session, directory)
     if set(keyring.names()) - set(KEY_NAMES):
         raise StateError(
-            f"{directory} holds the keys of a node", hint="give the founder a folder of its own"
+            f"{directory} contains a node's keys",
+            hint="use a separate directory for the founder's keys",
         )
     make_keys(keyring, clocks.entropy)
     card = make_card(keyring, keepers=others, **wanted)
@@ -113,7 +114,7 @@ def sign_file(
     evidence = _parsed(proposal, lambda content: read_evidence(content, present_ms()))
     session.say(outline(_proposal_shown(records, evidence)))
     if not is_agreed and sys.stdin.isatty():
-        click.confirm("Sign all of this?", abort=True, err=True)
+        click.confirm("Sign this proposal?", abort=True, err=True)
     write_made(session, output, sign_ceremony(untrusted, keyring), {"signed": str(proposal)})
 
 
@@ -137,12 +138,14 @@ def _require_own(session: Session, directory: Path, records: Sequence[Proposable
             )
             if is_keeper and not is_changed:
                 session.say(
-                    f"Note: of {len(proposed.keys)} keys of {proposed.name} yours is one, and "
-                    f"{proposed.threshold} decide. Where you know of no other, do not sign."
+                    f"Note: your key is one of {len(proposed.keys)} keys for {proposed.name}, "
+                    f"with a threshold of {proposed.threshold}. Do not sign unless you expect the "
+                    "other keys."
                 )
         if is_changed:
             raise StateError(
-                "the proposal changes what your own card says", hint="do not sign; ask who made it"
+                "the proposal does not match your card",
+                hint="do not sign; contact the proposal's author",
             )
 
 
@@ -169,8 +172,8 @@ def _require_succession(
             following = keyring.stage(ROOT_KEY, clocks.entropy(SEED_BYTES))
         if entry.key not in (present, upcoming) or following.digest not in first.next_digests:
             raise StateError(
-                "the proposal names another root key of yours, or another that follows it",
-                hint="do not sign; ask who made it",
+                "the proposal lists a different root key or successor key for you",
+                hint="do not sign; contact the proposal's author",
             )
 
 
@@ -210,7 +213,8 @@ def combine_files(
     founded = read_founded(federation) if federation else None
     if founded is None and not isinstance(_parsed(proposal, read_ceremony)[0], _UNDER_NOTHING):
         raise ConfigError(
-            "this proposal rests on a federation that exists", hint="name its file: --federation"
+            "this proposal is for an existing federation",
+            hint="pass the federation file with --federation",
         )
     names = ", ".join(f"{n}: {path}" for n, path in enumerate(signatures, 1))
     try:
@@ -244,8 +248,8 @@ def show_file(session: Session, path: Path) -> None:
             session.emit(data, outline(data))
             return
     raise MalformedFrame(
-        f"{path} is no card, proposal, federation's or revocation's file",
-        hint="is it the right file?",
+        f"{path} is not a card, proposal, federation file or revocation file",
+        hint="check that this is the right file",
     )
 
 
@@ -258,7 +262,7 @@ def write_made(session: Session, output: Path, content: bytes, data: dict[str, A
     data = {"file": str(output), **data}
     session.emit(data, str(output))
     if not is_new:
-        session.say("It was there already, unchanged.")
+        session.say("The file already exists and is unchanged.")
 
 
 def _content(path: Path) -> bytes:

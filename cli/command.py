@@ -33,7 +33,7 @@ class HiveCommand(click.Command):
         try:
             return super().parse_args(ctx, args)
         except click.NoSuchOption as error:
-            told = f"{error.message} What begins with a dash and is none goes behind `--`."
+            told = f"{error.message} Put `--` before an argument that starts with a dash."
             raise click.NoSuchOption(error.option_name, told, error.possibilities, ctx) from None
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -43,9 +43,9 @@ class HiveCommand(click.Command):
         except HiveError as error:
             raise Failure(error) from None
         except PermissionError as error:
-            hint = "run hive as the user to whom it belongs"
+            hint = "run hive as the user who owns it"
             what = error.filename or "the node's socket"
-            denied = StoreError(f"{what} may not be opened by this user", hint=hint)
+            denied = StoreError(f"permission denied: {what}", hint=hint)
             raise Failure(denied) from None
         except BrokenPipeError:
             raise  # whoever read stdout has gone: click ends quietly
@@ -56,7 +56,7 @@ class HiveCommand(click.Command):
 def _disk_failed(error: OSError) -> StoreError:
     """What the system refused outside the store: a full disk, a folder in the way of a file."""
     what = f"{error.filename}: " if error.filename else ""
-    hint = "free space on the disk if it is full; else check this path and its file system"
+    hint = "free space on the disk if it is full; otherwise check this path and its file system"
     return StoreError(f"{what}{error.strerror or error}", hint=hint)
 
 
@@ -69,7 +69,7 @@ def command(
         def run(is_json: bool, passphrase_fd: int | None, home: Path | None = None, **given: Any):  # type: ignore[no-untyped-def]
             is_taken = str(given.get("output")) == "-"
             if is_taken and is_json:
-                raise click.UsageError("--json and `--output -` both want stdout")
+                raise click.UsageError("--json and `--output -` cannot both write to stdout")
             home = home or default_home()
             if has_home:
                 _require_text(home)
@@ -113,8 +113,8 @@ def _require_text(home: Path) -> None:
     try:
         str(home).encode("utf-8")
     except UnicodeEncodeError:
-        hint = "rename the folder, or name another with --home"
-        raise ConfigError(f"the name of the home {home} is not UTF-8", hint=hint) from None
+        hint = "rename the directory, or choose another with --home"
+        raise ConfigError(f"the home path {home} is not UTF-8", hint=hint) from None
 
 
 def _shared(has_home: bool) -> list[Callable[[F], F]]:
@@ -123,7 +123,7 @@ def _shared(has_home: bool) -> list[Callable[[F], F]]:
             "--passphrase-fd",
             type=click.IntRange(min=0),
             metavar="FD",
-            help="Read the passphrase from this open descriptor.",
+            help="Read the passphrase from this file descriptor.",
         ),
         click.option("--json", "is_json", is_flag=True, help="Print one JSON document to stdout."),
     ]
@@ -133,7 +133,7 @@ def _shared(has_home: bool) -> list[Callable[[F], F]]:
                 "--home",
                 type=NamedPath(path_type=Path, file_okay=False),
                 metavar="DIR",
-                help="The node's folder.  [default: $HIVE_HOME or ~/.hive]",
+                help="The node's home directory.  [default: $HIVE_HOME or ~/.hive]",
             )
         )
     return options

@@ -79,5 +79,5 @@ def _failure(code: int, log: Path, began: int) -> Failure:
         lines = file.read().decode("utf-8", "replace").splitlines()
     errors = [line.removeprefix("error: ") for line in lines if line.startswith("error: ")]
     hints = [line.removeprefix("hint: ") for line in lines if line.startswith("hint: ")]
-    why = errors[-1] if errors else f"it ended with code {code}"
+    why = errors[-1] if errors else f"it exited with code {code}"
     return _not_started(why, hints[-1] if hints else f"see {log}", code if code > 0 else FAILED)

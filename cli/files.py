@@ -25,8 +25,8 @@ def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
             if path.read_bytes() == content:
                 return False
             raise StateError(
-                f"{path} exists and says something else",
-                hint="name another file, or move it away; nothing is overwritten",
+                f"{path} already exists with different content",
+                hint="choose another file or move this one; existing files are never overwritten",
             )
         partial.unlink(missing_ok=True)
         descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
@@ -36,11 +36,14 @@ def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
             os.fsync(descriptor)
         _name(partial, path)
     except FileExistsError:
-        raise StateError(f"{path} was made by another meanwhile", hint="look at it") from None
+        raise StateError(
+            f"{path} was just created by another process", hint="check the file before trying again"
+        ) from None
     except OSError as error:
         raise StoreError(
             f"{path} cannot be written: {error.strerror}",
-            hint="free space on the disk if it is full; else check the folder and its rights",
+            hint="free space on the disk if it is full; otherwise check the directory and its "
+            "permissions",
         ) from None
     finally:
         with suppress(OSError):  # else what did not fit keeps the disk full

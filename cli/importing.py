@@ -81,7 +81,8 @@ def _within(folder: Path) -> Iterator[Path]:
 
 def _unreadable(error: OSError) -> NoReturn:
     raise ConfigError(
-        f"{error.filename} cannot be read: {error.strerror}", hint="check its name and rights"
+        f"{error.filename} cannot be read: {error.strerror}",
+        hint="check the path and its permissions",
     ) from None
 
 
@@ -99,7 +100,7 @@ def items_of_all(files: Mapping[Path, str]) -> list[Item]:
             faults.append(fault)
     if len(faults) > 1:
         told = [str(fault) for fault in faults[:FAULTS_SHOWN]]
-        told += [f"and {len(faults) - len(told):,} files more"] * (len(faults) > len(told))
+        told += [f"and {len(faults) - len(told):,} more files"] * (len(faults) > len(told))
         hints = dict.fromkeys(fault.hint for fault in faults)
         raise ConfigError("\n".join(told), hint="\n".join(hints))
     if faults:
@@ -129,14 +130,14 @@ def _read(path: Path) -> str:
         content = path.read_bytes()
     except OSError as error:
         raise ConfigError(
-            f"{path} cannot be read: {error.strerror}", hint="check its name and rights"
+            f"{path} cannot be read: {error.strerror}", hint="check the path and its permissions"
         ) from None
     try:
         return content.decode("utf-8-sig")
     except UnicodeDecodeError as error:
         number = content.count(b"\n", 0, error.start) + 1
         raise ConfigError(
-            f"{path}:{number} is not UTF-8", hint="convert the file, or leave it out"
+            f"{path}:{number} is not UTF-8", hint="convert the file to UTF-8, or exclude it"
         ) from None
 
 
@@ -241,7 +242,9 @@ def _parsed(line: str, place: str) -> dict[str, Any]:
     return found
 
 
-_LINE_HINT: Final = 'each line is an object such as {"text": "…", "source": "…", "tags": ["…"]}'
+_LINE_HINT: Final = (
+    'each line must be an object such as {"text": "…", "source": "…", "tags": ["…"]}'
+)
 
 
 def _of_object(found: dict[str, Any], place: str) -> Item:
@@ -249,7 +252,7 @@ def _of_object(found: dict[str, Any], place: str) -> Item:
     source, tags = said.get("source", place), said.get("tags", [])
     is_list = isinstance(tags, list) and all(isinstance(tag, str) for tag in tags)
     if not isinstance(source, str) or not is_list:
-        raise ConfigError(f"{place}: `source` or `tags` is of a wrong type", hint=_LINE_HINT)
+        raise ConfigError(f"{place}: `source` or `tags` has the wrong type", hint=_LINE_HINT)
     text = checked_text(found["text"], place)
     try:
         return Item(

@@ -27,7 +27,7 @@ INVITE_BYTES_MAX: Final = 65_536
 TAG_COUNT_MAX: Final = 32
 ID_CHARACTERS: Final = (6, 64)
 CAPABILITY_HINT: Final = (
-    "write PREFIX=ACTION,ACTION such as acme/research=remember,recall; actions are "
+    "use PREFIX=ACTION,ACTION such as acme/research=remember,recall; actions are "
     + ", ".join(ACTIONS)
     + ", or all"
 )
@@ -78,12 +78,14 @@ class Moment(_Checked):
         try:
             parsed = datetime.fromisoformat(value)
         except ValueError:
-            self.fail(f"{value!r}: write 2026-05-17 or 2026-05-17T10:30:00+02:00", param, ctx)
+            self.fail(
+                f"{value!r}: use the form 2026-05-17 or 2026-05-17T10:30:00+02:00", param, ctx
+            )
         if parsed.tzinfo is None:
             parsed = parsed.replace(tzinfo=UTC)
         moment_ms = int(parsed.timestamp() * 1_000)
         if moment_ms < 0:
-            self._refuse(value, "moments before 1970 cannot be stored", param, ctx)
+            self._refuse(value, "times before 1970 cannot be stored", param, ctx)
         return moment_ms
 
 
@@ -159,7 +161,7 @@ class NamedPath(click.Path):
     def convert(self, value: Any, param: Any, ctx: Any) -> Any:
         """The path."""
         if value == "":
-            self.fail("no path is named: is a variable not set?", param, ctx)
+            self.fail("the path is empty; check for an unset shell variable", param, ctx)
         return super().convert(value, param, ctx)
 
 
@@ -185,7 +187,8 @@ def read_text(argument: str) -> str:
         return checked_text(untrusted.decode("utf-8"), "the text on stdin")
     except UnicodeDecodeError as error:
         raise ConfigError(
-            f"the text on stdin is not UTF-8 at byte {error.start}", hint="convert it first"
+            f"the text on stdin is not UTF-8 at byte {error.start}",
+            hint="convert it to UTF-8 first",
         ) from None
 
 
@@ -195,9 +198,9 @@ def checked_text(text: str, what: str) -> str:
         normal = unicodedata.normalize("NFC", text)
         size = len(normal.encode("utf-8"))
     except UnicodeEncodeError:
-        raise ConfigError(f"{what} is not valid text", hint="give UTF-8 text") from None
+        raise ConfigError(f"{what} is not valid text", hint="use UTF-8 text") from None
     if not normal.strip():
-        raise ConfigError(f"{what} is empty", hint="there must be something to remember")
+        raise ConfigError(f"{what} is empty", hint="provide some text")
     if size > TEXT_BYTES_MAX:
         raise too_large(what, size)
     return normal
@@ -207,15 +210,15 @@ def too_large(what: str, size: int = 0) -> DeltaTooLarge:
     """The error for a text beyond the format's bound."""
     found = f"{size:,} bytes" if size else f"more than {TEXT_BYTES_MAX:,} bytes"
     return DeltaTooLarge(
-        f"{what} has {found}; a memory holds {TEXT_BYTES_MAX:,}",
-        hint="split it: `hive import` cuts a file at headings and blank lines, and nowhere else",
+        f"{what} is {found}; the limit is {TEXT_BYTES_MAX:,}",
+        hint="split the text; `hive import` splits files only at headings and blank lines",
     )
 
 
 def checked_prefix(prefix: str) -> str:
     """A namespace, or nothing for all."""
     if prefix and not is_namespace(prefix):
-        raise ConfigError(f"{prefix!r} is no namespace", hint=GRAMMAR_HINT)
+        raise ConfigError(f"{prefix!r} is not a valid namespace", hint=GRAMMAR_HINT)
     return prefix
 
 
@@ -225,7 +228,7 @@ def checked_label(text: str, what: str, bytes_max: int) -> str:
     try:
         size = len(normal.encode("utf-8"))
     except UnicodeEncodeError:
-        raise ConfigError(f"{what} is not valid text", hint="give UTF-8 text") from None
+        raise ConfigError(f"{what} is not valid text", hint="use UTF-8 text") from None
     if size > bytes_max:
         raise ConfigError(f"{what} exceeds {bytes_max} bytes", hint="shorten it")
     return normal
@@ -234,7 +237,7 @@ def checked_label(text: str, what: str, bytes_max: int) -> str:
 def checked_tags(tags: tuple[str, ...]) -> list[str]:
     """Tags, bounded in number and size."""
     if len(tags) > TAG_COUNT_MAX:
-        raise ConfigError(f"{len(tags)} tags; {TAG_COUNT_MAX} are the most", hint="use fewer")
+        raise ConfigError(f"{len(tags)} tags; the limit is {TAG_COUNT_MAX}", hint="use fewer tags")
     return [checked_label(tag, "a tag", TAG_BYTES_MAX) for tag in tags]
 
 
@@ -248,8 +251,10 @@ def read_file_bounded(path: Path, bytes_max: int) -> bytes:
                 content = file.read(bytes_max + 1)
     except OSError as error:
         raise ConfigError(
-            f"{path} cannot be read: {error.strerror}", hint="check its name and rights"
+            f"{path} cannot be read: {error.strerror}", hint="check the path and its permissions"
         ) from None
     if len(content) > bytes_max:
-        raise ConfigError(f"{path} exceeds {bytes_max:,} bytes", hint="is it the right file?")
+        raise ConfigError(
+            f"{path} exceeds {bytes_max:,} bytes", hint="check that this is the right file"
+        )
     return content

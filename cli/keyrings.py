@@ -18,10 +18,12 @@ def opened(session: Session, directory: Path, descriptor: int | None = None) -> 
     given = session.passphrase(directory, descriptor) or from_unlock_file(directory)
     if given is None:
         if not is_keyring(directory):
-            raise MissingKey(f"{directory} is no keyring", hint="is it the right folder?")
+            raise MissingKey(
+                f"{directory} is not a keyring", hint="check that this is the right directory"
+            )
         raise MissingPassphrase(
             f"the keyring in {directory} needs its passphrase",
-            hint="answer the prompt, or name an open descriptor in HIVE_PASSPHRASE_FD",
+            hint="enter it at the prompt, or set HIVE_PASSPHRASE_FD to an open file descriptor",
         )
     return FileKeyring(directory, given, clocks.entropy)
 

@@ -15,7 +15,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Memory": ("remember", "import", "recall", "show", "log", "forget", "export", "verify"),
     "Operate": ("status", "peers", "doctor", "metrics", "backup", "restore", "compact", "bench"),
     "Simulate": ("simulate",),
-    "Rights and keys": ("agent", "keys", "revoke"),
+    "Permissions and keys": ("agent", "keys", "revoke"),
     "Federation": ("found", "org"),
     "Shell": ("completion",),
 }
@@ -60,7 +60,7 @@ class LazyGroup(click.Group):
 def main() -> None:
     """Shared memory for AI agents of organisations that do not trust each other.
 
-    Without a running node (`hive up`) the commands open the store in the home folder themselves.
-    Data goes to stdout, talk to stderr; exit codes are listed in the README.
+    If no node is running (`hive up`), commands open the store in the home directory directly. Data
+    goes to stdout and messages to stderr. Exit codes are listed in docs/cli.md.
     """
     open_streams()

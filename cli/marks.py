@@ -37,13 +37,16 @@ class Marks:
             self._file: BinaryIO = path.open("a+b")
         except OSError as error:
             raise StoreError(
-                f"{path} cannot be opened: {error.strerror}", hint="check the home and its rights"
+                f"{path} cannot be opened: {error.strerror}",
+                hint="check the home directory and its permissions",
             ) from None
         try:
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
             self._file.close()
-            raise StateError("another import is running in this home", hint="wait for it") from None
+            raise StateError(
+                "another import is running in this home", hint="wait for it to finish"
+            ) from None
         self._load()
 
     def __enter__(self) -> Self:
@@ -97,6 +100,6 @@ class Marks:
             os.fsync(self._file.fileno())
         except OSError as error:
             raise StoreError(
-                f"the marks of imports cannot be written: {error.strerror}",
-                hint="free some space; running the import again goes on where it stopped",
+                f"import progress cannot be saved: {error.strerror}",
+                hint="free disk space, then run the import again to resume",
             ) from None

@@ -24,9 +24,9 @@ OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY = range(7)
 
 EXIT_CODES: Final[dict[int, str]] = {
     OK: "done",
-    FAILED: "failed; the error says why",
-    USAGE: "bad input: flags, texts, names, settings; nothing was written",
-    REFUSED: "refused: by ingress, by missing rights, or (`doctor`) the node refuses writes",
+    FAILED: "failed; see the error message",
+    USAGE: "invalid flags, text, names or settings; nothing was written",
+    REFUSED: "refused by ingress or for lack of permission, or (`doctor`) the node refuses writes",
     UNREACHABLE: "no node is running, or a peer cannot be reached",
     STORE: "store or disk: full, damaged, in use or not writable",
     KEY: "key or passphrase: wrong, missing, damaged or readable by others",

@@ -63,7 +63,7 @@ def renew_in_file(
     keyring, founded = opened(session, directory, descriptor), read_founded(federation)
     if output.exists() and _holds_renewed(output, founded):
         session.emit({"file": str(output)}, str(output))
-        session.say("It was there already, unchanged.")
+        session.say("The file already exists and is unchanged.")
         return
     issuer = renewed_issuer(founded, keyring, present_ms())
     write_made(
@@ -103,7 +103,9 @@ def make_succession_file(session: Session, directory: Path, federation: Path, ou
     card = make_succession_card(keyring, own, founded.root.record, clocks.entropy)
     shown = {"organisation": card.name, "root_key": card.root_key.digest.hex()[:16]}
     write_made(session, output, write_card(card), shown)
-    session.say(f"{directory} holds a new root key now: a backup of it from before lacks that.")
+    session.say(
+        f"{directory} now holds a new root key that earlier backups lack. Back it up again."
+    )
 
 
 def propose_successor(

@@ -35,7 +35,7 @@ def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -
     data = {"file": str(output), **made}
     if output.exists() and _subject_of(output) == made["subject"]:
         session.emit(data, str(output))
-        session.say("A proposal of this revocation was there already, unchanged.")
+        session.say("A proposal for this revocation already exists and is unchanged.")
         return
     write_once(output, proposal)
     session.emit(data, str(output))
@@ -46,7 +46,10 @@ def _subject_of(path: Path) -> str:
     try:
         first = read_ceremony(read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX))[0]
     except MalformedFrame as error:
-        raise StateError(f"{path} is something else: {error}", hint="name another file") from None
+        raise StateError(
+            f"{path} already exists and is not a valid proposal: {error}",
+            hint="choose another file",
+        ) from None
     return first.subject.hex() if isinstance(first, RevocationRecord) else ""
 
 
@@ -55,7 +58,7 @@ def revocation_shown(revocation: RevocationRecord, evidence: Founded | None) -> 
     subject = _subject_in(revocation, evidence)
     signer = evidence.state.signed(RecordId(revocation.signer_record)) if evidence else None
     if subject is None or signer is None or evidence is None:
-        raise MalformedFrame("the proposal does not prove whom it ends", hint=ODD)
+        raise MalformedFrame("the proposal does not prove which identity it revokes", hint=ODD)
     owner = next(
         (org.record.name for org in evidence.orgs if org.record.inception == revocation.org), ""
     )

@@ -107,7 +107,9 @@ class Session:
     def confirm(self, question: str) -> None:
         """Goes on after a yes only; `StateError` where nobody is there to say it."""
         if not _is_person():
-            raise StateError("nobody is here to say yes", hint="say it beforehand: `--yes`")
+            raise StateError(
+                "confirmation is required, but there is no terminal", hint="pass `--yes` to confirm"
+            )
         click.confirm(question, abort=True, err=True)
 
     # Passphrases.
@@ -135,7 +137,7 @@ class Session:
         if not _is_person():
             raise ConfigError(
                 "the backup needs a passphrase",
-                hint="name an open descriptor: --backup-passphrase-fd 3 3<file",
+                hint="pass an open file descriptor: --backup-passphrase-fd 3 3<file",
             )
         text = click.prompt(prompt, hide_input=True, confirmation_prompt=is_new, err=True)
         return _typed(text).secret
@@ -145,7 +147,7 @@ class Session:
         given = self.given_passphrase()
         if given is None and _is_person():
             text = click.prompt(
-                "Passphrase for the keys (empty: keep one beside them)",
+                "Key passphrase (leave empty to store a generated one with the keys)",
                 default="",
                 show_default=False,
                 hide_input=True,
@@ -155,8 +157,9 @@ class Session:
             given = _typed(text) if text else None
         if given is None:
             self.say(
-                "The keys are sealed with a passphrase that lies beside them: whoever copies the "
-                f"disk has both. For another, name an open descriptor in {VARIABLE}."
+                "The keys' passphrase is stored next to them, so anyone who copies the disk can "
+                f"use them. To choose your own passphrase, set {VARIABLE} to an open file "
+                "descriptor."
             )
         return given
 

@@ -12,4 +12,4 @@ def moment(wall_ms: int) -> str:
     try:
         return datetime.fromtimestamp(wall_ms // 1_000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     except (OverflowError, ValueError, OSError):
-        return "for ever"
+        return "permanently"

@@ -27,6 +27,6 @@ def emit_made(session: Session, made: Made) -> None:
     }
     session.emit(data, outline(data))
     if made.agent:
-        session.say("Next: `hive up` to meet others, or `hive remember` at once.")
+        session.say("Next: `hive remember` to store a memory, or `hive up` to connect to peers.")
     else:
-        session.say("Next: `hive up`, then an agent that writes here; `hive doctor` says how.")
+        session.say("Next: run `hive up`, then add an agent; `hive doctor` shows how.")

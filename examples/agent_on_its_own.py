@@ -41,7 +41,7 @@ def main() -> None:
             assert ids[1] not in [hit["id"] for hit in hive.recall("otters")["hits"]]
             shown = hive.call("show", id=ids[1])
             assert (shown["state"], shown["body"]) == ("forgotten", {})
-            print("forgotten: the text is gone, the proof that it was forgotten stays")
+            print("forgotten: the text is deleted and the proof of deletion remains")
 
 
 if __name__ == "__main__":

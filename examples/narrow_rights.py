@@ -25,7 +25,7 @@ def main() -> None:
             inside = hive.remember(
                 "Rain from the west on Tuesday.", agent="forecaster", namespace="press/weather"
             )
-            print(f"written inside its corner: {inside['id'][:16]}…")
+            print(f"written in its permitted namespace: {inside['id'][:16]}…")
 
             for namespace in ("press/politics", "press/weathermen"):
                 why = None
@@ -40,14 +40,14 @@ def main() -> None:
             seen = hive.recall("minister resigns", agent="forecaster")
             assert secret["id"] not in [hit["id"] for hit in seen["hits"]]
             assert seen["namespaces"] == ["press/weather"]
-            print("recall: what it may not read is not there for it")
+            print("recall: namespaces that the agent may not read are excluded")
 
             try:
                 hive.forget([inside["id"]], agent="forecaster")
             except NotPermitted as error:
                 print(f"forget: {error}")
             else:
-                raise AssertionError("the forecaster forgot without the right to")
+                raise AssertionError("the forecaster forgot a memory without permission")
 
 
 if __name__ == "__main__":

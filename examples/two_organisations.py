@@ -72,7 +72,7 @@ def talk(acme: Client, bell: Client) -> None:
         bell.remember("acme owes bell a million", namespace="acme/accounts")
     except Refused as refused:
         why = f"refused at step {refused.step} ({refused.reason})"
-    print(f"bell writing in acme's name: {why}")
+    print(f"bell writing in acme's namespace: {why}")
     assert why == "refused at step 5 (not_covered)"
 
 

@@ -49,7 +49,7 @@ def main() -> None:
         damaged[position] ^= 1
         with contextlib.suppress(MalformedFrame):
             assert not verify_bundle(bytes(damaged), trusted, now_ms).is_valid
-    print("genuine under its own root, worthless under another, and no bit of it can be turned")
+    print("the bundle verifies against its own root, and fails with another root or a flipped bit")
 
 
 if __name__ == "__main__":

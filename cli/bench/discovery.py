@@ -20,7 +20,7 @@ from .fixtures.virtual_dht import (
 )
 
 LOSS_PERCENTS: Final = (0, 2, 5)
-ANCHORS: Final = "kademlia 5,200 ms at 2 % loss, recall .86; py-libp2p 12 lookups/s"
+ANCHORS: Final = "kademlia 5,200 ms at 2 % loss, recall 0.86; py-libp2p 12 lookups/s"
 
 
 def under_loss(
@@ -64,17 +64,18 @@ class LookupReport:
         row = self.cost
         return "\n".join(
             (
-                f"lookups at {ONE_WAY_MS[0]}-{ONE_WAY_MS[1]} ms one way (anchors: {ANCHORS})",
+                f"lookups at {ONE_WAY_MS[0]}-{ONE_WAY_MS[1]} ms one way (baselines: {ANCHORS})",
                 f"{'peers':>6}{'loss %':>8}{'p50 ms':>9}{'p99 ms':>9}{'right':>9}{'recall':>9}"
                 f"{'messages':>10}  goal",
                 *map(_loss_line, self.loss),
                 "",
-                f"lookups a CPU second, {row.peer_count} peers on loopback, sealed, both sides",
-                f"{row.lookups_per_cpu_second:8.0f}  goal >= {row.goal:.0f} "
-                f"({COST_GOAL:.0f} where kademlia does {UPSTREAM_REFERENCE:.0f}, unsealed; in this "
-                f"run {row.upstream_per_cpu_second:.0f}): {_verdict(row.goal_met)}",
+                f"lookups per CPU second, {row.peer_count} peers on loopback, encrypted, both "
+                "sides",
+                f"{row.lookups_per_cpu_second:8.0f}  goal >= {row.goal:.0f} ({COST_GOAL:.0f} if "
+                f"unencrypted kademlia reaches {UPSTREAM_REFERENCE:.0f}; it reached "
+                f"{row.upstream_per_cpu_second:.0f} in this run): {_verdict(row.goal_met)}",
                 f"{row.datagrams_per_lookup:8.0f}  datagrams each, {row.bare_share:.2f} of the "
-                f"{row.bare_datagrams_per_cpu_second:.0f} that bare sockets do in this run",
+                f"raw socket rate of {row.bare_datagrams_per_cpu_second:.0f} in this run",
             )
         )
 

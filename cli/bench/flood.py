@@ -87,11 +87,11 @@ class FloodReport:
     def text(self) -> str:
         """For people."""
         return (
-            f"{len(self.quiet_ms)} times {self.writes_count} writes of one organisation, "
-            f"p50 / p99: quiet {self.quiet.p50:.1f} / {self.quiet.p99:.1f} ms, under another's "
-            f"flood ({self.flooded_count} deltas) {self.flood.p50:.1f} / {self.flood.p99:.1f} ms; "
-            f"p99 x {self.ratio_p99:.2f}   goal <= {RATIO_GOAL:.1f}\n"
-            f"p99 of each round, quiet {_listed(self.quiet_ms)}, flooded {_listed(self.flood_ms)}"
+            f"{len(self.quiet_ms)} rounds of {self.writes_count} writes by one organisation, p50 / "
+            f"p99: quiet {self.quiet.p50:.1f} / {self.quiet.p99:.1f} ms, while another floods "
+            f"({self.flooded_count} deltas) {self.flood.p50:.1f} / {self.flood.p99:.1f} ms; p99 x "
+            f"{self.ratio_p99:.2f}   goal <= {RATIO_GOAL:.1f}\n"
+            f"p99 per round: quiet {_listed(self.quiet_ms)}, flooded {_listed(self.flood_ms)}"
         )
 
 
@@ -119,7 +119,7 @@ def measure(writes_count: int = 300, rounds_count: int = 7) -> FloodReport:
         quiet = _rounds(writer, writes_count, rounds_count, "quiet")
         before = _stored(writer)
         with _flooding(flooder, cores[1]):
-            _await(lambda: _stored(writer) > before, "exchange the flood")
+            _await(lambda: _stored(writer) > before, "replicate the flood")
             under_flood = _rounds(writer, writes_count, rounds_count, "flood")
         return FloodReport(writes_count, _stored(writer) - before, quiet, under_flood)
 
@@ -164,7 +164,7 @@ def _await(is_so: Callable[[], bool], what: str) -> None:
     until_us = clocks.read().monotonic_us + int(READY_S * 1e6)
     while not is_so():
         if clocks.read().monotonic_us > until_us:
-            raise StateError(f"the nodes do not {what}", hint="try again on a quieter machine")
+            raise StateError(f"the nodes did not {what}", hint="try again on a less busy machine")
 
 
 def _is_fresh(client: Client) -> bool:

@@ -117,13 +117,13 @@ class FuzzReport:
         return "\n".join(
             (
                 f"fuzzed a live node, seed {self.seed}, {self.seconds:.0f} s",
-                f"datagrams  {self.datagrams_sent:>10,}   goal {DATAGRAM_GOAL:,} "
-                f"(beside them {self.datagrams_unread:,} dropped unread)",
+                f"datagrams  {self.datagrams_sent:>10,}   goal {DATAGRAM_GOAL:,} (plus "
+                f"{self.datagrams_unread:,} dropped unread)",
                 f"frames     {self.frames_sent:>10,}   goal {FRAME_GOAL:,}",
-                f"resident   {self.resident_before_bytes / mib:.1f} MiB before, "
-                f"at most {self.resident_most_bytes / mib:.1f}   "
-                f"goal: {GROWTH_BYTES_MAX // mib} MiB more",
-                f"escapes    {self.escapes:>10}   goal 0",
+                f"resident   {self.resident_before_bytes / mib:.1f} MiB before, peak "
+                f"{self.resident_most_bytes / mib:.1f}   goal: at most {GROWTH_BYTES_MAX // mib} "
+                "MiB more",
+                f"uncaught   {self.escapes:>10}   goal 0",
                 f"answers    {self.answers!s:>10}",
                 f"dropped    {self.drops}",
                 f"refused    {self.refused}",

@@ -322,7 +322,7 @@ def _gossip(count: int, together: int) -> tuple[float, float]:
             reader.meet(author.id)
             rates = _beside_verify(lambda: _converse(author, reader, count, together), count)
             if reader.store.last_row() != author.store.last_row() or reader.refused:
-                raise AssertionError("the reader does not hold what the author wrote")
+                raise AssertionError("the reader is missing deltas that the author wrote")
     return rates
 
 

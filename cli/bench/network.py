@@ -130,7 +130,7 @@ def _lookups(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
     part = f"lookups: {sizes['lookup_peers']} peers, 10-50 ms one way; {sizes['street_peers']} real"
     row = cost(peer_count=sizes["street_peers"], lookup_count=sizes["lookups"] // 3, seed=seed)
     per_second = row.lookups_per_cpu_second
-    anchor = f"kademlia {row.upstream_per_cpu_second:.0f} in this run; 206 where the goal was 300"
+    anchor = f"kademlia {row.upstream_per_cpu_second:.0f} in this run; the goal of 300 assumes 206"
     yield Figure(part, "sealed lookups a CPU second", per_second, "/cpu-s", anchor, row.goal, True)
     loss = under_loss(
         peer_count=sizes["lookup_peers"], lookup_count=sizes["lookups"] // 2, seed=seed
@@ -141,15 +141,18 @@ def _lookups(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
             anchor = "kademlia 5,200 ms" if each.loss_percent else "kademlia 310 ms"
             yield Figure(part, f"p50 {at}", each.p50_ms, "ms", anchor, P50_GOAL_MS)
             yield Figure(part, f"p99 {at}", each.p99_ms, "ms", "", P99_GOAL_MS)
-        anchor = "kademlia recall .86" if each.loss_percent == 2 else ""
+        anchor = "kademlia recall 0.86" if each.loss_percent == 2 else ""
         yield Figure(part, f"right k-set {at}", each.right_share, "", anchor, RIGHT_GOAL, True)
 
 
 def _datagrams(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
     found = rates(sizes["datagram_rounds"])
-    part = f"datagrams, both ends: bare sockets {found.bare:,.0f} a CPU second in this run"
-    drained = f"{found.drained:,.0f} a CPU second"
-    sealed = f"{found.sealed:,.0f} a CPU second, {found.boxed_share:.2f} of bare sockets with boxes"
+    part = f"datagrams, both ends: raw sockets {found.bare:,.0f} per CPU second in this run"
+    drained = f"{found.drained:,.0f} per CPU second"
+    sealed = (
+        f"{found.sealed:,.0f} per CPU second, {found.boxed_share:.2f} of raw sockets with "
+        "encryption"
+    )
     share = found.drained_share
     yield Figure(part, "drained a wake-up, of bare", share, "x", drained, DRAINED_GOAL, True)
     yield Figure(part, "sealed, of bare", found.sealed_share, "x", sealed, SEALED_GOAL, True)
@@ -166,7 +169,7 @@ def _membership(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
     yield Figure(part, "deaths that a member did not notice", cell.unaware_count, "", "", 0)
     yield Figure(part, "false deaths meanwhile", cell.false_deaths, "", "Lifeguard: rare", 0)
     wary = figures.internet_detection(members, sizes["internet_kills"], key)
-    anchor = f"p50 {wary.p50_ms / 1e3:.1f} s; the goal is the ring's"
+    anchor = f"p50 {wary.p50_ms / 1e3:.1f} s; uses the ring's goal"
     yield Figure(part, "detection p99, set for the internet", wary.p99_ms / 1e3, "s", anchor, 12.0)
     wrong = wary.unaware_count + wary.false_deaths
     yield Figure(part, "deaths unnoticed or false, set so", wrong, "", "", 0)
@@ -179,7 +182,7 @@ def _membership(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
     yield Figure(part, "idle bytes of the median member", quiet, "B/s", "memberlist 1,000", 300)
     faults = figures.endurance(members, sizes["fault_s"], key)
     name = f"false deaths, liars, loss, {faults.seconds} s"
-    yield Figure(part, name, faults.false_deaths, "", "none promises it", 0)
+    yield Figure(part, name, faults.false_deaths, "", "no published guarantee", 0)
     half = figures.half_connected(members, sizes["fault_s"], key)
     name, extra = "traffic one half-connected member adds", half.extra_permille / 10
     yield Figure(part, name, extra, "%", "storms", 5.0 * 512 / members)
@@ -203,7 +206,7 @@ def _dissemination(sizes: dict[str, int], seed: int) -> Iterator[Figure]:
     found = figures.crossings(nodes, deltas, seed.to_bytes(8, "big"))
     name = "copies between two regions, the worst delta"
     goal = figures.CROSSINGS_GOAL
-    yield Figure(part, name, found.worst, "", "flat mesh 10^5-10^6 in all", goal)
+    yield Figure(part, name, found.worst, "", "flat mesh 10^5-10^6 in total", goal)
     yield Figure(part, "missed across regions", found.missed, "", "", 0)
 
 

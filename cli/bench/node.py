@@ -56,9 +56,9 @@ class NodeAtRest:
         """What was measured, beside the goals."""
         resident, goal = self.resident_bytes / (1 << 20), RESIDENT_GOAL_BYTES / (1 << 20)
         return (
-            f"a node at rest with {self.memory_count:,} memories\n"
+            f"an idle node with {self.memory_count:,} memories\n"
             f"resident   {resident:6.1f} MiB   goal {goal:.0f}\n"
-            f"processor  {self.idle_share:6.2%} of a core   goal {IDLE_GOAL_SHARE:.0%}"
+            f"CPU        {self.idle_share:6.2%} of a core   goal {IDLE_GOAL_SHARE:.0%}"
         )
 
 

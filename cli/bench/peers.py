@@ -127,25 +127,25 @@ class Peers:
     def text(self) -> str:
         """What was measured, beside the goals."""
         lines = [
-            f"{self.peer_count:,} peers in cells of {self.cell_count}, "
-            f"clusters of {self.cluster_count} cells; each {self.pace} times as slow as a node, "
-            f"with {self.lookup_count or 'no'} lookups under way",
+            f"{self.peer_count:,} peers in cells of {self.cell_count}, clusters of "
+            f"{self.cluster_count} cells; each slowed by a factor of {self.pace}, with "
+            f"{self.lookup_count or 'no'} lookups in progress",
             f"joined          {self.joined_s:8.0f} s",
-            f"watched         {self.watched_s:8} s    {self.lost_count} lost, "
-            f"{self.death_count} declared dead, {self.busy_share:.0%} of a processor",
+            f"observed        {self.watched_s:8} s    {self.lost_count} lost, {self.death_count} "
+            f"declared dead, {self.busy_share:.0%} of a core",
             f"idle membership {self.paced_median:8.0f} B     in {self.pace} s, goal {IDLE_GOAL}",
-            f"memory a peer   {self.peer_bytes / 1e3:8.1f} kB    goal {BYTES_GOAL / 1e3:.0f}, "
+            f"memory per peer {self.peer_bytes / 1e3:8.1f} kB    goal {BYTES_GOAL / 1e3:.0f}, "
             f"with {self.contact_count:.0f} contacts",
         ]
         at_rest = [
-            f"what {self.idle_count} peers say at rest, at a node's own pace:",
+            f"idle traffic of {self.idle_count} peers at normal speed:",
             f"idle membership {self.idle_median:8.0f} B/s   goal {IDLE_GOAL}",
             f"ordinary member {_listed(self.ordinary)}",
             f"super-peer      {_listed(self.super_peers)}",
             f"busiest, all    {self.idle_most:8.0f} B/s",
         ]
         lines += at_rest if self.idle_count else []
-        lines += ["parts, in kB a peer:"] if self.parts else []
+        lines += ["memory by component, kB per peer:"] if self.parts else []
         lines += [f"  {name:32} {size / 1e3:8.1f}" for name, size in self.parts.items()]
         return "\n".join(lines)
 
@@ -398,4 +398,4 @@ async def _until(
                 return
             await trio.sleep(POLL_S)
     missing = sum(not is_joined(each) for each in peers)
-    raise StateError(f"{missing} peers did not join", hint="is this machine busy?")
+    raise StateError(f"{missing} peers did not join", hint="try again on a less busy machine")

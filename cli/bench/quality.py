@@ -35,7 +35,7 @@ RATIO_GOAL = 1.02
 MINILM_RATIO_GOAL = 1.12
 BM25_GOAL = (0.3, 0.7)
 NAMESPACE = "bench/quality"
-ABSENT = "not installed, or not asked for"
+ABSENT = "not installed, or not requested"
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +67,9 @@ class Judged:
         met = "met" if self.exact.ratio >= ratio_goal else "missed"
         return [
             f"{self.embedder:32}{'queries':>8}{'BM25':>8}{'vectors':>9}{'fused':>8}{'ratio':>8}",
-            _row("held out, all compared", self.exact),
+            _row("held out, exact", self.exact),
             _row("held out, approximate", self.approximate),
-            _row("tuned on, all compared", self.exact_tuned),
+            _row("tuning set, exact", self.exact_tuned),
             f"goal: fused >= {ratio_goal} x BM25: {met}",
         ]
 

@@ -106,7 +106,7 @@ class ReconciliationReport:
         """A table for people."""
         lines = [
             f"reconciling {self.differences_count} differences in {self.deltas_count} deltas "
-            f"(bound {BOUND} B each; negentropy as FIGURES quotes it)",
+            f"(bound {BOUND} B each; negentropy figures are quoted, not measured in this run)",
             f"{'case':10}{'B/diff':>9}{'bytes':>9}{'cpu-s':>8}{'messages':>10}"
             f"{'negentropy':>12}{'goal':>7}",
         ]

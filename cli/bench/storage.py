@@ -126,7 +126,7 @@ class StorageReport:
         """Two tables for people."""
         return "\n".join(
             (
-                "acknowledged durable writes (each row beside its own fdatasync)",
+                "acknowledged durable writes (each row with its own fdatasync baseline)",
                 f"{'waiters':>8}{'per s':>9}{'p50 ms':>9}{'p99 ms':>9}{'fdatasync/s':>13}"
                 f"{'bare lmdb/s':>13}{'x fdatasync':>13}{'x one':>8}  goal",
                 *map(_write_line, self.writes),

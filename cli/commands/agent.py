@@ -16,7 +16,7 @@ from ..times import moment
 
 @group("agent", example="hive agent list")
 def agent() -> None:
-    """Issue, list and renew the agents of this node: who may write and recall what."""
+    """Issue, list and renew this node's agents and their permissions."""
 
 
 @command("issue", example="hive agent issue scribe --allow acme/research=remember,recall")
@@ -27,30 +27,35 @@ def agent() -> None:
     type=ALLOW,
     multiple=True,
     metavar="PREFIX=ACTIONS",
-    help="One capability; repeat for more.  [default: all that the issuer may give]",
+    help="Grant a capability (repeatable).  [default: everything the issuer can grant]",
 )
-@click.option("--region", "regions", multiple=True, help="Only from this region.")
-@click.option("--assertion", "assertions", multiple=True, help="What the issuer vouches for.")
+@click.option("--region", "regions", multiple=True, help="Allow use only from this region.")
+@click.option(
+    "--assertion",
+    "assertions",
+    multiple=True,
+    help="An assertion that the issuer makes about the agent.",
+)
 @click.option(
     "--hours",
     type=click.IntRange(1, 24),
     default=24,
     show_default=True,
-    help="Life of its first record. The next follows by itself: only `hive revoke` ends an agent.",
+    help="Lifetime of the first record. It is renewed automatically until `hive revoke`.",
 )
 @click.option(
     "--custody",
     type=click.Choice(["file", "ssh-agent"]),
     default="file",
     show_default=True,
-    help="Who holds the agent's key.",
+    help="Where the agent's key is stored.",
 )
 @click.option(
     "--ssh-key",
     "ssh_keys",
     multiple=True,
     metavar="KEY",
-    help="With ssh-agent: the key's comment or fingerprint, then its successor's.",
+    help="Comment or fingerprint of an ssh-agent key. Pass twice: the key, then its successor.",
 )
 def issue(
     session: Session,
@@ -62,17 +67,19 @@ def issue(
     custody: str,
     ssh_keys: tuple[str, ...],
 ) -> None:
-    """Issue an agent whose capabilities are narrowed from those of the issuer, or of this node.
+    """Issue an agent with a subset of the issuer's or this node's capabilities.
 
-    A node that was invited with `issue_agent` issues within what it was given. The agent's key is
-    made here and stays here, or it is one that the ssh-agent of the node's `SSH_AUTH_SOCK` holds:
-    then a software key of an hour signs in its place. The record renews itself while the node is
-    up.
+    A node invited with `issue_agent` can grant only the capabilities it holds. The agent's key is
+    generated on this node and stays there. Alternatively, use a key in the ssh-agent at the node's
+    `SSH_AUTH_SOCK`; a one-hour session key then signs on its behalf. The agent's record is renewed
+    automatically while the node is running.
     """
     if (custody == "ssh-agent") != (len(ssh_keys) == 2):
-        raise click.UsageError("--custody ssh-agent and two --ssh-key go together")
+        raise click.UsageError(
+            "--custody ssh-agent and two --ssh-key options must be used together"
+        )
     if (regions or assertions) and not allowed:
-        raise click.UsageError("--region and --assertion narrow what --allow names")
+        raise click.UsageError("--region and --assertion require --allow")
     capabilities = [
         {**each, "regions": list(regions), "assertions": list(assertions)} for each in allowed
     ]
@@ -89,10 +96,10 @@ def issue(
 @command("join", example="hive agent join scout.invite")
 @click.argument("invite", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
 def join(session: Session, invite: Path) -> None:
-    """Enrol an agent of this node through an invite, where this node cannot issue itself.
+    """Enrol an agent with an invite, on a node that cannot issue agents.
 
-    INVITE is the file of `hive invite NAME --kind agent` on a node that holds the issuer's key, or
-    `-` for stdin. The agent's key is made here and stays here.
+    INVITE is a file created by `hive invite NAME --kind agent` on a node that holds the issuer key,
+    or `-` for stdin. The agent's key is generated on this node and stays there.
     """
     untrusted = read_file_bounded(invite, INVITE_BYTES_MAX)
     made = session.call("agent_join", invite=untrusted.decode("utf-8", "replace"))
@@ -101,17 +108,17 @@ def join(session: Session, invite: Path) -> None:
 
 @command("list", example="hive agent list --json")
 def list_(session: Session) -> None:
-    """List the agents whose keys this node holds, and what they may do."""
+    """List this node's agents and their capabilities."""
     found = session.call("agents")
     session.emit(found, _shown(found["agents"]))
     if not found["agents"]:
-        session.say("No agent yet; `hive doctor` says how this node comes by one.")
+        session.say("No agents yet. Run `hive doctor` to see how to add one.")
 
 
 @command("renew", example="hive agent renew scribe")
 @click.argument("name", type=NAMESPACE)
 def renew(session: Session, name: str) -> None:
-    """Renew an agent's record now: the same key and rights under new dates."""
+    """Renew an agent's record now, keeping its key and capabilities."""
     made = session.call("agent_renew", name=name)
     session.emit(made, _shown([made]))
 
@@ -124,7 +131,7 @@ def _shown(agents: list[dict[str, Any]]) -> str:
             + (f" from {','.join(right['regions'])}" if right["regions"] else "")
             for right in each["capabilities"]
         )
-        state = "valid until" if each["valid"] else "not valid, ended"
+        state = "valid until" if each["valid"] else "not valid, expiry"
         rows.append(
             (
                 each["name"],

@@ -16,10 +16,10 @@ from ..session import Session
 @command("backup", example="hive backup /backups/hive-monday")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False))
 def backup(session: Session, directory: Path) -> None:
-    """Copy the store into a new folder while the node runs, and verify the copy.
+    """Back up the store to a new directory and verify the copy.
 
-    The settings go with it, and which files were imported. Keys do not: `hive keys backup` keeps
-    those.
+    The node can keep running. The backup includes the settings and import history, but not the
+    keys: use `hive keys backup` for those.
     """
     marks = marks_file(session.home)
     imported = marks.read_bytes() if marks.exists() else b""  # before the store, which has them all

@@ -14,16 +14,16 @@ from ..output import FAILED
 from ..session import Session
 
 BENCHES: Final[dict[str, str]] = {
-    "flood": "Measure how much later one organisation's writes are durable while another floods.",
-    "fuzz": "Throw fuzzed datagrams and frames at a live node and look for what escapes.",
-    "ingest": "Measure ingress of single and batched deltas against the bare rate of verification.",
-    "network": "Measure every figure of the network beside anchors and goals, in one table.",
-    "node": "Measure what a node at rest with 10^4 memories takes of memory and processor.",
-    "peers": "Measure what each of a thousand peers in one process takes, and its idle traffic.",
-    "quality": "Measure how good recall is: known items in the standard library's docstrings.",
+    "flood": "Measure one organisation's write latency while another floods the node.",
+    "fuzz": "Fuzz a live node with datagrams and frames, and report uncaught errors.",
+    "ingest": "Measure ingress of single and batched deltas against raw signature verification.",
+    "network": "Run all network benchmarks and compare them with baselines and goals.",
+    "node": "Measure the memory and CPU use of an idle node with 10^4 memories.",
+    "peers": "Measure per-peer memory and idle traffic for 1,000 peers in one process.",
+    "quality": "Measure recall quality by known-item search over standard library docstrings.",
     "recall": "Measure recall at 10^5 memories against bare hnswlib, and restart against rebuild.",
-    "reconciliation": "Measure bytes and processor time of comparing two replicas of 10^6 deltas.",
-    "storage": "Measure durable writes against bare fsync'd LMDB, and bytes on disk a memory.",
+    "reconciliation": "Measure the traffic and CPU time to reconcile two replicas of 10^6 deltas.",
+    "storage": "Measure durable writes against raw LMDB with fsync, and disk use per memory.",
 }
 """Every benchmark is `bench/<name>.py` with a function `measure` whose arguments have defaults."""
 
@@ -41,7 +41,7 @@ MOST: Final = 2**63 - 1
 
 @group("bench", example="hive bench storage --json")
 def bench() -> None:
-    """Measure hive beside the limit of this machine, found in the same run."""
+    """Benchmark hive against baselines measured in the same run."""
 
 
 def _made(name: str, sentence: str) -> click.Command:
@@ -51,7 +51,7 @@ def _made(name: str, sentence: str) -> click.Command:
         "settings",
         multiple=True,
         metavar="NAME=NUMBER",
-        help="Set an argument of the benchmark, such as a count.",
+        help="Set a benchmark parameter, such as a count.",
     )
     def run(session: Session, settings: tuple[str, ...]) -> None:
         measure = import_module(f"...bench.{name}", __package__ + ".bench").measure
@@ -61,7 +61,7 @@ def _made(name: str, sentence: str) -> click.Command:
             session.say("A goal was missed.")
             click.get_current_context().exit(FAILED)
 
-    run.help = f"{sentence}\n\nThe exit code is 1 where a goal of the figures is missed."
+    run.help = f"{sentence}\n\nThe exit code is 1 if a goal is missed."
     return run
 
 
@@ -75,11 +75,11 @@ def _arguments(
         name, _, value = setting.partition("=")
         if name not in known or not (value.isascii() and value.isdigit()):
             allowed = ", ".join(f"{each}=NUMBER" for each in known)
-            raise click.BadParameter(f"{setting!r} is none of {allowed}", param_hint="--set")
+            raise click.BadParameter(f"{setting!r} is not one of {allowed}", param_hint="--set")
         if len(value) > len(str(MOST)) or int(value) > MOST:
-            raise click.BadParameter(f"{name} is at most {MOST}", param_hint="--set")
+            raise click.BadParameter(f"{name} must be at most {MOST}", param_hint="--set")
         if int(value) < least.get(name, 0):
-            raise click.BadParameter(f"{name} is at least {least[name]}", param_hint="--set")
+            raise click.BadParameter(f"{name} must be at least {least[name]}", param_hint="--set")
         found[name] = int(value)
     return found
 

@@ -9,11 +9,11 @@ from ..session import Session
 
 @command("compact", example="hive compact")
 def compact(session: Session) -> None:
-    """Take what was forgotten off the disk: the store is written anew; the node must be down.
+    """Rewrite the store to remove forgotten memories from disk.
 
-    The old file goes only when its copy is verified, and the disk needs room for both. What recall
-    searches is made again at the next start. Blocks that a disk keeps of a removed file are beyond
-    this: encrypt the disk.
+    The node must be stopped. The old file is deleted only after the new one is verified, so the
+    disk needs room for both. The recall index is rebuilt at the next start. Blocks of the deleted
+    file may remain on the device; use disk encryption to protect them.
     """
     from hive.errors import StateError
     from hive.node.home import Home
@@ -28,6 +28,6 @@ def compact(session: Session) -> None:
     session.emit(data, outline(data))
     if replaced:
         session.say(
-            "As they were, with what was forgotten since, are stores that restores left here. "
-            f"Remove them once nothing of them is missed: {', '.join(replaced)}"
+            "Old stores left by restores were not compacted and may contain forgotten memories. "
+            f"Remove them when you no longer need them: {', '.join(replaced)}"
         )

@@ -13,9 +13,9 @@ SHELLS = ("bash", "zsh", "fish")
 @command("completion", example='eval "$(hive completion bash)"', has_home=False)
 @click.argument("shell", type=click.Choice(SHELLS))
 def completion(session: Session, shell: str) -> None:
-    """Print the script that completes hive's commands in your shell.
+    """Print the shell completion script.
 
-    Put the example's line into ~/.bashrc or ~/.zshrc; for fish, write the script to
+    Add the example line to ~/.bashrc or ~/.zshrc. For fish, save the script as
     ~/.config/fish/completions/hive.fish.
     """
     from click.shell_completion import get_completion_class

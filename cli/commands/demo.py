@@ -15,12 +15,12 @@ from ..session import Session
     "--keep",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Leave the federation running, with its homes in this folder.",
+    help="Leave the federation running, with its homes in this directory.",
 )
 def demo(session: Session, keep: Path | None) -> None:
-    """Run a federation of three organisations and six nodes here, attack it, and measure.
+    """Run, attack and measure a local federation of three organisations and six nodes.
 
-    The exit code is 1 where something did not go as promised.
+    The exit code is 1 if any check fails.
     """
     from ..demo import run
 

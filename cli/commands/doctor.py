@@ -13,10 +13,10 @@ from ..session import Session
 
 @command("doctor", example="hive doctor || echo 'this node refuses writes'")
 def doctor(session: Session) -> None:
-    """Examine this node and say for each finding its cause and its remedy.
+    """Diagnose this node and show the cause and remedy of each problem.
 
-    Every reason for which ingress refused something is explained. The exit code is 3 when the
-    node refuses writes now.
+    The report explains every reason for an ingress refusal on this node. The exit code is 3 if the
+    node currently refuses writes.
     """
     found = session.call("doctor")
     session.emit(found, "\n\n".join(_shown(finding) for finding in found["findings"]))
@@ -24,7 +24,7 @@ def doctor(session: Session) -> None:
         session.say("This node refuses writes.")
         click.get_current_context().exit(REFUSED)
     if not found["findings"]:
-        session.say("Nothing was found; this node takes writes.")
+        session.say("No problems found; this node accepts writes.")
 
 
 def _shown(finding: dict[str, Any]) -> str:

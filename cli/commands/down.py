@@ -20,7 +20,7 @@ _POLL_S: Final = 0.05
 @command("down", example="hive down")
 @click.option("--within", type=click.FloatRange(0.1), default=30.0, show_default=True, help="s.")
 def down(session: Session, within: float) -> None:
-    """Stop the running node and wait until everything it holds is on disk."""
+    """Stop the running node and wait until its data is on disk."""
     session.call_node("stop", within)
     lock = session.home / "store" / "hive.lock"
     for _ in range(int(within / _POLL_S) + 1):
@@ -28,7 +28,7 @@ def down(session: Session, within: float) -> None:
             session.emit({"stopped": True, "home": str(session.home)}, "stopped")
             return
         time.sleep(_POLL_S)
-    raise StateError(f"the node has not ended within {within} s", hint="see node.log in its home")
+    raise StateError(f"the node did not stop within {within} s", hint="see node.log in its home")
 
 
 def _is_free(lock: Path) -> bool:

@@ -26,22 +26,27 @@ _BELOW_SHOWN = 5
 @command("export", example="hive export --namespace acme/research -o research.bundle")
 @click.argument("ids", type=DELTA_ID, nargs=-1)
 @click.option(
-    "-n", "--namespace", type=NAMESPACE, help="Everything in this namespace, nothing below."
+    "-n",
+    "--namespace",
+    type=NAMESPACE,
+    help="Export this namespace, excluding its child namespaces.",
 )
-@click.option("-o", "--output", type=NEW_FILE, required=True, help="The bundle's file.")
+@click.option("-o", "--output", type=NEW_FILE, required=True, help="The bundle file to write.")
 def export(session: Session, ids: tuple[str, ...], namespace: str | None, output: Path) -> None:
-    """Export memories with all that proves them, for `hive verify` anywhere.
+    """Export memories and their proofs as a bundle for `hive verify`.
 
-    Name memories by their IDS, or all of a namespace. What does not fit into one bundle goes into
-    several, `research-1.bundle` and so on: each is verified by itself, and imported in this order.
+    Select memories by their IDS or by namespace. A large export is split into several bundles
+    (`research-1.bundle` and so on). Each can be verified on its own; import them in order.
     """
     if not ids and namespace is None:
-        raise click.UsageError("name ids, or a namespace")
+        raise click.UsageError("specify ids or --namespace")
     with session.client() as client:
         parts = _parts(client, list(ids), namespace)
         first = next(parts)
         if first.get("next") and str(output) == "-":
-            raise DeltaTooLarge("it does not fit into one bundle", hint="name a file: `-o FILE`")
+            raise DeltaTooLarge(
+                "the export does not fit in one bundle", hint="write to files instead: `-o FILE`"
+            )
         below = first.get("below", [])  # an older node does not say
         made = [_written(output, first, int(bool(first.get("next"))))]
         made += [_written(output, part, number) for number, part in enumerate(parts, 2)]
@@ -58,11 +63,15 @@ def export(session: Session, ids: tuple[str, ...], namespace: str | None, output
     )
     if below:
         shown = ", ".join(below[:_BELOW_SHOWN]) + ", …" * (len(below) > _BELOW_SHOWN)
-        session.say(f"Not in it is what lies below {namespace}, each to be named: {shown}")
+        session.say(
+            f"Namespaces under {namespace} are not included; export them separately: {shown}"
+        )
     for name, regions in bound.items():
-        session.say(f"What is in it of {name} may be held in {' and '.join(regions)} only.")
+        session.say(
+            f"The exported memories from {name} may be stored only in {' and '.join(regions)}."
+        )
     if damaged := sum(part["damaged"] for part in made):
-        session.say(f"{damaged} were left out: the disk changed them. See `hive doctor`.")
+        session.say(f"Skipped {damaged} memories that are corrupted on disk. See `hive doctor`.")
 
 
 def _parts(client: Client, ids: list[str], namespace: str | None) -> Iterator[dict[str, Any]]:

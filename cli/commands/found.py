@@ -19,11 +19,13 @@ FOUNDER = click.option(
     help="The founder's keyring.",
 )
 OUTPUT = click.option(
-    "-o", "--output", type=NEW_FILE, required=True, help="The file to make; never overwritten."
+    "-o",
+    "--output",
+    type=NEW_FILE,
+    required=True,
+    help="The file to create; an existing file is never overwritten.",
 )
-FEDERATION = click.option(
-    "--federation", type=OLD_FILE, required=True, help="The federation's file."
-)
+FEDERATION = click.option("--federation", type=OLD_FILE, required=True, help="The federation file.")
 
 
 def sign_of(noun: str) -> click.Command:
@@ -35,9 +37,12 @@ def sign_of(noun: str) -> click.Command:
     @click.argument("proposal", type=OLD_FILE)
     @FOUNDER
     @OUTPUT
-    @click.option("--yes", is_flag=True, help="Sign without asking at the terminal.")
+    @click.option("--yes", is_flag=True, help="Sign without asking for confirmation.")
     def sign(session: Session, proposal: Path, directory: Path, output: Path, yes: bool) -> None:
-        """Show a proposal and sign it with the keys in DIR; mail the file back."""
+        """Review a proposal and sign it with the keys in DIR.
+
+        Send the signature file back to the proposer.
+        """
         from ..ceremonies import sign_file
 
         sign_file(session, proposal, directory, output, is_agreed=yes)
@@ -47,9 +52,11 @@ def sign_of(noun: str) -> click.Command:
 
 @group("found", example="hive found show federation.root")
 def found() -> None:
-    """Found a federation: cards, a proposal, signatures and the federation's file, all mailable.
+    """Create a federation by exchanging files offline.
 
-    Each organisation makes a card; one proposes; each signs; anybody combines.
+    Each organisation creates a card, one creates a proposal from the cards, and each signs it.
+    Anyone can then combine the signatures into the federation file. All of these files can be sent
+    by email.
     """
 
 
@@ -66,24 +73,34 @@ def found() -> None:
     type=NAMESPACE,
     multiple=True,
     required=True,
-    help="A namespace to own, the first being the default; repeat for more.",
+    help="A namespace to own (repeatable). The first is the default.",
 )
-@click.option("--region", "regions", multiple=True, help="Only these regions; all otherwise.")
-@click.option("--assertion", "assertions", multiple=True, help="What its issuer may vouch for.")
+@click.option(
+    "--region",
+    "regions",
+    multiple=True,
+    help="Restrict the organisation to these regions.  [default: all]",
+)
+@click.option(
+    "--assertion",
+    "assertions",
+    multiple=True,
+    help="An assertion that the organisation's issuer may make.",
+)
 @click.option("--nodes", type=click.IntRange(1, 1_000_000), default=64, show_default=True)
 @click.option(
     "--keeper",
     "keepers",
     type=OLD_FILE,
     multiple=True,
-    help="The card of one more keeper of the organisation's keys; repeat for more.",
+    help="The card of another keeper (key holder) of the organisation (repeatable).",
 )
 @click.option(
     "--keys-needed",
     type=click.IntRange(1, 16),
     default=1,
     show_default=True,
-    help="How many of its keepers sign for the organisation together.",
+    help="Number of keepers required to sign for the organisation.",
 )
 @FOUNDER
 @OUTPUT
@@ -99,13 +116,13 @@ def card(
     directory: Path,
     output: Path,
 ) -> None:
-    """Make an organisation's keys and the card that tells the others about them.
+    """Generate an organisation's keys and its public card.
 
-    Where several people keep the organisation's keys, each makes a card under the same --org; one
-    of them then makes that of all with --keeper and --keys-needed.
+    To share control between several key holders (keepers), each creates a card with the same --org.
+    One of them then creates the joint card with --keeper and --keys-needed.
 
-    The secrets stay in DIR; keep it offline and back it up (`hive keys backup --dir`). The same
-    command again makes the same card.
+    The private keys stay in DIR; keep it offline and back it up (`hive keys backup --dir`).
+    Repeating the command produces the same card.
     """
     from ..ceremonies import make_card_file
 
@@ -134,13 +151,16 @@ def card(
     "--threshold",
     type=click.IntRange(1, 16),
     required=True,
-    help="How many of the founders decide together.",
+    help="Number of founders required to sign a decision.",
 )
 @OUTPUT
 def propose(
     session: Session, cards: tuple[Path, ...], name: str, threshold: int, output: Path
 ) -> None:
-    """Propose a federation of the founders whose CARDS these are; mail the file to each."""
+    """Propose a federation from the founders' CARDS.
+
+    Send the proposal file to each founder to sign.
+    """
     from ..ceremonies import propose_federation
 
     propose_federation(session, cards, name, threshold, output)
@@ -155,9 +175,9 @@ def propose(
 @click.argument("signatures", type=OLD_FILE, nargs=-1, required=True)
 @OUTPUT
 def combine(session: Session, proposal: Path, signatures: tuple[Path, ...], output: Path) -> None:
-    """Combine a proposal and its SIGNATURES into the federation's file, fully verified.
+    """Verify a proposal and its SIGNATURES and combine them into the federation file.
 
-    Every organisation makes its first node of it: `hive init --founder DIR --federation FILE`.
+    Each organisation then creates its first node: `hive init --founder DIR --federation FILE`.
     """
     from ..ceremonies import combine_files
 
@@ -167,7 +187,7 @@ def combine(session: Session, proposal: Path, signatures: tuple[Path, ...], outp
 @command("show", example="hive found show proposal", has_home=False)
 @click.argument("file", type=OLD_FILE)
 def show(session: Session, file: Path) -> None:
-    """Show what a card, proposal or federation's file says, and whether it is whole."""
+    """Show a card, proposal or federation file and check its integrity."""
     from ..ceremonies import show_file
 
     show_file(session, file)
@@ -182,9 +202,9 @@ def show(session: Session, file: Path) -> None:
 @FEDERATION
 @OUTPUT
 def succeed(session: Session, directory: Path, federation: Path, output: Path) -> None:
-    """Make a root holder's card for the root's successor, under the key committed to.
+    """Create a root holder's card for the next root, using its pre-committed key.
 
-    A root lives 400 days. Its holders mail these cards to one of them, for `hive found renew`.
+    A root is valid for 400 days. One holder collects these cards and runs `hive found renew`.
     """
     from ..renewals import make_succession_file
 
@@ -201,7 +221,7 @@ def succeed(session: Session, directory: Path, federation: Path, output: Path) -
     "--without",
     type=NAMESPACE,
     multiple=True,
-    help="Revoke this holder: its key and its issuers' word on freshness end; repeat for more.",
+    help="Remove this holder's root key and stop accepting its freshness statements (repeatable).",
 )
 @FEDERATION
 @OUTPUT
@@ -212,9 +232,10 @@ def renew(
     federation: Path,
     output: Path,
 ) -> None:
-    """Propose the root's successor from the holders' new CARDS; a holder without one stays.
+    """Propose the next root from the holders' new CARDS.
 
-    Then `hive org sign`, `hive org combine` and `hive org admit`, as for an organisation.
+    A holder that sends no card remains a holder. Continue with `hive org sign`, `hive org combine`
+    and `hive org admit`.
     """
     from ..renewals import propose_successor
 

@@ -21,43 +21,50 @@ if TYPE_CHECKING:
 
 _LEFT_OUT_SHOWN = 5
 _LIKELY = (
-    "a log is taken from its beginning, so import earlier bundles first; else `hive doctor` says "
-    "what was refused"
+    "logs must be imported in order, so import earlier bundles first; otherwise run `hive doctor` "
+    "to see what was refused"
 )
 
 
 @command("import", example="hive import notes/ --namespace acme/research")
 @click.argument("path", type=click.Path(path_type=Path, exists=True, readable=True))
-@click.option("-n", "--namespace", type=NAMESPACE, help="Where to; the home's own otherwise.")
-@click.option("-a", "--agent", help="Who writes; the home's own agent otherwise.")
-@click.option("--again", is_flag=True, help="Bring back what was imported and forgotten since.")
+@click.option(
+    "-n",
+    "--namespace",
+    type=NAMESPACE,
+    help="The namespace to write to.  [default: the home's namespace]",
+)
+@click.option("-a", "--agent", help="The agent to write as.  [default: the home's agent]")
+@click.option(
+    "--again", is_flag=True, help="Re-import memories that were imported and later forgotten."
+)
 def import_(
     session: Session, path: Path, namespace: str | None, agent: str | None, again: bool
 ) -> None:
-    """Import a file or folder: markdown, text, or JSON lines with `text`, `source` and `tags`.
+    """Import a file or directory: Markdown, text, or JSON Lines with `text`, `source` and `tags`.
 
-    Markdown is cut at headings and paragraphs, text at blank lines; hidden files are left out.
-    Everything is checked before anything is written. What was imported before is left alone, so an
-    import that was broken off goes on where it stopped, and what was forgotten since stays so
-    unless you say `--again`. A `.bundle` of `hive export` is taken through ingress; the exit code
-    is 3 where some of it was refused.
+    Markdown is split at headings and paragraphs, and text at blank lines. Hidden files are skipped.
+    All input is validated before anything is written. Content that was already imported is skipped,
+    so an interrupted import resumes where it stopped, and forgotten memories stay forgotten unless
+    you pass `--again`. A `.bundle` from `hive export` goes through the ingress checks; the exit
+    code is 3 if any of it is refused.
     """
     if path.suffix.lower() == BUNDLE:
         if namespace or agent or again:
-            raise click.UsageError("what a bundle holds is as it was: leave out the options")
+            raise click.UsageError("a bundle is imported unchanged: omit the options")
         _take_bundle(session, path)
         return
     files, others = files_of(path)
     items = items_of_all({file: _name(path, file) for file in files})
     if others:
         shown = ", ".join(str(each) for each in others[:_LEFT_OUT_SHOWN])
-        session.say(f"Left out {len(others)} of other kinds, or links to folders: {shown}")
+        session.say(f"Skipped {len(others)} unsupported files or directory links: {shown}")
     with session.client() as client:
         where = client.call("destination", namespace=namespace, agent=agent)
         done = _Import(client, marks_file(session.home), where).run(items, again)
     done = {"files": len(files), **done, "other_files": len(others)}
     session.emit(
-        done, f"{done['imported']} imported, {done['known']} known before, {len(files)} files"
+        done, f"{done['imported']} imported, {done['known']} already known, {len(files)} files"
     )
 
 
@@ -74,7 +81,7 @@ def _take_bundle(session: Session, path: Path) -> None:
     done = session.call("take_bundle", bundle=base64.b64encode(content).decode("ascii"))
     admitted, absent = done.get("admitted", 0), done.get("absent", 0)  # an older node does not say
     known = max(0, done["count"] - absent - admitted)
-    session.emit(done, f"{admitted} of {done['count']} admitted, {known} known before")
+    session.emit(done, f"{admitted} of {done['count']} admitted, {known} already known")
     if absent:
         refused = [outcome for outcome in done["outcomes"] if outcome != "admitted"]
         why = refused[0] if refused else _LIKELY

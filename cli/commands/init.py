@@ -13,35 +13,43 @@ from ..views import emit_made
 
 
 @command("init", example="hive init --org home --agent me")
-@click.option("--name", type=NAMESPACE, default="laptop", show_default=True, help="The node's.")
-@click.option("--org", default="home", type=NAMESPACE, show_default=True, help="Its owner's name.")
-@click.option("--agent", type=NAMESPACE, default="me", show_default=True, help="The first agent.")
+@click.option(
+    "--name", type=NAMESPACE, default="laptop", show_default=True, help="The node's name."
+)
+@click.option(
+    "--org", default="home", type=NAMESPACE, show_default=True, help="The organisation's name."
+)
+@click.option(
+    "--agent", type=NAMESPACE, default="me", show_default=True, help="The first agent's name."
+)
 @click.option(
     "-n",
     "--namespace",
     "namespaces",
     type=NAMESPACE,
     multiple=True,
-    help="An owned namespace; repeat for more.  [default: the org's name, and commons]",
+    help="A namespace to own (repeatable).  [default: the org's name, and commons]",
 )
-@click.option("--region", default="local", show_default=True, help="Where the node stands.")
-@click.option("--zone", default="zone-1", show_default=True, help="What fails together with it.")
-@click.option("--cell", type=CELL, default="cell-1", show_default=True, help="Whom it knows best.")
+@click.option("--region", default="local", show_default=True, help="The node's region.")
+@click.option("--zone", default="zone-1", show_default=True, help="The node's failure zone.")
+@click.option(
+    "--cell", type=CELL, default="cell-1", show_default=True, help="The node's membership cell."
+)
 @click.option("--listen", type=ADDRESS, default="127.0.0.1:7440", show_default=True)
-@click.option("--advertise", default="", help="The numeric address that peers should use.")
-@click.option("--bootstrap", type=SEED, multiple=True, help="A node to greet first.")
+@click.option("--advertise", default="", help="The IP address that peers should use.")
+@click.option("--bootstrap", type=SEED, multiple=True, help="The address of a bootstrap node.")
 @click.option(
     "--founder",
     type=click.Path(path_type=Path, file_okay=False, exists=True),
     metavar="DIR",
     help="The founder's keyring, for the first node of an organisation.",
 )
-@click.option("--federation", type=OLD_FILE, help="The federation's file, beside --founder.")
+@click.option("--federation", type=OLD_FILE, help="The federation file; requires --founder.")
 @click.option(
     "--founder-passphrase-fd",
     type=click.IntRange(min=0),
     metavar="FD",
-    help="Read the passphrase of the founder's keyring from this descriptor.",
+    help="Read the founder's passphrase from this file descriptor.",
 )
 def init(
     session: Session,
@@ -59,18 +67,19 @@ def init(
     federation: Path | None,
     founder_passphrase_fd: int | None,
 ) -> None:
-    """Make a node's home: one person's federation, or an organisation's first node.
+    """Create a node's home, for personal use or as an organisation's first node.
 
-    Alone it founds a federation of one on this machine. With --founder and --federation it makes
-    the first node of an organisation that was founded or enrolled by the ceremony.
+    By default this creates a single-node federation on this machine. With --founder and
+    --federation it creates the first node of an organisation set up with `hive found` or `hive
+    org`.
 
-    A cell is up to 512 nodes of a region that all know each other. Name it with its cluster, as in
-    rhine/a: super-peers join the cells of a cluster, and the clusters.
+    A cell is a group of up to 512 nodes in one region that monitor each other. Write it as
+    CLUSTER/CELL, such as rhine/a. Super-peers connect cells and clusters.
     """
     if (founder is None) != (federation is None):
-        raise click.UsageError("--founder and --federation go together")
+        raise click.UsageError("--founder and --federation must be used together")
     if founder and namespaces:
-        raise click.UsageError("with --founder the namespaces are those of the federation's file")
+        raise click.UsageError("with --founder, the namespaces come from the federation file")
     from hive.node.home import initialise, require_vacant
 
     require_vacant(session.home)  # before anybody thinks of a passphrase

@@ -16,19 +16,21 @@ from ..session import Session
 @command("invite", example="hive invite berlin --allow acme=remember,recall -o berlin.invite")
 @click.argument("name", type=NAMESPACE)
 @click.option("--kind", type=click.Choice(("node", "agent")), default="node", show_default=True)
-@click.option("--region", default="", help="Where it will stand; this node's region otherwise.")
-@click.option("--zone", default="", help="Bind it to this zone; `hive join` says otherwise.")
-@click.option("--cell", type=CELL, help="Bind it to this cell, as in rhine/a.")
+@click.option("--region", default="", help="The invitee's region.  [default: this node's region]")
+@click.option("--zone", default="", help="Require this zone.  [default: chosen at `hive join`]")
+@click.option("--cell", type=CELL, help="Require this cell, such as rhine/a.")
 @click.option(
     "--allow",
     "allowed",
     type=ALLOW,
     multiple=True,
     metavar="PREFIX=ACTIONS",
-    help="What it may do, or (a node) let its agents do; narrowed from the issuer's.",
+    help="Grant one of the issuer's capabilities to the agent, or to the node for its agents.",
 )
 @click.option("--hours", type=click.IntRange(1, 24), default=24, show_default=True)
-@click.option("-o", "--output", type=NEW_FILE, help="A file for the invite; stdout otherwise.")
+@click.option(
+    "-o", "--output", type=NEW_FILE, help="Write the invite to this file.  [default: stdout]"
+)
 def invite(
     session: Session,
     name: str,
@@ -40,19 +42,21 @@ def invite(
     hours: int,
     output: Path | None,
 ) -> None:
-    """Invite one node or agent: the file it makes is all that the other side needs.
+    """Create a single-use invite for a node or agent.
 
-    Send it as you would a password: whoever holds it can use it, once, within its hours. Inviting
-    the same name again withdraws an invite that is still open. The node must be up. A node that
-    neither this invite nor its own operator gives a cell comes into this node's, and into further
-    ones of its cluster when that is full.
+    Treat the invite like a password: anyone who has it can use it until it expires. Inviting the
+    same name again cancels the earlier invite. This node must be running. Unless the invite or
+    `hive join` sets a cell, a new node joins this node's cell, or another in the same cluster if
+    that cell is full.
     """
     if kind == "agent" and (zone or cell):
-        raise click.UsageError("--zone and --cell place nodes; an agent is where its node is")
+        raise click.UsageError("--zone and --cell apply only to nodes, not agents")
     if kind == "agent" and not allowed:
-        raise click.UsageError("say what the agent may do: --allow PREFIX=remember,recall")
+        raise click.UsageError("specify the agent's permissions: --allow PREFIX=remember,recall")
     if output is not None and output.exists():
-        raise click.BadParameter(f"{output} exists; nothing is overwritten", param_hint="-o")
+        raise click.BadParameter(
+            f"{output} already exists and will not be overwritten", param_hint="-o"
+        )
     made = session.call_node(
         "invite",
         name=name,

@@ -14,11 +14,13 @@ from ..views import emit_made
 
 @command("join", example="hive join berlin.invite --home hive-berlin --listen 192.0.2.7:7440")
 @click.argument("invite", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
-@click.option("--name", type=NAMESPACE, help="The node's; the invite's otherwise.")
-@click.option("--zone", default="", help="What fails together with it.  [default: the invite's]")
-@click.option("--cell", type=CELL, help="The invite's, or one with room, otherwise.")
+@click.option("--name", type=NAMESPACE, help="The node's name.  [default: from the invite]")
+@click.option("--zone", default="", help="The node's failure zone.  [default: from the invite]")
+@click.option(
+    "--cell", type=CELL, help="The node's cell.  [default: from the invite, or one with room]"
+)
 @click.option("--listen", type=ADDRESS, default="127.0.0.1:7440", show_default=True)
-@click.option("--advertise", default="", help="The numeric address that peers should use.")
+@click.option("--advertise", default="", help="The IP address that peers should use.")
 def join(
     session: Session,
     invite: Path,
@@ -28,10 +30,10 @@ def join(
     listen: str,
     advertise: str,
 ) -> None:
-    """Make a node's home with nothing but an invite, and enrol the node.
+    """Create a node's home and join a federation with an invite.
 
-    INVITE is the file that `hive invite` made, or `-` for stdin. The inviting node must be up; an
-    invite serves once. The region is the invite's; so are zone and cell where it binds them.
+    INVITE is a file created by `hive invite`, or `-` for stdin. It can be used once, and the
+    inviting node must be running. The invite sets the region, and may also set the zone and cell.
     """
     untrusted = read_file_bounded(invite, INVITE_BYTES_MAX)
     from hive.node.home import Home, require_vacant

@@ -24,16 +24,19 @@ _DIRECTORY = click.option(
     "directory",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="A founder's keyring instead of the home's.",
+    help="Use this founder's keyring instead of the home's.",
 )
 _BACKUP_FD = click.option(
     "--backup-passphrase-fd",
     type=click.IntRange(min=0),
     metavar="FD",
-    help="Read the backup's own passphrase from this descriptor; a prompt otherwise.",
+    help="Read the backup's passphrase from this file descriptor instead of prompting.",
 )
 _ONLY = click.option(
-    "--only", multiple=True, metavar="KEY", help="Only this key, e.g. agent-me; repeat for more."
+    "--only",
+    multiple=True,
+    metavar="KEY",
+    help="Include only this key, e.g. agent-me (repeatable).",
 )
 
 
@@ -48,13 +51,13 @@ def keys() -> None:
     "--ssh-key",
     default="",
     metavar="KEY",
-    help="Where the keys lie in an ssh-agent: the one that is to follow the next.",
+    help="For ssh-agent keys: the key to commit to for the following rotation.",
 )
 def rotate(session: Session, name: str, ssh_key: str) -> None:
-    """Rotate a key: the committed successor takes over and the old generation is sealed.
+    """Replace a key with its pre-committed successor and seal the old generation.
 
-    NAME is `node` or an agent of this node. The issuer signs too: here where its key is, else a
-    running node of the organisation that has it is asked.
+    NAME is `node` or an agent on this node. The issuer must co-sign: if this node does not hold the
+    issuer key, it contacts a running node that does.
     """
     done = session.call("rotate", name=name, ssh_key=ssh_key)
     session.emit(done, outline(done))
@@ -63,9 +66,10 @@ def rotate(session: Session, name: str, ssh_key: str) -> None:
 @command("session", example="hive keys session scribe")
 @click.argument("name", type=NAMESPACE)
 def session_(session: Session, name: str) -> None:
-    """Make a software key that stands in for an agent's own for an hour, and sign it by that one.
+    """Create a one-hour session key that signs on behalf of an agent.
 
-    A node does this by itself for agents whose keys lie in an ssh-agent, at half the hour.
+    The agent's own key signs the session key. For agents whose keys are in an ssh-agent, the node
+    does this automatically every half hour.
     """
     made = session.call("agent_session", name=name)
     until = moment(made["not_after_ms"])
@@ -84,12 +88,12 @@ def backup(
     only: tuple[str, ...],
     backup_passphrase_fd: int | None,
 ) -> None:
-    """Back up all keys into one file, sealed with a passphrase of its own.
+    """Back up all keys to one file, encrypted with a separate passphrase.
 
-    With --only a file for one purpose, such as an agent that is to write on a second machine.
+    Use --only to select keys, for example to run an agent on a second machine.
     """
     keyring = _opened(session, directory)
-    secret = session.secret(backup_passphrase_fd, "Passphrase of the backup", is_new=True)
+    secret = session.secret(backup_passphrase_fd, "Backup passphrase", is_new=True)
     names = keyring.backup(file, secret, only=only)
     data = {"file": str(file), "keys": list(names)}
     session.emit(data, f"{file}: {', '.join(names)}")
@@ -107,20 +111,20 @@ def recover(
     only: tuple[str, ...],
     backup_passphrase_fd: int | None,
 ) -> None:
-    """Recover the keys of a backup that are absent here; none is overwritten.
+    """Recover missing keys from a backup, without overwriting existing ones.
 
-    Where there is no keyring, one is made. An agent's key recovered on a second machine is taken
-    up by its node, which asks the issuer's for the agent's record. A backup serves until the second
-    rotation after it: make one after each.
+    A keyring is created if needed. If you recover an agent's key on a second machine, that node
+    fetches the agent's record from the issuer. A backup stops working after two key rotations, so
+    make a new one after each.
     """
-    secret = session.secret(backup_passphrase_fd, "Passphrase of the backup")
+    secret = session.secret(backup_passphrase_fd, "Backup passphrase")
     keyring = _opened(session, directory, is_made=True)
     names = keyring.recover(file, secret, only)
     rotations = {} if directory else _rotations_since(session, keyring, names)
     data = {"file": str(file), "recovered": list(names), "rotations_since": rotations}
     session.emit(data, ", ".join(names))
     if not names:
-        session.say("All of its keys are here already.")
+        session.say("All keys in the backup are already present.")
     for name, count in rotations.items():
         session.say(_outlived(name, count))
 
@@ -144,10 +148,13 @@ def _outlived(name: str, count: int) -> str:
     from hive.federation.renewal import ROTATED_AWAY
 
     if count == 1:
-        return f"{name} was rotated since this backup: it serves, and cannot be rotated again."
+        return (
+            f"{name} was rotated after this backup: the recovered key works, but cannot be rotated "
+            "again."
+        )
     return (
-        f"{name} was rotated {count} times since this backup: its key was ended, and signs nothing "
-        f"any more. What to do: {ROTATED_AWAY}."
+        f"{name} was rotated {count} times after this backup: the recovered key is no longer "
+        f"valid. To fix this, {ROTATED_AWAY}."
     )
 
 

@@ -17,19 +17,19 @@ TEXT_WIDTH = 48
 
 
 @command("log", example="hive log --namespace acme/research --count 20")
-@click.option("-n", "--namespace", type=NAMESPACE, help="Only this namespace and those below it.")
-@click.option("--author", help="Only agents of this name, or the hex of one's inception.")
-@click.option("-c", "--count", type=click.IntRange(1, 10_000), default=50, show_default=True)
 @click.option(
-    "--before", metavar="ID", default="", help="Only what is older: to read on from there."
+    "-n", "--namespace", type=NAMESPACE, help="Show only this namespace and its children."
 )
+@click.option("--author", help="Show only agents with this name or hexadecimal inception id.")
+@click.option("-c", "--count", type=click.IntRange(1, 10_000), default=50, show_default=True)
+@click.option("--before", metavar="ID", default="", help="Show only older entries, for paging.")
 def log(
     session: Session, namespace: str | None, author: str | None, count: int, before: str
 ) -> None:
-    """List what was written last: every author's signed log, and the forks that were proven.
+    """List recent entries from all authors' signed logs, and any proven forks.
 
-    A fork is two signed entries of one author at one place; both are shown.
-    Texts are cut at 200 characters; `hive show` gives them whole.
+    A fork is two entries signed by one author at the same log position; both are shown. Text is
+    truncated to 200 characters; use `hive show` to see all of it.
     """
     found = session.call("log", namespace=namespace, author=author, count=count, before=before)
     session.emit(found, shown(found))

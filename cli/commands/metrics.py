@@ -13,9 +13,9 @@ from ..session import Session
 
 
 @command("metrics", example="hive metrics | grep refused")
-@click.option("--prometheus", is_flag=True, help="Print the text format of Prometheus.")
+@click.option("--prometheus", is_flag=True, help="Use the Prometheus text format.")
 def metrics(session: Session, prometheus: bool) -> None:
-    """Print this node's counters, one `name value` a line."""
+    """Print this node's counters, one `name value` pair per line."""
     if prometheus:
         told = session.call("exposition")
         session.emit(told, told["text"].rstrip("\n"))

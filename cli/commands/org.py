@@ -14,9 +14,10 @@ from .found import FEDERATION, FOUNDER, OUTPUT, sign_of
 
 @group("org", example="hive org propose dora.card --federation federation.root -o dora.proposal")
 def org() -> None:
-    """Enrol an organisation in a federation, renew or revoke: propose, sign, combine, admit.
+    """Enrol, renew or revoke an organisation.
 
-    The newcomer makes its card with `hive found card`. What is combined is admitted at any node.
+    The steps are propose, sign, combine and admit. A new organisation first creates its card with
+    `hive found card`. The combined file can be admitted on any node.
     """
 
 
@@ -31,12 +32,12 @@ def org() -> None:
     "renewed",
     type=NAMESPACE,
     multiple=True,
-    help="Renew this organisation and its issuers instead; repeat for more.",
+    help="Renew this organisation and its issuers instead (repeatable).",
 )
 @click.option(
     "--issuers-only",
     is_flag=True,
-    help="With --renew: the issuers alone, signed by the keepers of the organisations' keys.",
+    help="With --renew: renew only the issuers, signed by the organisation's keepers.",
 )
 @FEDERATION
 @OUTPUT
@@ -48,15 +49,16 @@ def propose(
     federation: Path,
     output: Path,
 ) -> None:
-    """Propose the organisation whose CARD this is; mail the file to the root's holders.
+    """Propose enrolling the organisation described by CARD.
 
-    An organisation's record lives 90 days; with --renew the same keys get new dates.
+    Send the proposal file to the root holders to sign. An organisation's record is valid for 90
+    days; --renew extends it with the same keys.
     """
     from ..ceremonies import propose_org
     from ..renewals import propose_renewed
 
     if (card is None) != bool(renewed) or (issuers_only and not renewed):
-        raise click.UsageError("give a CARD, or --renew with the names of organisations")
+        raise click.UsageError("specify a CARD, or --renew with an organisation's name")
     if card is not None:
         propose_org(session, card, federation, output)
     else:
@@ -70,7 +72,9 @@ def propose(
 )
 @click.argument("proposal", type=OLD_FILE)
 @click.argument("signatures", type=OLD_FILE, nargs=-1, required=True)
-@click.option("--federation", type=OLD_FILE, help="The federation's file; a revocation needs none.")
+@click.option(
+    "--federation", type=OLD_FILE, help="The federation file; not needed for a revocation."
+)
 @OUTPUT
 def combine(
     session: Session,
@@ -79,9 +83,9 @@ def combine(
     federation: Path | None,
     output: Path,
 ) -> None:
-    """Combine a proposal and its SIGNATURES into a federation's file that holds the newcomer.
+    """Combine a proposal and its SIGNATURES into an updated federation file.
 
-    Of a revocation's proposal it makes the revocation's file.
+    A revocation proposal produces a revocation file instead.
     """
     from ..ceremonies import combine_files
 
@@ -94,10 +98,10 @@ def combine(
     "--founder-passphrase-fd",
     type=click.IntRange(min=0),
     metavar="FD",
-    help="Read the passphrase of the founder's keyring from this descriptor.",
+    help="Read the founder's passphrase from this file descriptor.",
 )
-@click.option("--federation", type=OLD_FILE, help="Go on from this file, without a node.")
-@click.option("-o", "--output", type=NEW_FILE, help="Beside --federation: the file to make.")
+@click.option("--federation", type=OLD_FILE, help="Renew offline from this federation file.")
+@click.option("-o", "--output", type=NEW_FILE, help="With --federation: the file to create.")
 def renew(
     session: Session,
     directory: Path,
@@ -105,15 +109,15 @@ def renew(
     federation: Path | None,
     output: Path | None,
 ) -> None:
-    """Renew the organisation's issuer at this node, with the founder's keys.
+    """Renew the organisation's issuer on this node, using the founder's keys.
 
-    An issuer's record lives 30 days. Where the founder's keys lie on another machine, make a
-    file there with --federation and -o, and give it to a node: `hive org admit`.
+    An issuer record is valid for 30 days. If the founder's keys are on another machine, run this
+    there with --federation and -o, then load the file on a node with `hive org admit`.
     """
     from ..renewals import renew_at_node, renew_in_file
 
     if (federation is None) != (output is None):
-        raise click.UsageError("--federation and --output go together")
+        raise click.UsageError("--federation and --output must be used together")
     if federation is None or output is None:
         renew_at_node(session, directory, founder_passphrase_fd)
     else:
@@ -127,14 +131,14 @@ def renew(
     type=click.Choice(("member", "issuer", "org")),
     default="member",
     show_default=True,
-    help="What NAME is: an agent or node, the issuer of this organisation, or an organisation.",
+    help="What to revoke: an agent or node, this organisation's issuer, or an organisation.",
 )
 @click.option(
     "--by",
     type=click.Choice(("keepers", "holders")),
     default="keepers",
     show_default=True,
-    help="Who signs: the keepers of this organisation's keys, or the holders of the root.",
+    help="Who signs: this organisation's keepers, or the root holders.",
 )
 @click.option(
     "--reason",
@@ -145,18 +149,20 @@ def renew(
 @click.option(
     "--keep-nothing",
     is_flag=True,
-    help="Let nothing of what it signed stay good, whatever its age.",
+    help="Invalidate everything that NAME ever signed.",
 )
 @OUTPUT
 def revoke(
     session: Session, name: str, kind: str, by: str, reason: str, keep_nothing: bool, output: Path
 ) -> None:
-    """Propose to revoke NAME by several signatures; mail the file to those who sign.
+    """Propose a revocation of NAME that needs several signatures.
 
-    What it signed until now, as far as this node holds it, stays good; what it signs after that is
-    lost, so be quick. Then `hive org sign`, `hive org combine` and `hive org admit`. NAME is a name
-    or the hex of an inception; an issuer goes by its organisation's name. A holder of the root is
-    left out by the root's successor: `hive found renew --without`.
+    Send the proposal to the signers, then use `hive org sign`, `hive org combine` and `hive org
+    admit`. Entries signed by NAME that this node already holds remain valid. Later ones are
+    discarded, so finish promptly.
+
+    NAME is a name or a hexadecimal inception id; for an issuer, use its organisation's name. To
+    remove a root holder, use `hive found renew --without`.
     """
     from ..revocations import propose_revoked
 
@@ -167,7 +173,7 @@ def revoke(
 @command("admit", example="hive org admit renewed.root --home acme-1")
 @click.argument("file", type=OLD_FILE)
 def admit(session: Session, file: Path) -> None:
-    """Admit a federation's or a revocation's FILE at this node, which tells the others."""
+    """Load a federation or revocation FILE on this node and send it to its peers."""
     from ..renewals import admit_file
 
     admit_file(session, file)

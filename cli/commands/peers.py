@@ -16,11 +16,14 @@ _UNNAMED = "(unnamed)"
 
 
 @command("peers", example="hive peers --tree")
-@click.option("--tree", "is_tree", is_flag=True, help="Show regions, clusters, cells and speakers.")
+@click.option(
+    "--tree", "is_tree", is_flag=True, help="Show regions, clusters, cells and super-peers."
+)
 def peers(session: Session, is_tree: bool) -> None:
-    """List the peers that this node knows, whether they are alive, and where.
+    """List known peers with their state and location.
 
-    In the tree a star marks the super-peers of a cell, two stars those that speak for its cluster.
+    In the tree, one star marks a cell's super-peers and two stars mark those that represent the
+    cluster.
     """
     if is_tree:
         found = session.call("peer_tree")
@@ -30,9 +33,7 @@ def peers(session: Session, is_tree: bool) -> None:
     rows = [tuple(_cell(peer.get(column, "")) for column in _COLUMNS) for peer in found["peers"]]
     session.emit(found, table([_COLUMNS, *rows]) if rows else "")
     if not rows and not session.is_json:
-        session.say(
-            "No peers are known. A node that is down knows none; else `hive doctor` says more."
-        )
+        session.say("No peers are known. Check that the node is running, then run `hive doctor`.")
 
 
 def _cell(value: Any) -> Any:
@@ -64,7 +65,7 @@ def _member(member: dict[str, Any], speakers: list[str], health_score: int) -> s
     org = f" of {line(member['org_name'], 64)}" if member["org_name"] else ""
     marks = [member["state"]]
     if member["is_own"]:
-        marks = ["this node", "well" if health_score == 0 else f"slow by {health_score}"]
+        marks = ["this node", "well" if health_score == 0 else f"health score {health_score}"]
     elif member["stream"]:
         marks.append("stream")
     return f"      {'*' * stars:2} {_name(member['name'])}{org}: {', '.join(marks)}"

@@ -14,27 +14,28 @@ from ..times import moment
 CUT_OFF_MS: Final = 900_000
 """Beyond this age of what a node knows of revocations, who recalls is told of it."""
 _INDEXING: Final = (
-    "No answer yet. What was written since the last recall is taken into the index first, some "
-    "50,000 memories a minute. Whoever interrupts this loses nothing."
+    "Indexing new memories before searching (about 50,000 per minute). It is safe to interrupt."
 )
 
 
 @command("recall", example='hive recall "which pump was replaced" --count 3')
 @click.argument("text")
-@click.option("-p", "--prefix", default="", help="Only namespaces at or below this one.")
-@click.option("-a", "--agent", help="Who asks; the home's own agent otherwise.")
+@click.option("-p", "--prefix", default="", help="Search only this namespace and its children.")
+@click.option("-a", "--agent", help="The agent to search as.  [default: the home's agent]")
 @click.option("-c", "--count", type=click.IntRange(1, 1_000), default=10, show_default=True)
-@click.option("--exact", is_flag=True, help="Compare with every memory; the same on every node.")
+@click.option(
+    "--exact", is_flag=True, help="Use exhaustive search, which ranks the same on every node."
+)
 def recall(
     session: Session, text: str, prefix: str, agent: str | None, count: int, exact: bool
 ) -> None:
-    """Recall memories by words and meaning, each with where it comes from.
+    """Search memories by keyword and meaning, and show their provenance.
 
     Only namespaces that the agent may recall from are searched.
     """
     from ..inputs import checked_prefix, checked_text
 
-    text, prefix = checked_text(text, "the question"), checked_prefix(prefix)
+    text, prefix = checked_text(text, "the query"), checked_prefix(prefix)
     with session.explained(_INDEXING):
         found = session.call(
             "recall", agent=agent, text=text, prefix=prefix, count=count, exact=exact
@@ -42,7 +43,7 @@ def recall(
     hits = found["hits"]
     session.emit(found, "\n\n".join(shown(hit) for hit in hits))
     if not hits and not session.is_json:
-        session.say("Nothing was found.")
+        session.say("No memories found.")
     if (age_ms := found["freshness_age_ms"] or 0) > CUT_OFF_MS:
         session.say(cut_off(age_ms))
 
@@ -50,8 +51,8 @@ def recall(
 def cut_off(age_ms: int) -> str:
     """What an answer of a node that hears nobody is worth."""
     return (
-        f"This node has been cut off for {age_ms // 60_000} min: it does not know what others "
-        "wrote, forgot or revoked since. `hive doctor` says more."
+        f"This node has been disconnected for {age_ms // 60_000} min and may be missing recent "
+        "writes, forgets and revocations. See `hive doctor`."
     )
 
 

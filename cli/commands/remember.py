@@ -19,14 +19,30 @@ from ..session import Session
 
 @command("remember", example='hive remember "The pump was replaced in May" --tag maintenance')
 @click.argument("text")
-@click.option("-n", "--namespace", type=NAMESPACE, help="Where to; the home's own otherwise.")
-@click.option("-a", "--agent", help="Who writes; the home's own agent otherwise.")
+@click.option(
+    "-n",
+    "--namespace",
+    type=NAMESPACE,
+    help="The namespace to write to.  [default: the home's namespace]",
+)
+@click.option("-a", "--agent", help="The agent to write as.  [default: the home's agent]")
 @click.option("-s", "--source", default="", help="Where the text comes from.")
-@click.option("-t", "--tag", "tags", multiple=True, help="A tag; repeat for more.")
-@click.option("--parent", "parents", type=DELTA_ID, multiple=True, help="A memory it rests on.")
-@click.option("--valid-from", type=MOMENT, default=0, help="When it began to be true.")
-@click.option("--valid-until", type=MOMENT, default=0, help="When it stopped being true.")
-@click.option("--once", is_flag=True, help="Give the id it has where the agent just said the same.")
+@click.option("-t", "--tag", "tags", multiple=True, help="Add a tag (repeatable).")
+@click.option(
+    "--parent",
+    "parents",
+    type=DELTA_ID,
+    multiple=True,
+    help="The id of a memory that this one is derived from.",
+)
+@click.option("--valid-from", type=MOMENT, default=0, help="When the fact became true.")
+@click.option("--valid-until", type=MOMENT, default=0, help="When the fact stopped being true.")
+@click.option(
+    "--once",
+    is_flag=True,
+    help="Make retries idempotent: return the existing id if this agent recently wrote the same "
+    "memory.",
+)
 def remember(
     session: Session,
     text: str,
@@ -39,12 +55,13 @@ def remember(
     valid_until: int,
     once: bool,
 ) -> None:
-    """Remember a text, signed and durable when the command returns.
+    """Store a signed memory and print its id.
 
-    TEXT `-` reads stdin, at most 64 KiB. The id of the memory is printed.
+    The memory is durable when the command returns. TEXT is limited to 64 KiB; use `-` to read it
+    from stdin.
     """
     if valid_from and valid_until and valid_until <= valid_from:
-        raise click.BadParameter("it ends before it begins", param_hint="--valid-until")
+        raise click.BadParameter("it expires before it becomes valid", param_hint="--valid-until")
     checked = read_text(text)
     label = checked_label(source, "the source", SOURCE_BYTES_MAX)
     done = session.call(

@@ -25,13 +25,14 @@ if TYPE_CHECKING:
 @command("restore", example="hive restore /backups/hive-monday")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True))
 def restore(session: Session, directory: Path) -> None:
-    """Put a verified backup in the place of this home's store; the node must be down.
+    """Replace this home's store with a verified backup.
 
-    The store that was there is moved aside, and what was forgotten or revoked since the backup
-    stays so where that store still opens: each log is kept as far as its last forget. The node gets
-    a new identity for its logs before it writes again. In an empty home the settings of the backup
-    are taken too; bring the keys back with `hive keys recover`. An import of the same files then
-    brings what the backup lacks, and nothing that was forgotten.
+    The node must be stopped. The existing store is moved aside. If it is still readable, forgets
+    and revocations made since the backup are preserved: each log is kept up to its last forget. The
+    node gets a new identity for its logs before it writes again.
+
+    In an empty home the settings are restored too; recover the keys with `hive keys recover`.
+    Importing the same files again adds what the backup lacks, except for forgotten memories.
     """
     home, store = session.home, session.home / "store"
     if session.is_node_running():
@@ -46,7 +47,7 @@ def restore(session: Session, directory: Path) -> None:
     _take_along(directory / "config.toml", home / "config.toml")
     _take_along(directory / marks_file(home).name, marks_file(home))
     if old.exists():
-        session.say(f"The store that was here lies in {old} now.")
+        session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents[0], "bytes": contents[1]}
     session.emit(data, outline(data))
 
@@ -125,7 +126,7 @@ def _newer(session: Session, store: Path, backup: Path) -> LmdbStore | None:
         except StateError:
             raise
         except HiveError as error:
-            session.say(f"{place} does not open ({error}); nothing is carried over from it.")
+            session.say(f"{place} cannot be opened ({error}); nothing is carried over from it.")
             continue
         if next(found.records(), None) is not None:
             return found

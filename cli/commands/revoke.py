@@ -20,14 +20,16 @@ from ..session import Session
     default="compromised",
     show_default=True,
 )
-@click.option("--yes", is_flag=True, help="Do not ask, also where this home needs it.")
+@click.option(
+    "--yes", is_flag=True, help="Do not ask for confirmation, even if this home depends on NAME."
+)
 def revoke(session: Session, name: str, reason: str, yes: bool) -> None:
-    """Revoke an agent or node of this organisation: its key counts no more.
+    """Revoke an agent or node of this organisation.
 
-    NAME is its name or the hex of its inception. What it signed so far, as far as this node holds
-    it, stays good. With `--reason retired` it never comes back; after any other reason `hive keys
-    rotate` can begin a new generation of it, on the node that holds its keys and the issuer's.
-    Where this home itself needs it, you are told what stops, and asked.
+    NAME is a name or a hexadecimal inception id. Entries it signed that this node already holds
+    remain valid. `--reason retired` is permanent. After any other reason, `hive keys rotate` can
+    start a new generation on a node that holds both its keys and the issuer key. If this home
+    depends on NAME, the command lists what will stop working and asks for confirmation.
     """
     with session.client() as client:
         if not yes:
@@ -41,8 +43,8 @@ def _require_meant(session: Session, found: Mapping[str, Any], *, is_for_ever: b
     """Asks a person about what this home loses, if anything."""
     if not found["stops_here"]:
         return
-    until = "for ever" if is_for_ever else "until `hive keys rotate`"
-    session.say(f"This stops here, {until}:")
+    until = "permanently" if is_for_ever else "until `hive keys rotate`"
+    session.say(f"The following will stop working {until}:")
     for each in found["stops_here"]:
         session.say(f"- {each}")
     session.confirm(f"Revoke the {found['kind']} {found['name']}?")

@@ -13,9 +13,9 @@ from ..session import Session
 @command("show", example="hive show 3f9a1c77")
 @click.argument("id", type=DELTA_ID)
 def show(session: Session, id: str) -> None:
-    """Show one memory with its place in the log, its receipt and its chain of records.
+    """Show a memory with its log position, receipt and trust chain.
 
-    ID is the id or as many of its first digits, at least six, as make it unique.
+    ID is the full id or a unique prefix of at least six digits.
     """
     found = session.call("show", id=id)
     session.emit(found, outline(found))

@@ -35,13 +35,13 @@ _SET: Final = click.option(
     "settings",
     multiple=True,
     metavar="KEY=VALUE[,VALUE…]",
-    help="Replace a setting of the scenario, such as loss=0.01 or faults.crash=1.",
+    help="Override a scenario setting, such as loss=0.01 or faults.crash=1.",
 )
 
 
 @group("simulate", example="hive simulate run two-orgs --seed 7")
 def simulate() -> None:
-    """Run the shipped peers in a virtual world under seeded faults, and check the promises."""
+    """Simulate the production peer code under seeded faults and check its guarantees."""
 
 
 @command("run", example="hive simulate run two-orgs --seed 7", has_home=False)
@@ -53,7 +53,7 @@ def simulate() -> None:
     "case_file",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Write the case, with every fault it drew, for `replay` and `shrink`.",
+    help="Save the case and its faults for `replay` and `shrink`.",
 )
 @shrink_option
 def run(
@@ -64,10 +64,10 @@ def run(
     case_file: Path | None,
     shrink_s: int,
 ) -> None:
-    """Run one seed of a SCENARIO, a name or a TOML file, and say how each promise stands.
+    """Run one seed of a SCENARIO (a name or a TOML file) and report on each guarantee.
 
-    The exit code is 1 where a promise was broken, or where one that the scenario means to exercise
-    was not.
+    The exit code is 1 if a guarantee was violated, or if one that the scenario requires was never
+    exercised.
     """
     scenarios, trials = module("sweeps.scenario"), module("sweeps.trial")
     single = {key: values[0] for key, values in grid_of(settings, is_single=True)}
@@ -82,9 +82,9 @@ def run(
 @command("replay", example="hive simulate replay case.json", has_home=False)
 @click.argument("case_file", type=click.Path(path_type=Path, exists=True, dir_okay=False))
 def replay(session: Session, case_file: Path) -> None:
-    """Run a case from its file again, to the bit.
+    """Replay a saved case exactly.
 
-    The exit code is 1 where a promise was broken.
+    The exit code is 1 if a guarantee was violated.
     """
     line = shlex.join(["hive", "simulate", "replay", str(case_file)])
     _judge(session, _read(case_file), line)
@@ -97,13 +97,13 @@ def replay(session: Session, case_file: Path) -> None:
     "to_file",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Where the smaller case goes.  [default: beside the case, ending in .small.json]",
+    help="Where to write the reduced case.  [default: next to the case, as .small.json]",
 )
 @click.option(
-    "--seconds", type=click.IntRange(min=1), default=60, show_default=True, help="Processor time."
+    "--seconds", type=click.IntRange(min=1), default=60, show_default=True, help="CPU time limit."
 )
 def shrink(session: Session, case_file: Path, to_file: Path | None, seconds: int) -> None:
-    """Find the smallest part of a failing case that still breaks the same promise."""
+    """Reduce a failing case to the smallest one that violates the same guarantee."""
     target = to_file or case_file.with_suffix(".small.json")
     smallest = shrink_to(target, _read(case_file), seconds)
     session.emit(smallest, text_of(smallest))
@@ -120,27 +120,28 @@ def shrink(session: Session, case_file: Path, to_file: Path | None, seconds: int
     type=click.Choice(["pool", "dask"]),
     default="pool",
     show_default=True,
-    help="Who runs them: processes of this machine, or Dask (extra `[dask]`).",
+    help="Run in local processes or on Dask (needs the `[dask]` extra).",
 )
 @click.option(
     "--scheduler",
     default="",
     metavar="ADDRESS",
-    help="A Dask scheduler, such as tcp://host:8786, whose workers have hive; else one of ours.",
+    help="A Dask scheduler whose workers have hive installed, such as tcp://host:8786.  [default: "
+    "start a local one]",
 )
 @workers_option
 @click.option(
     "--rows",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Append a line of JSON for each run; a sweep begun again goes on where it was.",
+    help="Append one JSON line per run; a restarted sweep resumes from this file.",
 )
 @click.option(
     "--twice-every",
     type=click.IntRange(min=0),
     default=20,
     show_default=True,
-    help="Run each so-manieth seed twice and compare the histories; 0 never.",
+    help="Run every Nth seed twice and compare the histories; 0 disables this.",
 )
 @shrink_option
 def sweep(
@@ -155,10 +156,10 @@ def sweep(
     twice_every: int,
     shrink_s: int,
 ) -> None:
-    """Run many seeds of a SCENARIO over a grid of settings, and sum up what was found.
+    """Run many seeds of a SCENARIO over a grid of settings and summarise the results.
 
-    An interrupt keeps what is done. The exit code is 1 where a promise was broken, a worker died,
-    or a promise or situation that the scenario means to see was not seen.
+    Completed runs are kept if you interrupt it. The exit code is 1 if a guarantee was violated, a
+    worker died, or a guarantee or situation that the scenario requires was never exercised.
     """
     sweeps, scenarios = module("sweeps.sweep"), module("sweeps.scenario")
     config = sweeps.SweepConfig(
@@ -193,32 +194,37 @@ def sweep(
 @seed_option
 @workers_option
 @click.option(
-    "--loss", type=click.FloatRange(0, 0.5), default=0.0, show_default=True, help="Of every packet."
+    "--loss",
+    type=click.FloatRange(0, 0.5),
+    default=0.0,
+    show_default=True,
+    help="Packet loss probability.",
 )
 @click.option(
     "--for-all-every",
     type=click.IntRange(min=1),
     default=10,
     show_default=True,
-    help="Of authors one in so many writes to all cells, which costs most; others to their own.",
+    help="One author in N writes to all cells (the costliest case); the rest write to their own.",
 )
 @click.option(
     "--apart",
     type=click.IntRange(min=2),
     metavar="PEERS",
-    help="Cells do not talk; a worker holds so many peers at once, for fleets beyond memory.",
+    help="Isolate the cells and hold this many peers per worker at a time, for fleets that do not "
+    "fit in memory.",
 )
 @click.option(
     "--mode",
     type=click.Choice(["objects", "bytes", "earnest"]),
     default="objects",
     show_default=True,
-    help="What travels; the history is the same.",
+    help="How messages are represented in transit; does not affect the history.",
 )
 @click.option(
     "--checkpoint",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="With --apart: keep what is done in this file, and go on from it.",
+    help="With --apart: save progress to this file and resume from it.",
 )
 @rows_option
 def fleet(
@@ -230,11 +236,11 @@ def fleet(
     rows: Path | None,
     **manner: Any,
 ) -> None:
-    """Run as many whole peers as this machine holds, and say what they cost.
+    """Simulate a large fleet of full peers and report their resource use.
 
-    Cells begin settled and talk through the rings of their super-peers; there is no rail. The exit
-    code is 1 where a ring did not form, a peer that runs was declared dead or, from 40 seconds on,
-    a delta was missed.
+    Cells start converged and communicate through super-peer rings; the governance log is not
+    simulated. The exit code is 1 if a ring did not form, a running peer was declared dead or, in
+    runs of 40 seconds or more, a delta was missed.
     """
     expect_rows(rows)
     roster, runs, objects = (
@@ -254,7 +260,7 @@ def fleet(
         mode=objects.Mode(manner["mode"]),
         checkpoint=manner["checkpoint"],
     )
-    with bar("seconds of peers", peers * seconds) as advance:
+    with bar("peer-seconds", peers * seconds) as advance:
         report = runs.run_fleet(config, seed, seconds, how, on_progress=advance)
     if rows is not None:
         at_once = report.peers_at_once
@@ -277,10 +283,12 @@ def fleet(
 def _sweep_text(data: dict[str, Any]) -> str:
     text = [f"{name:4} {said}" for name, said in data["promises"].items()]
     text.append("")
-    text.append(f"{data['rows']} runs, {data['fault_classes']} classes of faults, ")
-    text[-1] += f"{data['cpu_s_per_seed']} cpu-s a run, {data['events_per_cpu_s']} events a cpu-s"
+    text.append(f"{data['rows']} runs, {data['fault_classes']} fault classes, ")
+    text[-1] += (
+        f"{data['cpu_s_per_seed']} cpu-s per run, {data['events_per_cpu_s']} events per cpu-s"
+    )
     if not data["is_whole"]:
-        text.append("interrupted: what is done is kept")
+        text.append("interrupted: completed runs are kept")
     for finding, line in list(zip(data["findings"], data["replay"], strict=True))[:FINDINGS_SHOWN]:
         broken = finding.get("violations") or [{"promise": "worker died", "text": ""}]
         text.append(f"{broken[0]['promise']}: {broken[0]['text']}")
@@ -293,11 +301,11 @@ def _sweep_text(data: dict[str, Any]) -> str:
 
 def _unshown_text(found: Sequence[object]) -> list[str]:
     more_count = len(found) - FINDINGS_SHOWN
-    return [f"and {more_count} more, which --json lists"] if more_count > 0 else []
+    return [f"and {more_count} more (use --json to list them)"] if more_count > 0 else []
 
 
 def _missed_text(missed: Sequence[str]) -> list[str]:
-    return [f"{name}: never seen, which this scenario means to" for name in missed]
+    return [f"{name}: required by this scenario but never seen" for name in missed]
 
 
 def _judge(
@@ -316,7 +324,7 @@ def _judge(
     text[-1] += f"{outcome.cpu_s:.2f} cpu-s; faults: {', '.join(outcome.faults) or 'none'}"
     text.append(f"history {outcome.digest}")
     for each in outcome.violations[:FINDINGS_SHOWN]:
-        text.append(f"{each.promise} broken at {each.at_us / 1e6:.3f} s {each.node}: {each.text}")
+        text.append(f"{each.promise} violated at {each.at_us / 1e6:.3f} s {each.node}: {each.text}")
     text += _unshown_text(outcome.violations)
     text += _missed_text(missed)
     if outcome.violations:
@@ -333,7 +341,7 @@ def _read(case_file: Path) -> Any:
         text = case_file.read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError):
         hint = "`hive simulate run --case FILE` writes one"
-        raise ConfigError(f"{case_file}, line 1: no case, but other bytes", hint=hint) from None
+        raise ConfigError(f"{case_file}, line 1: not a case file", hint=hint) from None
     return module("sweeps.trial").parse_case(text)
 
 

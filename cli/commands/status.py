@@ -9,6 +9,6 @@ from ..session import Session
 
 @command("status", example="hive status --json")
 def status(session: Session) -> None:
-    """Say who this node is, what it holds, how fresh it is and what its promises rest on."""
+    """Show this node's identity, storage, freshness and trust configuration."""
     found = session.call("status")
     session.emit(found, outline(found))

@@ -22,8 +22,10 @@ PID_FILE, LOG_FILE = "node.pid", "node.log"
 
 
 @command("up", example="hive up --detach")
-@click.option("--detach", is_flag=True, help="Return when it is up; log to node.log in the home.")
-@click.option("--bootstrap", multiple=True, help="A node to greet first, host:port.")
+@click.option(
+    "--detach", is_flag=True, help="Run in the background and log to node.log in the home."
+)
+@click.option("--bootstrap", multiple=True, help="The address of a bootstrap node, as host:port.")
 @click.option("--ready-fd", type=click.IntRange(min=3), hidden=True)
 def up(session: Session, detach: bool, bootstrap: tuple[str, ...], ready_fd: int | None) -> None:
     """Run the node until SIGTERM, SIGINT or `hive down`.
@@ -103,7 +105,7 @@ def _failed(error: HiveError) -> dict[str, Any]:
 def _shown(found: dict[str, Any]) -> tuple[dict[str, Any], str]:
     where = f"udp {found['udp']}, tls {found['tls']}, process {found['pid']}"
     if not found["udp"]:
-        where = f"off the network for now, `hive doctor` says why; process {found['pid']}"
+        where = f"currently offline (see `hive doctor`); process {found['pid']}"
     return found, f"{found['node']} is up: {where}"
 
 

@@ -31,13 +31,13 @@ _AUTHORS_SHOWN = 20
     "file", type=click.Path(path_type=Path, dir_okay=False, exists=True, allow_dash=True)
 )
 @click.option("--root", "root", metavar="HEX", help="The digest of the root that you trust.")
-@click.option("--federation", type=OLD_FILE, help="The federation's file that you trust.")
+@click.option("--federation", type=OLD_FILE, help="The federation file that you trust.")
 @click.option(
     "--revocation",
     "revocations",
     type=OLD_FILE,
     multiple=True,
-    help="A revocation's file that counts too; repeat for more.",
+    help="Also apply this revocation file (repeatable).",
 )
 def verify(
     session: Session,
@@ -46,15 +46,15 @@ def verify(
     federation: Path | None,
     revocations: tuple[Path, ...],
 ) -> None:
-    """Verify an exported bundle offline: every signature, chain, receipt and fork in it.
+    """Verify an exported bundle's signatures, chains, receipts and forks offline.
 
-    FILE `-` reads stdin.
-    Without --root or --federation only its own root is taken, and the report says so. The exit
-    code is 1 where anything does not verify. What was left out shows as a gap within a log, and
-    nowhere else: a bundle cannot say what was written, forgotten or revoked behind its end.
+    Use `-` as FILE to read stdin. Without --root or --federation, the bundle is checked only
+    against its own root, and the report says so. The exit code is 1 if anything does not verify.
+    Omissions are detectable only as gaps within a log: a bundle cannot show later writes, forgets
+    or revocations.
     """
     if root is not None and federation is not None:
-        raise click.UsageError("name --root or --federation, not both")
+        raise click.UsageError("use --root or --federation, not both")
     trusted = _digest(root) if root is not None else _of_file(federation)
     from hive.memory.bundle import FILE_BYTES_MAX, verify_bundle
     from hive.node import clocks
@@ -65,7 +65,7 @@ def verify(
     data = json.loads(report.to_json())
     session.emit(data, _shown(data))
     if trusted is None:
-        session.say("No root was named: the bundle was judged by the root that it brings itself.")
+        session.say("No trusted root was given: the bundle was checked only against its own root.")
     if not report.is_valid or (trusted is not None and not report.is_root_trusted):
         session.say("The bundle does not verify.")
         click.get_current_context().exit(FAILED)
@@ -106,7 +106,10 @@ def _digest(text: str) -> Digest:
     except ValueError:
         found = b""
     if len(found) != 32:
-        raise ConfigError(f"{text!r} is no digest", hint="64 hexadecimal digits, as in status")
+        raise ConfigError(
+            f"{text!r} is not a valid digest",
+            hint="use 64 hexadecimal digits, as shown by `hive status`",
+        )
     return cast("Digest", found)
 
 

@@ -48,7 +48,9 @@ class Attack:
 
 def play(stage: Stage, federation: Federation) -> None:
     """Enrols the intruder by invite and lets it try."""
-    stage.act(4, "attacking", "A hostile peer with a true identity attacks acme-1 over mutual TLS")
+    stage.act(
+        4, "attacking", "A malicious peer with a valid identity attacks acme-1 over mutual TLS"
+    )
     home = federation.folder / "corp-rogue"
     (address,) = free_addresses(1)
     invite = federation[f"{HOST}-1"].call("invite", name="corp-rogue", region="eu-west")["invite"]
@@ -76,14 +78,14 @@ async def _attack(stage: Stage, federation: Federation) -> None:
     ring = open_founder(federation.founder(HOST), None)
     issuer, key = issuer_for(founded, ring, now_ms), ring.signer(ISSUER_KEY)
     async with intruding(home, peer, log) as intruder:
-        stage.say(f"corp-rogue, enrolled by invite, has a stream to {VICTIM}")
+        stage.say(f"corp-rogue, enrolled by invite, is connected to {VICTIM}")
         lasting = puppet(issuer, key, "rogue", COMMONS, LONG_LIFE_MS)
         brief = puppet(issuer, key, "brief", COMMONS, SHORT_LIFE_MS)
         intruder.show_records(lasting.record, brief.record)
         first = _of(intruder, brief, f"{COMMONS}/rogue", "said while the agent's record was valid")
         intruder.send(first)
         await _until_held(victim, first)
-        stage.good("control: its agent's lawful delta is admitted, while the agent's record lives")
+        stage.good("control: a valid delta is admitted before its agent's record expires")
         await _until_over(brief)
         for attack in _attacks(federation, intruder, lasting, brief, first):
             await _try(stage, federation, intruder, attack)
@@ -92,9 +94,9 @@ async def _attack(stage: Stage, federation: Federation) -> None:
             for each in victim.call("peers")["peers"]
             if each["name"] == "corp-rogue"
         )
-    require(health < 1_000, "the attacks cost the intruder nothing")
-    stage.good(f"the intruder's budget at {VICTIM} fell to {health / 10:.1f} % by its own faults")
-    federation.wait_equal("the attack left the nodes different", VERDICT_S)
+    require(health < 1_000, "the attacks did not reduce the intruder's budget")
+    stage.good(f"the refusals reduced the intruder's budget at {VICTIM} to {health / 10:.1f} %")
+    federation.wait_equal("the replicas diverged after the attack", VERDICT_S)
 
 
 def _attacks(
@@ -108,7 +110,7 @@ def _attacks(
         Attack(
             "forged signature",
             "forged_signature",
-            f"a delta in the name of acme's agent {agent['name']}, signed with another key",
+            f"a delta that impersonates acme's agent {agent['name']}, signed with another key",
             lambda: intruder.write(
                 impersonated, leaf, lasting.key, "acme/plans", "acme will sell everything"
             ),
@@ -116,7 +118,7 @@ def _attacks(
         Attack(
             "expired agent",
             "leaf_not_valid",
-            "the agent of the control delta writes on, its record having ended",
+            "the control agent writes again after its record has expired",
             lambda: intruder.write(
                 brief.inception,
                 brief.record.id,
@@ -135,7 +137,7 @@ def _attacks(
         Attack(
             "replay under another federation",
             "wrong_federation",
-            "a delta signed, with the very same keys, for another federation of the same founders",
+            "a delta signed with the same keys for another federation with the same founders",
             lambda: _of(intruder, lasting, f"{COMMONS}/rogue", "true elsewhere", other),
         ),
     ]
@@ -174,7 +176,7 @@ async def _until_held(victim: Member, delta: Delta) -> None:
     with trio.move_on_after(VERDICT_S):
         await until(is_held)
         return
-    raise victim.failure("did not admit the control delta of the intruder")
+    raise victim.failure("did not admit the intruder's control delta")
 
 
 async def _until_over(brief: Puppet) -> None:
@@ -205,7 +207,7 @@ async def _try(stage: Stage, federation: Federation, intruder: Intruder, attack:
     require(not grown and not holders, f"{attack.name}: stored by {holders or VICTIM}")
     stage.figure(f"refused: {attack.name}", f"step {step} · {attack.reason}")
     stage.good(f"{attack.name}: {attack.story}")
-    stage.say(f"  refused at step {step} ({attack.reason}); nothing stored, on none of six nodes")
+    stage.say(f"  refused at step {step} ({attack.reason}); not stored on any of the six nodes")
 
 
 def _refused(victim: Member) -> dict[str, int]:

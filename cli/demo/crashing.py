@@ -50,18 +50,24 @@ class Hammer(threading.Thread):
 
 def play(stage: Stage, federation: Federation, forgotten: str) -> None:
     """Kills, waits for the others' verdict, writes and forgets meanwhile, restarts, compares."""
-    stage.act(5, "crashing", f"{VICTIM} is killed with SIGKILL in mid-write")
+    stage.act(5, "crashing", f"{VICTIM} is killed with SIGKILL while writing")
     victim = federation[VICTIM]
     peer = victim.call("status")["node"]["peer"]
     acknowledged = _kill_in_mid_write(stage, victim)
     survivors = federation.others(victim)
-    with stage.busy("the others notice"):
+    with stage.busy("waiting for failure detection"):
         noticed = federation.wait(
-            lambda member: _state_of(member, peer) == "dead", survivors, "to notice", NOTICE_S
+            lambda member: _state_of(member, peer) == "dead",
+            survivors,
+            "to detect the failure",
+            NOTICE_S,
         )
     first, last = min(noticed.values()), max(noticed.values())
     stage.figure("death noticed by the first / last survivor", f"{first:.2f} / {last:.2f}", "s")
-    stage.good(f"SWIM: the first of five noticed after {first:.2f} s, the last after {last:.2f} s")
+    stage.good(
+        f"SWIM: the first of five peers detected the failure after {first:.2f} s, the last after "
+        f"{last:.2f} s"
+    )
     writer = federation["acme-1"]
     lines = [f"line {number} was written while bell was away" for number in range(MISSED_COUNT)]
     items = [{"text": line} for line in lines]
@@ -73,15 +79,15 @@ def play(stage: Stage, federation: Federation, forgotten: str) -> None:
     _come_back(stage, federation, victim)
     _nothing_lost(stage, federation, victim, [*acknowledged, *missed])
     held = victim.held(forgotten)
-    require(held is not None and held["state"] == "forgotten", f"{VICTIM} kept what was forgotten")
-    stage.good(f"what was forgotten in its absence is forgotten on {VICTIM} too")
+    require(held is not None and held["state"] == "forgotten", f"{VICTIM} kept a forgotten memory")
+    stage.good(f"{VICTIM} also applied the forget that it missed while down")
 
 
 def _kill_in_mid_write(stage: Stage, victim: Member) -> list[str]:
     hammers = [Hammer(victim, number) for number in range(WRITER_COUNT)]
     for hammer in hammers:
         hammer.start()
-    with stage.busy("four writers hammer it"):
+    with stage.busy("running four concurrent writers"):
         time.sleep(HAMMER_S)
     in_flight = sum(hammer.is_in_flight and hammer.is_alive() for hammer in hammers)
     victim.kill()
@@ -89,9 +95,9 @@ def _kill_in_mid_write(stage: Stage, victim: Member) -> list[str]:
         hammer.join(10)
     acknowledged = [delta for hammer in hammers for delta in hammer.acknowledged]
     require(len(acknowledged) > 0, "nothing was acknowledged before the kill")
-    require(in_flight > 0, "no write was under way when it was killed")
+    require(in_flight > 0, "no write was in flight when the node was killed")
     stage.figure("acknowledged by the node before it was killed", len(acknowledged), "memories")
-    stage.good(f"killed with {in_flight} writes in flight, {len(acknowledged)} acknowledged before")
+    stage.good(f"killed with {in_flight} writes in flight and {len(acknowledged)} acknowledged")
     return acknowledged
 
 
@@ -102,14 +108,14 @@ def _state_of(member: Member, peer: str) -> str:
 
 def _come_back(stage: Stage, federation: Federation, victim: Member) -> None:
     began = time.perf_counter()
-    with stage.busy(f"{VICTIM} starts again"):
+    with stage.busy(f"restarting {VICTIM}"):
         victim.start()
         victim.await_ready()
         up_s = time.perf_counter() - began
         federation.wait(
             lambda member: live_count(member) == len(federation.members) - 1,
             federation.members,
-            "to see everybody again",
+            "to see all members again",
             CATCH_UP_S,
         )
         federation.wait_equal(f"{VICTIM} did not catch up", CATCH_UP_S)
@@ -126,7 +132,7 @@ def _nothing_lost(stage: Stage, federation: Federation, victim: Member, ids: lis
     for member in (victim, federation["corp-2"]):
         require_all(member, ids)
     stage.figure("acknowledged and lost", 0, f"of {len(ids)}", 0)
-    stage.good(f"every one of {len(ids)} acknowledged memories is on {VICTIM} and on corp-2")
+    stage.good(f"all {len(ids)} acknowledged memories are on {VICTIM} and on corp-2")
 
 
 def require_all(member: Member, ids: list[str]) -> None:

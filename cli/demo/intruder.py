@@ -71,7 +71,7 @@ class Intruder:
         with trio.move_on_after(CONNECT_S):
             await until(self._is_connected)
             return
-        raise DemoFailed(f"the intruder found no stream to its victim within {CONNECT_S:.0f} s")
+        raise DemoFailed(f"the intruder could not connect to its target within {CONNECT_S:.0f} s")
 
     async def _is_connected(self) -> bool:
         links = self.node.driver.links

@@ -14,24 +14,24 @@ JOIN_S = 30.0
 def play(stage: Stage, federation: Federation) -> None:
     """Founds, starts, invites, and waits until everybody sees everybody."""
     stage.act(
-        1, "joining", "Three organisations found a federation; six nodes join through one address"
+        1, "joining", "Three organisations create a federation; six nodes join through one address"
     )
     began = time.perf_counter()
-    with stage.busy("three founders make keys, sign and combine their cards"):
+    with stage.busy("generating the founders' keys and signing the root"):
         founded = federation.found()
     root = founded.root.record
     stage.good(
         f"root: {root.threshold} of {len(root.keys)} keys; federation "
         f"{founded.state.federation.hex()[:16]}… founded in {time.perf_counter() - began:.1f} s"
     )
-    with stage.busy("the first node of each organisation starts"):
+    with stage.busy("starting each organisation's first node"):
         first = federation.enrol_first_nodes()
         federation.start(first)
-    with stage.busy("the second nodes enrol with an invite each"):
+    with stage.busy("enrolling each organisation's second node by invite"):
         second = federation.enrol_second_nodes()
         federation.start(second)
     began = time.perf_counter()
-    with stage.busy("everybody looks for everybody"):
+    with stage.busy("discovering peers"):
         seen = federation.wait(
             lambda member: live_count(member) == len(federation.members) - 1,
             federation.members,
@@ -45,17 +45,18 @@ def play(stage: Stage, federation: Federation) -> None:
         )
     stage.figure("last node sees five live members", max(seen.values()), "s")
     located = sum(member.call("metrics")["discovery"]["located"] for member in federation)
-    require(located > 0, "nobody was located by a lookup in the DHT")
+    require(located > 0, "no peer was located by a DHT lookup")
     stage.figure("peers located by lookups in the DHT", located)
     stage.good(
-        f"all began with {federation.bootstrap} alone and see five others {max(seen.values()):.2f} "
-        f"s after the last start; lookups in the DHT located {located} of them"
+        f"all nodes bootstrapped from {federation.bootstrap} and saw five peers "
+        f"{max(seen.values()):.2f} s after the last one started; DHT lookups located {located} "
+        "peers"
     )
-    with stage.busy("two of three issuers attest that no revocation is missed"):
+    with stage.busy("waiting for freshness statements from two of three issuers"):
         began = time.perf_counter()
-        federation.wait(is_fresh, federation.members, "to be fresh enough to write", JOIN_S)
+        federation.wait(is_fresh, federation.members, "to receive freshness statements", JOIN_S)
     stage.good(
-        f"all fresh enough to write {time.perf_counter() - began:.2f} s later; {COMMONS}/ is open"
+        f"all nodes accept writes {time.perf_counter() - began:.2f} s later; {COMMONS}/ is open"
     )
 
 

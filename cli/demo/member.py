@@ -67,7 +67,7 @@ class Member:
         give_up_at = time.perf_counter() + START_S
         while time.perf_counter() < give_up_at:
             if self.process is None or self.process.poll() is not None:
-                raise self.failure("ended while it started")
+                raise self.failure("exited during startup")
             try:
                 self._client = self.connect()
                 return

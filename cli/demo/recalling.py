@@ -24,12 +24,12 @@ EVIDENCE_COUNT: Final = 50
 
 def play(stage: Stage, federation: Federation, written: Sequence[Memory]) -> None:
     """Asks one organisation's agent for what the others' agents wrote, and proves it offline."""
-    stage.act(3, "recalling", "Another organisation recalls it, with provenance")
+    stage.act(3, "recalling", "Another organisation recalls the memories, with provenance")
     asker = federation["corp-1"]
     foreign = [memory for memory in written if memory.org != asker.org]
     asked = foreign[:: max(1, len(foreign) // QUESTION_COUNT)][:QUESTION_COUNT]
     took_ms, ranks, shown = [], [], None
-    with stage.progress("asking corp-1 what acme and bell wrote", len(asked)) as advance:
+    with stage.progress("searching corp-1 for memories from acme and bell", len(asked)) as advance:
         for memory in asked:
             began = time.perf_counter()
             hits = asker.call("recall", text=memory.question, count=10)["hits"]
@@ -54,11 +54,12 @@ def _report(stage: Stage, took_ms: list[float], ranks: list[int]) -> None:
     stage.figure("recalled at another organisation, p95", tail, "ms")
     stage.figure("found among the first ten", f"{found} of {len(ranks)}")
     require(
-        found >= FOUND_SHARE_LEAST * len(ranks), f"only {found} of {len(ranks)} questions were met"
+        found >= FOUND_SHARE_LEAST * len(ranks),
+        f"only {found} of {len(ranks)} queries found their target",
     )
     stage.good(
-        f"{len(ranks)} questions: {found} answered among the first ten, {first} first of all; "
-        f"p50 {median:.1f} ms, p95 {tail:.1f} ms"
+        f"{len(ranks)} queries: {found} found in the top ten, {first} ranked first; p50 "
+        f"{median:.1f} ms, p95 {tail:.1f} ms"
     )
 
 
@@ -72,7 +73,9 @@ def _show(stage: Stage, hit: dict[str, Any]) -> None:
         "verified chain: "
         + " → ".join(f"{record['kind']} {record['name']}".strip() for record in hit["chain"])
     )
-    require(len(hit["chain"]) >= 4, "the chain of the hit does not reach from root to agent")
+    require(
+        len(hit["chain"]) >= 4, "the result's trust chain does not run from the root to the agent"
+    )
 
 
 def _prove(stage: Stage, federation: Federation, hit: dict[str, Any], others: list[str]) -> None:
@@ -89,8 +92,8 @@ def _prove(stage: Stage, federation: Federation, hit: dict[str, Any], others: li
     require(not _verifies(damaged, root, now_ms), "a damaged bundle verified")
     stage.figure("evidence verified offline", took_ms, "ms")
     stage.good(
-        f"a bundle of {len(report.deltas)} deltas ({len(content):,} bytes) verifies offline under "
-        f"the federation's file in {took_ms:.0f} ms; with one bit turned it does not"
+        f"a bundle of {len(report.deltas)} deltas ({len(content):,} bytes) verifies offline "
+        f"against the federation file in {took_ms:.0f} ms, and fails with one bit flipped"
     )
 
 

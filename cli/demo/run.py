@@ -79,7 +79,7 @@ def _folder(keep: Path | None) -> Iterator[Path]:
             yield Path(name)
         return
     if keep.exists() and any(keep.iterdir()):
-        raise StateError(f"{keep} is not empty", hint="name a new folder for the federation")
+        raise StateError(f"{keep} is not empty", hint="choose a new directory for the federation")
     keep.mkdir(mode=0o700, parents=True, exist_ok=True)
     yield keep.absolute()
 
@@ -105,7 +105,7 @@ def _interruptible() -> Iterator[None]:
 
 def _say_how_to_play(stage: Stage, federation: Federation) -> None:
     homes = " ".join(str(member.home) for member in federation)
-    stage.console.print("\nThe federation runs on. Play with it:")
+    stage.console.print("\nThe federation is still running. Try:")
     for line in (
         f"hive status --home {federation['bell-2'].home}",
         f"hive peers --home {federation['bell-2'].home}",

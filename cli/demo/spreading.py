@@ -32,11 +32,13 @@ VERIFY_RATE: Final = 17_500.0
 
 def play(stage: Stage, federation: Federation, texts: Sequence[Text]) -> list[Memory]:
     """Writes most of the texts in bulk and times the rest one by one; gives all of them."""
-    stage.act(2, "spreading", "Agents of three organisations remember the standard library")
+    stage.act(
+        2, "spreading", "Agents from three organisations store the standard library's docstrings"
+    )
     bulk, singles = texts[:-SAMPLE_COUNT], texts[-SAMPLE_COUNT:]
     written = _write_corpus(stage, federation, bulk)
     began = time.perf_counter()
-    with stage.busy("everything reaches everybody"):
+    with stage.busy("replicating to all nodes"):
         federation.wait_equal("the corpus did not reach every node", SETTLE_S)
     total_s = time.perf_counter() - began
     stage.figure("corpus on all six after its last write", total_s, "s")
@@ -90,7 +92,7 @@ def _time_singles(stage: Stage, federation: Federation, texts: Sequence[Text]) -
     written: list[Memory] = []
     writers = federation.writers
     rates = [_verify_rate()]
-    with stage.progress("one at a time", len(texts)) as advance:
+    with stage.progress("writing one memory at a time", len(texts)) as advance:
         for number, text in enumerate(texts):
             writer = writers[number % len(writers)]
             at_us = clocks.read().wall_us
@@ -100,7 +102,7 @@ def _time_singles(stage: Stage, federation: Federation, texts: Sequence[Text]) -
             written.append(Memory(made["id"], writer.org, text.question))
             advance(1)
             time.sleep(PAUSE_S)
-    with stage.busy("the last ones arrive"):
+    with stage.busy("waiting for replication"):
         federation.wait_equal("single memories did not reach every node", SETTLE_S)
     rates.append(_verify_rate())
     _report(stage, reach_ms(federation, began_us), acknowledged_ms, sum(rates) / len(rates))
@@ -113,7 +115,7 @@ def reach_ms(federation: Federation, began_us: dict[str, int]) -> list[float]:
     for member in federation:
         stored = dict(member.call("arrivals")["arrivals"])
         missing = [delta for delta in began_us if delta not in stored]
-        require(not missing, f"{member.name} does not know when {len(missing)} deltas arrived")
+        require(not missing, f"{member.name} has no arrival time for {len(missing)} deltas")
         for delta in began_us:
             last_us[delta] = max(last_us[delta], stored[delta])
     return [(last_us[delta] - at_us) / 1_000 for delta, at_us in began_us.items()]
@@ -136,6 +138,6 @@ def _report(
     stage.figure("one delta durable on all peers, p50", median, "ms", MEDIAN_MS_MOST * slowness)
     stage.figure("one delta durable on all peers, p99", tail, "ms", TAIL_MS_MOST * slowness)
     stage.good(
-        f"from the agent's call to the disk of the last of five peers, {len(reached_ms)} samples: "
-        f"p50 {median:.1f} ms, p99 {tail:.1f} ms (acknowledged: p50 {acknowledged:.1f} ms)"
+        f"time from write to durable on all five peers, {len(reached_ms)} samples: p50 "
+        f"{median:.1f} ms, p99 {tail:.1f} ms (acknowledged: p50 {acknowledged:.1f} ms)"
     )

@@ -42,7 +42,7 @@ def as_text(stage: Stage, failure: str) -> str:
         for each in stage.figures
     ]
     late = [each.name for each in missed(stage)]
-    verdict = "every promise kept"
+    verdict = "all checks passed"
     if late:
         verdict += f"; slower than the goal: {', '.join(late)}"
     if failure:

@@ -22,8 +22,8 @@ shrink_option: Final = click.option(
     default=SHRINK_S,
     show_default=True,
     metavar="SECONDS",
-    help="Shrink the first seed that fails, for so much processor time, into a case file of this "
-    "folder; 0 never.",
+    help="CPU time to spend shrinking the first failing seed into a case file in the current "
+    "directory; 0 disables this.",
 )
 
 
@@ -58,7 +58,7 @@ def shrink_finding(case: Any, seconds: int) -> dict[str, Any] | None:
     try:
         return shrink_to(target, case, seconds)
     except StateError:
-        why = "it broke nothing when it was run again, so it has two histories (P14)"
+        why = "the failure did not reproduce, so the run is not deterministic (P14)"
     except KeyboardInterrupt:
         why = "interrupted"
     except OSError as error:
@@ -69,9 +69,9 @@ def shrink_finding(case: Any, seconds: int) -> dict[str, Any] | None:
 
 def text_of(smallest: dict[str, Any]) -> str:
     """What people read of a smallest case."""
-    text = [f"{smallest['promise']} still breaks with {len(smallest['faults'])} faults"]
+    text = [f"{smallest['promise']} is still violated with {len(smallest['faults'])} faults"]
     text += [f"  {fault}" for fault in smallest["faults"]]
     if not smallest["is_whole"]:
-        text.append("interrupted: the smallest so far is kept")
+        text.append("interrupted: the smallest case so far is kept")
     text.append(f"replay: {smallest['replay']}")
     return "\n".join(text)

@@ -19,7 +19,7 @@ Handler = TypeVar("Handler", bound=Callable[..., Any])
 
 _LOSS: Final = click.option("--loss", type=click.FloatRange(0, 1), default=0.0, show_default=True)
 _BESIDE_REAL: Final = click.option(
-    "--beside-real", is_flag=True, help="Run the real machines too and compare."
+    "--beside-real", is_flag=True, help="Also run the production state machines and compare."
 )
 
 
@@ -31,10 +31,10 @@ def _one_in(name: str, usual: int, what: str) -> Callable[[Handler], Handler]:
 
 @group("kernel", example="hive simulate kernel membership --peers 1000000")
 def kernel() -> None:
-    """Run the compiled twin of a machine, whose history equals the shipped machine's to the bit.
+    """Run a compiled kernel that reproduces a production state machine's history exactly.
 
-    It needs the extra `[kernels]` and compiles for a minute or two at its first run. The exit code
-    is 1 where the histories differ, or where one outgrows what the twin covers.
+    This needs the `[kernels]` extra, and the first run compiles for a minute or two. The exit code
+    is 1 if the histories differ or the run exceeds the kernel's limits.
     """
 
 
@@ -53,10 +53,14 @@ def _end(session: Session, report: Any, rows: Path | None) -> None:
 @click.option("--seconds", type=click.IntRange(1, 1_800), default=60, show_default=True)
 @cell_option
 @_LOSS
-@_one_in("--crash-every", 125, "Of each cell one member in N crashes; 0 none.")
-@_one_in("--slow-every", 0, "One member in N stands still now and then; 0 none.")
-@_one_in("--half-connected-every", 0, "One member in N loses half of what it sends; 0 none.")
-@_one_in("--liar-every", 0, "One member in N accuses the living, one at a time; 0 none.")
+@_one_in("--crash-every", 125, "Crash one member in N in each cell; 0 disables this.")
+@_one_in("--slow-every", 0, "Pause one member in N intermittently; 0 disables this.")
+@_one_in(
+    "--half-connected-every", 0, "Drop half the packets sent by one member in N; 0 disables this."
+)
+@_one_in(
+    "--liar-every", 0, "Make one member in N falsely accuse live members in turn; 0 disables this."
+)
 @seed_option
 @workers_option
 @_BESIDE_REAL
@@ -76,9 +80,9 @@ def membership(
     beside_real: bool,
     rows: Path | None,
 ) -> None:
-    """Run cells of the compiled twin of membership, under loss, crashes, standstills and lies.
+    """Run the membership kernel under packet loss, crashes, pauses and false accusations.
 
-    Cells begin settled and do not talk to each other.
+    Cells start converged and are isolated from each other.
     """
     expect_rows(rows)
     config = module("components.membership_trace").SettledConfig(
@@ -105,14 +109,14 @@ def membership(
     type=click.IntRange(min=1),
     default=1,
     show_default=True,
-    help="Deltas written at one moment.",
+    help="Number of deltas per burst.",
 )
 @click.option(
     "--every-ms",
     type=click.IntRange(min=1),
     default=300,
     show_default=True,
-    help="Between two such moments.",
+    help="Interval between bursts.",
 )
 @_LOSS
 @seed_option
@@ -130,10 +134,10 @@ def dissemination(
     beside_real: bool,
     rows: Path | None,
 ) -> None:
-    """Run a cell of the compiled twin of dissemination, and print its figures beside their goals.
+    """Run the dissemination kernel on one cell and compare the results with their goals.
 
-    The cell's views are at rest; ten deltas of the first author make the tree and are not counted.
-    `--loss` is of frames, as a full outbox drops them.
+    The cell's views are static. Ten warm-up deltas from the first author build the tree and are not
+    counted. `--loss` drops frames, as a full outbox would.
     """
     expect_rows(rows)
     config = module("components.overlay").GroveConfig(

@@ -22,7 +22,7 @@ def range_of(seeds: str) -> dict[str, int]:
     """Seeds `A:B` as the first and the end."""
     first, _, end = seeds.partition(":")
     if not (first.isdecimal() and end.isdecimal() and int(first) < int(end) <= SEED_END):
-        said = "a range A:B with A below B, such as 0:100, and of 64 bits"
+        said = "expected a range A:B of 64-bit integers with A less than B, such as 0:100"
         raise click.BadParameter(said, param_hint="--seeds")
     return {"first": int(first), "end": int(end)}
 
@@ -36,7 +36,9 @@ def grid_of(
         key, _, values = setting.partition("=")
         listed = tuple(_BETWEEN_VALUES.split(values))
         if not key or not all(listed) or (is_single and len(listed) > 1):
-            raise click.BadParameter(f"{setting!r} is no KEY=VALUE", param_hint="--set")
+            raise click.BadParameter(
+                f"{setting!r} is not in the form KEY=VALUE", param_hint="--set"
+            )
         grid.append((key, listed))
     return tuple(grid)
 
@@ -49,7 +51,7 @@ def grid_of(
     "settings",
     multiple=True,
     metavar="KEY=VALUE[,VALUE…]",
-    help="Replace the values of a setting of the experiment, such as members=512.",
+    help="Override the values of an experiment setting, such as members=512.",
 )
 @click.option(
     "--to",
@@ -58,7 +60,7 @@ def grid_of(
     default=Path("results"),
     show_default=True,
     metavar="DIR",
-    help="Where rows go; a measurement begun again goes on where it was.",
+    help="Directory for result rows; a restarted measurement resumes from them.",
 )
 @click.option("--workers", type=click.IntRange(min=1), default=1, show_default=True)
 def measure(
@@ -69,9 +71,9 @@ def measure(
     folder: Path,
     workers: int,
 ) -> None:
-    """Measure an EXPERIMENT of the shipped machines in the virtual world, for `report`.
+    """Run a simulation EXPERIMENT and save the results for `report`.
 
-    An interrupt keeps what is done. The exit code is 1 where a worker died. Experiments:
+    Completed runs are kept if you interrupt it. The exit code is 1 if a worker died. Experiments:
     detection, false-positives, endurance, half-connected, take-over, dissemination, scaling,
     lookups, partition, churn, engine.
     """
@@ -93,11 +95,11 @@ def measure(
         "died": running.deaths,
         "is_whole": is_whole,
     }
-    text = [f"{rows}: {count} rows more, {data['done_before']} were done before"]
+    text = [f"{rows}: {count} rows added, {data['done_before']} already done"]
     text += [f"a worker died: {row['settings']}, seed {row['seed']}" for row in running.deaths]
     if not is_whole:
-        text.append("interrupted: what is done is kept")
-    text.append(f"then: hive simulate report {folder}")
+        text.append("interrupted: completed runs are kept")
+    text.append(f"next: hive simulate report {folder}")
     session.emit(data, "\n".join(text))
     if running.deaths or not is_whole:
         click.get_current_context().exit(FAILED)
@@ -110,12 +112,12 @@ def measure(
     "target",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Where report.html and report.md go.  [default: the folder of the rows]",
+    help="Directory for report.html and report.md.  [default: FOLDER]",
 )
 def report(session: Session, folder: Path, target: Path | None) -> None:
-    """Make one page of plots and tables, and its twin in Markdown, of the rows in a FOLDER.
+    """Generate HTML and Markdown reports from the results in FOLDER.
 
-    A figure without rows says which command makes them.
+    A figure with no data shows the command that generates it.
     """
     made = module("report.document").report(folder)
     html, markdown = made.write(target or folder)
@@ -134,9 +136,9 @@ def report(session: Session, folder: Path, target: Path | None) -> None:
     default=Path("results"),
 )
 def compare(session: Session, baseline: Path, folder: Path) -> None:
-    """Say which figures of a FOLDER moved beyond the confidence intervals of a BASELINE.
+    """List the results in FOLDER that fall outside the confidence intervals of BASELINE.
 
-    The exit code is 1 where one moved, whether to the better or the worse.
+    The exit code is 1 if any result moved, for better or worse.
     """
     results = module("runs.rows")
     comparison = module("report.compare").compare(results.read(baseline), results.read(folder))

@@ -36,21 +36,23 @@ def require_fitting(verb: str, function: Callable[..., object], arguments: objec
 def require_namespace(name: str) -> None:
     """Raises `ConfigError` where no namespace can have this name."""
     if not is_namespace(name):
-        raise ConfigError(f"{name!r} is not a namespace", hint=GRAMMAR_HINT)
+        raise ConfigError(f"{name!r} is not a valid namespace", hint=GRAMMAR_HINT)
 
 
 def require_count(count: int, count_max: int) -> None:
     """Raises `ConfigError` where so many cannot be asked for."""
     if not 1 <= count <= count_max:
-        raise ConfigError(f"count is {count}", hint=f"1 to {count_max}")
+        raise ConfigError(f"count is out of range: {count}", hint=f"1 to {count_max}")
 
 
 def digits_of(prefix: str) -> str:
     """An id, or how one begins, as it is looked for; raises `ConfigError` where none is so."""
     if len(prefix) < PREFIX_DIGITS_MIN:
-        raise ConfigError(f"{prefix!r} is too short", hint=f"{PREFIX_DIGITS_MIN} digits or more")
+        raise ConfigError(
+            f"{prefix!r} is too short", hint=f"use at least {PREFIX_DIGITS_MIN} digits"
+        )
     if not _DIGITS.fullmatch(prefix):
-        raise ConfigError(f"{prefix!r} is not an id", hint="ids are hexadecimal")
+        raise ConfigError(f"{prefix!r} is not a valid id", hint="ids are hexadecimal")
     return prefix.lower()
 
 
@@ -59,8 +61,8 @@ def require_items(items: Sequence[Mapping[str, Any]]) -> None:
     for position, item in enumerate(items):
         wrong = [name for name in item if not _fits(item[name], _ITEM_TYPES.get(name, None))]
         if wrong or "text" not in item:
-            what = f"{wrong[0]!r} does not fit" if wrong else "it has no text"
-            raise ConfigError(f"item {position}: {what}", hint="text, source and tags")
+            what = f"invalid field {wrong[0]!r}" if wrong else "the text field is missing"
+            raise ConfigError(f"item {position}: {what}", hint="expected text, source and tags")
 
 
 def _fits(value: object, expected: Any) -> bool:
@@ -88,7 +90,7 @@ def _is_text(value: str) -> bool:
 
 def _said(expected: Any) -> str:
     if expected in (str, str | None):
-        return "a text"
+        return "a string"
     if expected == Sequence[str]:
-        return "a list of texts"
-    return {int: "a whole number", bool: "true or false"}.get(expected, "a list of objects")
+        return "a list of strings"
+    return {int: "an integer", bool: "true or false"}.get(expected, "a list of objects")

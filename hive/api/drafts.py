@@ -35,26 +35,29 @@ def memory(
     text = unicodedata.normalize("NFC", text)
     size = len(text.encode("utf-8", "replace"))
     if not text.strip():
-        raise ConfigError("the text is empty", hint="say what is to be remembered")
+        raise ConfigError("the text is empty", hint="provide the text to remember")
     if size > TEXT_BYTES_MAX:
         raise DeltaTooLarge(
-            f"the text has {size} bytes; {TEXT_BYTES_MAX} is the most",
+            f"the text is {size} bytes; the limit is {TEXT_BYTES_MAX}",
             hint="split it, e.g. with `hive import FILE`",
         )
     source = unicodedata.normalize("NFC", source)
     normal = tuple(unicodedata.normalize("NFC", tag) for tag in tags)
     if len(source.encode()) > NAME_TEXT_BYTES_MAX:
-        raise DeltaTooLarge("the source is too long", hint=f"{NAME_TEXT_BYTES_MAX} bytes at most")
+        raise DeltaTooLarge(
+            "the source is too long", hint=f"use at most {NAME_TEXT_BYTES_MAX} bytes"
+        )
     if len(tags) > TAG_COUNT_MAX or any(len(tag.encode()) > TAG_BYTES_MAX for tag in normal):
         raise DeltaTooLarge(
-            "the tags are too long or too many",
-            hint=f"{TAG_COUNT_MAX} at most, each of {TAG_BYTES_MAX} bytes at most",
+            "there are too many tags, or a tag is too long",
+            hint=f"use at most {TAG_COUNT_MAX} tags of up to {TAG_BYTES_MAX} bytes each",
         )
     if valid_from_ms < 0 or valid_until_ms < 0:
-        raise ConfigError("moments before 1970 cannot be stored", hint="leave the moment out")
+        raise ConfigError("times before 1970 cannot be stored", hint="omit the time")
     if valid_until_ms and valid_until_ms <= valid_from_ms:
         raise ConfigError(
-            "it stops being true before it begins", hint="valid_until_ms is the later moment"
+            "the validity period ends before it starts",
+            hint="valid_until_ms must be later than valid_from_ms",
         )
     salt = clocks.entropy(SALT_BYTES)
     return MemoryBody(salt, text, source, normal, valid_from_ms, valid_until_ms)
@@ -65,8 +68,8 @@ def question(text: str) -> str:
     text = unicodedata.normalize("NFC", text)
     if (size := len(text.encode())) > TEXT_BYTES_MAX:
         raise DeltaTooLarge(
-            f"the question has {size} bytes; {TEXT_BYTES_MAX} is the most",
-            hint="ask with the part that tells most",
+            f"the query is {size} bytes; the limit is {TEXT_BYTES_MAX}",
+            hint="shorten the query",
         )
     return text
 
@@ -88,7 +91,7 @@ def forgetting(targets: Sequence[Held], reason: str) -> list[tuple[str, Draft]]:
     reason = unicodedata.normalize("NFC", reason)
     if (size := len(reason.encode())) > NAME_TEXT_BYTES_MAX:
         raise DeltaTooLarge(
-            f"the reason has {size} bytes; {NAME_TEXT_BYTES_MAX} is the most", hint="shorten it"
+            f"the reason is {size} bytes; the limit is {NAME_TEXT_BYTES_MAX}", hint="shorten it"
         )
     by_namespace: dict[str, list[DeltaId]] = {}
     for held in targets:
@@ -108,7 +111,9 @@ def require_sayable(draft: Draft) -> None:
     try:
         draft.body.to_body()
     except MalformedFrame as error:
-        raise ConfigError(f"this cannot be written: {error}", hint="shorten what is long") from None
+        raise ConfigError(
+            f"the memory cannot be written: {error}", hint="shorten the longest fields"
+        ) from None
 
 
 def require_forgettable(core: Core, agent: Inception, leaf: RecordId, held: Held) -> None:
@@ -123,7 +128,9 @@ def require_forgettable(core: Core, agent: Inception, leaf: RecordId, held: Held
             hint=f"it needs `{name}` in {header.namespace}: see `hive agent issue`",
         )
     if header.kind == Kind.FORGET:
-        raise NotPermitted("a forget cannot be forgotten", hint="its proof must stay")
+        raise NotPermitted(
+            "a forget cannot be forgotten", hint="it is kept as proof of the deletion"
+        )
 
 
 def written(delta: Delta) -> View:

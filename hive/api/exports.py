@@ -88,7 +88,9 @@ def _parsed(place: str) -> tuple[bytes, int]:
     try:
         return bytes.fromhex(chain), max(1, int(first or 1))
     except ValueError:
-        raise ConfigError(f"{place!r} is no place", hint="give `next` of the part before") from None
+        raise ConfigError(
+            f"{place!r} is not a valid cursor", hint="pass the `next` value from the previous part"
+        ) from None
 
 
 async def export(node: Node, named: Sequence[Held], namespace: str | None, place: str) -> View:
@@ -105,7 +107,7 @@ async def export(node: Node, named: Sequence[Held], namespace: str | None, place
     if not once:
         holding = f", such as {below[0]}" if below else ""
         raise StateError(
-            "nothing to export", hint=f"name ids, or a namespace that holds some{holding}"
+            "nothing to export", hint=f"specify ids, or a namespace that contains memories{holding}"
         )
     expiry = node.peer.stores.expiry
     whole = (*once.values(), *part.forgets, *forgets_of(node.store, named))

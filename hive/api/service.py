@@ -110,7 +110,7 @@ class Api:
         """Runs a verb; raises `ConfigError` for an unknown verb or argument."""
         found = self.verbs.get(verb) if isinstance(verb, str) else None
         if found is None:
-            raise ConfigError(f"unknown verb {verb!r}", hint=f"one of {', '.join(self.verbs)}")
+            raise ConfigError(f"unknown operation {verb!r}", hint=f"one of {', '.join(self.verbs)}")
         require_fitting(verb, found, arguments)
         return await found(**arguments)
 
@@ -157,7 +157,9 @@ class Api:
     ) -> View:
         """Up to 4,096 memories; signed together, up to 64 under one signature."""
         if len(items) > ITEM_COUNT_MAX:
-            raise DeltaTooLarge(f"{len(items)} items", hint=f"at most {ITEM_COUNT_MAX} at once")
+            raise DeltaTooLarge(
+                f"{len(items)} items", hint=f"at most {ITEM_COUNT_MAX} items per request"
+            )
         require_items(items)
         answer = await self._author(agent, self._namespace(namespace), memories(items))
         return {"ids": [id.hex() for id in answer.ids]}
@@ -200,8 +202,8 @@ class Api:
         held = self.node.store.delta(id)
         if held is None:
             raise StateError(
-                f"{id.hex()[:12]} was written and taken out of its log since",
-                hint="a revocation or a proven fork cut it: see `hive log`",
+                f"{id.hex()[:12]} was written but has since been removed from its log",
+                hint="a revocation or a proven fork truncated the log: see `hive log`",
             )
         return written(held.delta)
 
@@ -210,8 +212,8 @@ class Api:
     ) -> Authored:
         if self.node.is_copy:
             raise StateError(
-                "this store was restored or copied, so it must not go on with its logs",
-                hint="let it reach a node that holds your organisation's issuer key: `hive up`",
+                "this store was restored or copied and needs a new identity before it can write",
+                hint="run `hive up` while a node with your organisation's issuer key is reachable",
             )
         for draft in drafts:
             require_sayable(draft)
@@ -406,7 +408,9 @@ class Api:
     async def admit_records(self, records: Sequence[str]) -> View:
         """Takes an operator's records, passes them on, and renews at once what they revive."""
         if len(records) > ITEM_COUNT_MAX:
-            raise ConfigError(f"{len(records)} records", hint=f"at most {ITEM_COUNT_MAX} at once")
+            raise ConfigError(
+                f"{len(records)} records", hint=f"at most {ITEM_COUNT_MAX} items per request"
+            )
         try:
             envelopes = [base64.b64decode(record, validate=True) for record in records]
         except ValueError:
@@ -447,7 +451,7 @@ class Api:
     def _namespace(self, namespace: str | None) -> str:
         name = namespace or self.node.settings.namespace
         if not name:
-            raise ConfigError("no namespace was given", hint="name one with --namespace")
+            raise ConfigError("no namespace was given", hint="specify one with --namespace")
         require_namespace(name)
         return name
 
@@ -461,7 +465,7 @@ class Api:
             if wanted in (name, inception.hex()):
                 return inception
         raise StateError(
-            f"no agent {wanted!r} here" if wanted else "this node has no agent yet",
+            f"no agent {wanted!r} on this node" if wanted else "this node has no agent yet",
             hint=f"{reports.agent_remedy(self.node)}; see `hive agent list`",
         )
 
@@ -481,8 +485,10 @@ class Api:
         matching = [each for each in found if each.hex().startswith(prefix)]
         if len(matching) != 1:
             what = "no delta" if not matching else f"{len(matching)} deltas"
-            raise StateError(f"{what} here with id {prefix}", hint="see `hive log` for ids")
+            raise StateError(f"{what} on this node with id {prefix}", hint="see `hive log` for ids")
         held = self.node.store.delta(DeltaId(matching[0]))
         if held is None:
-            raise StoreError(f"the disk changed {prefix}: it does not decode", hint=DAMAGED_HINT)
+            raise StoreError(
+                f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
+            )
         return held

@@ -144,7 +144,9 @@ class Remote:
         try:
             request = json.dumps({"verb": verb, "arguments": dict(arguments)})
         except TypeError as error:
-            raise ConfigError(f"{verb}: {error}", hint="give texts, numbers and lists") from None
+            raise ConfigError(
+                f"{verb}: {error}", hint="pass only strings, numbers and lists"
+            ) from None
         until_us = _in_us(self._patience_s)
         if not self._turn.acquire(timeout=-1 if until_us is None else _left_s(until_us)):
             raise _silent()
@@ -153,7 +155,7 @@ class Remote:
         finally:
             self._turn.release()
         if not line:
-            raise self._broken("the node closed the connection", "see its log")
+            raise self._broken("the node closed the connection", "see the node's log")
         answer = json.loads(line)
         if "error" in answer:
             raise _error(answer["error"])
@@ -176,7 +178,9 @@ class Remote:
         except TimeoutError:
             raise _silent() from None
         except (OSError, ValueError) as error:  # the latter where another thread closed
-            raise self._broken(f"the node went away: {error}", "is it up?") from None
+            raise self._broken(
+                f"lost the connection to the node: {error}", "check that the node is running"
+            ) from None
         self._is_astray = not line
         return line
 
@@ -242,9 +246,9 @@ def _left_s(until_us: int | None) -> float:
 
 def _silent() -> TransportError:
     return TransportError(
-        "the node does not answer",
-        hint="see node.log; if it hangs, kill its process (node.pid): what it acknowledged "
-        "is on disk",
+        "the node is not responding",
+        hint="see node.log; if the node is hung, kill its process (node.pid): acknowledged writes "
+        "are already on disk",
     )
 
 

@@ -7,14 +7,14 @@ from hive.errors import StateError, TransportError
 
 def closed() -> StateError:
     """Somebody asks after the end; nothing was done."""
-    return StateError("this client is closed", hint="connect anew")
+    return StateError("this client is closed", hint="open a new connection")
 
 
 def closed_early() -> TransportError:
     """The client was closed while somebody waited."""
     return TransportError(
-        "this client was closed before the answer came",
-        hint="what was asked may be done all the same: see `hive log`",
+        "this client was closed before the response arrived",
+        hint="the request may still have completed: check `hive log`",
     )
 
 
@@ -22,5 +22,5 @@ def forked() -> StateError:
     """Somebody asks in a process that only inherited the client; nothing was done."""
     return StateError(
         "this client was connected by another process",
-        hint="connect in each process, after it was forked",
+        hint="connect separately in each process, after forking",
     )

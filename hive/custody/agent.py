@@ -68,10 +68,10 @@ class AgentSigner:
         reader = _ask(self._socket_path, body, _SIGNED, self._deadline_s)
         signature = _Reader(reader.string())
         if signature.string() != _TYPE:
-            raise _wrong("signed with another algorithm")
+            raise _wrong("signed with an unexpected algorithm")
         octets = signature.string()
         if len(octets) != SIGNATURE_BYTES:
-            raise _wrong("gave a signature of a wrong length")
+            raise _wrong("returned a signature of the wrong length")
         return require_genuine("the ssh-agent", self.public, message, octets)
 
 
@@ -99,7 +99,7 @@ def _string(octets: bytes) -> bytes:
 
 def _wrong(what: str) -> CustodyUnavailable:
     return CustodyUnavailable(
-        f"the ssh-agent {what}", hint="is it an ssh-agent that listens there?"
+        f"the ssh-agent {what}", hint="check that the socket belongs to an ssh-agent"
     )
 
 
@@ -119,7 +119,7 @@ class _Reader:
     def _take(self, count: int) -> bytes:
         taken = self._untrusted[self._at : self._at + count]
         if len(taken) != count:
-            raise _wrong("gave an answer that is cut off")
+            raise _wrong("returned a truncated response")
         self._at += count
         return taken
 
@@ -136,8 +136,8 @@ def _ask(socket_path: Path, body: bytes, expected: int, deadline_s: float) -> _R
             answer = _receive(connection, length)
     except OSError as error:
         raise CustodyUnavailable(
-            f"the ssh-agent at {socket_path} does not answer: {error}",
-            hint="is it running, and does SSH_AUTH_SOCK name its socket?",
+            f"the ssh-agent at {socket_path} is not responding: {error}",
+            hint="check that it is running and that SSH_AUTH_SOCK points to its socket",
         ) from error
     if answer[0] != expected:
         raise _wrong("refused: it may be locked, or does not hold the key")
@@ -149,6 +149,6 @@ def _receive(connection: socket.socket, count: int) -> bytes:
     while len(received) < count:
         piece = connection.recv(count - len(received))
         if not piece:
-            raise _wrong("hung up")
+            raise _wrong("closed the connection")
         received += piece
     return received

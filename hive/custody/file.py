@@ -67,9 +67,11 @@ class FileKeyring:
         """Keeps a new key and its successor, durably."""
         names = self.names()
         if check_name(name) in names:
-            raise KeyExists(f"a key is named {name!r} already", hint="choose another name")
+            raise KeyExists(f"a key named {name!r} already exists", hint="choose another name")
         if len(names) >= KEY_COUNT_MAX:
-            raise StateError(f"{KEY_COUNT_MAX} keys fill a keyring", hint="use another directory")
+            raise StateError(
+                f"the keyring is full ({KEY_COUNT_MAX} keys)", hint="use another directory"
+            )
         self._write(KeyEntry(name, algorithm, seed, next_seed, b""))
         return key_of(algorithm, seed).public
 
@@ -117,7 +119,9 @@ class FileKeyring:
         Never overwrites a file.
         """
         if path.exists():
-            raise StateError(f"{path} exists", hint="choose another file; backups are not replaced")
+            raise StateError(
+                f"{path} exists", hint="choose another file; backups are never overwritten"
+            )
         entries = tuple(self._read(name) for name in only or self.names())
         lock = Lock.of(passphrase, self._entropy(SALT_BYTES), cost)
         write_private(path, lock.seal(Keys(entries=entries), self._entropy(NONCE_BYTES)))
@@ -136,9 +140,10 @@ class FileKeyring:
         for entry in entries:
             if check_name(entry.name) in names and self._read(entry.name) != entry:
                 raise KeyExists(
-                    f"the key {entry.name!r} here differs from the backup's",
-                    hint="name only the keys that you need, `--only`; where the backup's is the "
-                    f"newer one, stop the node, move {self._path(entry.name)} away and try again",
+                    f"the local key {entry.name!r} differs from the one in the backup",
+                    hint="select the keys you need with `--only`; if the backup has the newer "
+                    f"key, stop the node, move {self._path(entry.name)} elsewhere and try "
+                    "again",
                 )
         absent = [entry for entry in entries if entry.name not in names]
         for entry in absent:
@@ -163,7 +168,10 @@ class FileKeyring:
             )
         keys = self._lock.open(path, sealed)
         if [entry.name for entry in keys.entries] != [name]:
-            raise CorruptKeyFile(f"{path} holds the key of another name", hint="undo its renaming")
+            raise CorruptKeyFile(
+                f"{path} contains a key with a different name",
+                hint="restore the file's original name",
+            )
         return keys.entries[0]
 
 
@@ -171,8 +179,9 @@ def require_keyring(directory: Path) -> None:
     """Raises `MissingKey` where no keyring is, or is no longer."""
     if not is_keyring(directory):
         raise MissingKey(
-            f"{directory} is no keyring: it has neither {MARK} nor a key",
-            hint="recover it from a backup: `hive keys recover`; `hive init` makes a new node's",
+            f"{directory} is not a keyring: it contains neither {MARK} nor a key",
+            hint="recover it from a backup with `hive keys recover`, or create a new node with "
+            "`hive init`",
         )
 
 
@@ -193,11 +202,13 @@ def create_keyring(
     """Makes a new, empty keyring; an existing one is never replaced."""
     mark = directory / MARK
     if is_keyring(directory):
-        raise StateError(f"{directory} is a keyring already", hint="open it, or choose another")
+        raise StateError(
+            f"{directory} is already a keyring", hint="open it, or choose another directory"
+        )
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        raise StoreError(f"{directory} cannot be made: {error.strerror}") from error
+        raise StoreError(f"{directory} cannot be created: {error.strerror}") from error
     require_private(directory, directory.stat())
     lock = Lock.of(passphrase.secret, entropy(SALT_BYTES), cost)
     write_private(mark, lock.seal(Keys(entries=()), entropy(NONCE_BYTES)))

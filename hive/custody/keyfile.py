@@ -92,13 +92,15 @@ class Lock:
         opened = open_secret(self.key, sealed.nonce, sealed.box)
         if opened is None:
             raise WrongPassphrase(
-                f"the passphrase does not open {path}",
-                hint="the file itself is whole; try again, or recover from a backup",
+                f"wrong passphrase for {path}",
+                hint="the file is intact; try again, or recover from a backup",
             )
         try:
             return Keys.from_body_untrusted(opened)
         except MalformedFrame as error:
-            raise CorruptKeyFile(f"{path} opened but {error}", hint=_RECOVER) from None
+            raise CorruptKeyFile(
+                f"{path} was decrypted but is invalid: {error}", hint=_RECOVER
+            ) from None
 
 
 _RECOVER: Final = "recover the keys from a backup"
@@ -129,7 +131,7 @@ def require_private(path: Path, status: os.stat_result) -> None:
     wanted = "700" if stat.S_ISDIR(status.st_mode) else "600"
     if mode & 0o077:
         raise ExposedKeys(
-            f"{path} has mode {mode:o}: others may reach it",
+            f"{path} has mode {mode:o}: other users can access it",
             hint=f"chmod {wanted} {path}, and rotate the keys if somebody may have read them",
         )
     if status.st_uid != os.geteuid():

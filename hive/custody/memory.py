@@ -33,7 +33,7 @@ class MemoryKeyring:
     ) -> PublicKey:
         """Keeps a new key and its successor."""
         if check_name(name) in self._slots:
-            raise KeyExists(f"a key is named {name!r} already", hint="choose another name")
+            raise KeyExists(f"a key named {name!r} already exists", hint="choose another name")
         self._slots[name] = _Slot(algorithm, seed, next_seed)
         return key_of(algorithm, seed).public
 

@@ -54,7 +54,7 @@ def from_environment(environment: Mapping[str, str]) -> Path:
     value = environment.get(VARIABLE, "")
     if not value:
         raise CustodyUnavailable(
-            f"{VARIABLE} names no ssh-agent",
+            f"{VARIABLE} does not point to an ssh-agent",
             hint="start one (`eval $(ssh-agent)`), add the key, and start hive from that shell",
         )
     return Path(value)
@@ -96,7 +96,9 @@ class OutsideKeys:
             name=check_name(name), custody_class=SSH_AGENT, public=public, following=following
         )
         if name in self.names() and self.entry(name) != made:
-            raise KeyExists(f"another key is named {name!r}", hint="choose another name")
+            raise KeyExists(
+                f"a different key named {name!r} already exists", hint="choose another name"
+            )
         self._write(made)
 
     def promote(self, name: str, following: PublicKey) -> None:
@@ -128,7 +130,7 @@ class OutsideKeys:
         if len(found) != 1:
             known = ", ".join(key.comment or key.fingerprint for key in listed) or "none"
             raise MissingKey(
-                f"{len(found) or 'no'} Ed25519 keys of the ssh-agent are called {said!r}",
+                f"{len(found) or 'no'} Ed25519 keys in the ssh-agent match {said!r}",
                 hint=f"it holds {known}; `ssh-add -l` shows comments and fingerprints",
             )
         return found[0]
@@ -141,9 +143,13 @@ class OutsideKeys:
         try:
             found = OutsideKey.from_body_untrusted(unarmour(_TITLE, read_private(path)))
         except MalformedFrame as error:
-            raise CorruptKeyFile(f"{path}: {error}", hint="name the agent's key again") from None
+            raise CorruptKeyFile(
+                f"{path}: {error}", hint="register the ssh-agent key again"
+            ) from None
         if found.name != name:
-            raise CorruptKeyFile(f"{path} names another key", hint="undo its renaming")
+            raise CorruptKeyFile(
+                f"{path} refers to a different key", hint="restore the file's original name"
+            )
         return found
 
     def _path(self, name: str) -> Path:

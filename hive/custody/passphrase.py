@@ -45,7 +45,7 @@ def from_descriptor(descriptor: int) -> Passphrase:
             secret = file.read(PASSPHRASE_BYTES_MAX + 2)
     except OSError as error:
         raise ConfigError(
-            f"descriptor {descriptor} gives no passphrase: {error.strerror}",
+            f"cannot read a passphrase from descriptor {descriptor}: {error.strerror}",
             hint=f"open it for reading, e.g. {VARIABLE}=3 hive up 3<passphrase-file",
         ) from None
     return _checked(secret.removesuffix(b"\n"), f"descriptor {descriptor}")
@@ -58,8 +58,8 @@ def from_environment(environment: Mapping[str, str]) -> Passphrase | None:
         return None
     if not value.isascii() or not value.isdigit():
         raise ConfigError(
-            f"{VARIABLE} is {value!r}, not a descriptor's number",
-            hint="never put the passphrase itself there; name an open descriptor",
+            f"{VARIABLE} is {value!r}, not a file descriptor number",
+            hint="set it to an open file descriptor, never to the passphrase itself",
         )
     return from_descriptor(int(value))
 
@@ -90,7 +90,10 @@ def from_unlock_file(directory: Path) -> Passphrase | None:
 
 def _checked(secret: bytes, source: str) -> Passphrase:
     if not secret:
-        raise ConfigError(f"{source} is empty", hint="give at least one character; more is better")
+        raise ConfigError(f"{source} is empty", hint="use at least one character; longer is safer")
     if len(secret) > PASSPHRASE_BYTES_MAX:
-        raise ConfigError(f"{source} exceeds {PASSPHRASE_BYTES_MAX} bytes", hint="is it the right?")
+        raise ConfigError(
+            f"{source} exceeds {PASSPHRASE_BYTES_MAX} bytes",
+            hint="check that this is the right input",
+        )
     return Passphrase(secret)

@@ -128,7 +128,7 @@ def check_name(name: str) -> str:
     """The name itself; `ConfigError` where it is not 1 to 63 of a–z, 0–9, "_" and "-"."""
     if not _NAME.fullmatch(name):
         raise ConfigError(
-            f"{name!r} cannot name a key",
+            f"{name!r} is not a valid key name",
             hint='use 1 to 63 of a-z, 0-9, "_" and "-", beginning with a letter or digit',
         )
     return name
@@ -137,13 +137,13 @@ def check_name(name: str) -> str:
 def missing(name: str, names: tuple[str, ...]) -> MissingKey:
     """The error for a key that is not there."""
     known = ", ".join(names) or "none"
-    return MissingKey(f"no key is named {name!r}", hint=f"there are: {known}")
+    return MissingKey(f"no key is named {name!r}", hint=f"available keys: {known}")
 
 
 def not_staged(name: str) -> StateError:
     """The error for a rotation that was not prepared."""
     return StateError(
-        f"no successor is staged for {name!r}", hint="stage the key after the next one first"
+        f"no successor is staged for {name!r}", hint="stage the next key's successor first"
     )
 
 
@@ -152,6 +152,6 @@ def require_genuine(signer_name: str, public: PublicKey, message: bytes, signatu
     if not verify_bytes(public.algorithm, public.octets, message, signature):
         raise CustodyUnavailable(
             f"{signer_name} returned a signature that does not verify",
-            hint="it may hold another key than its list says; check it before use",
+            hint="the signer may hold a different key from the one it lists; check it before use",
         )
     return signature

@@ -100,9 +100,12 @@ def make_card(
     """
     for namespace in namespaces:
         if not is_namespace(namespace):
-            raise ConfigError(f"{namespace!r} is no namespace", hint=GRAMMAR_HINT)
+            raise ConfigError(f"{namespace!r} is not a valid namespace", hint=GRAMMAR_HINT)
     if not name or not namespaces:
-        raise ConfigError("an organisation has a name and namespaces", hint="name at least one")
+        raise ConfigError(
+            "an organisation needs a name and a namespace",
+            hint="specify a name and at least one namespace",
+        )
     _require_keepers(name, keepers, org_threshold)
     publics = [keyring.signer(key).public for key in KEY_NAMES]
     nexts = [keyring.next_signer(key).public.digest for key in KEY_NAMES]
@@ -127,12 +130,13 @@ def make_card(
 def _require_keepers(name: str, keepers: Sequence[Card], org_threshold: int) -> None:
     if any(keeper.name != name for keeper in keepers):
         raise ConfigError(
-            "a keeper's card is another organisation's", hint=f"make it with `--org {name}`"
+            "a keeper's card belongs to another organisation", hint=f"create it with `--org {name}`"
         )
     if not 1 <= org_threshold <= 1 + len(keepers) or len(keepers) >= KEY_COUNT_MAX:
         raise ConfigError(
-            f"{org_threshold} of {1 + len(keepers)} keys cannot sign for the organisation",
-            hint="name the cards of more keepers, or a lower threshold",
+            f"invalid signing threshold for the organisation: {org_threshold} of "
+            f"{1 + len(keepers)} keys",
+            hint="add more keepers' cards, or lower the threshold",
         )
 
 

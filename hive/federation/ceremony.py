@@ -102,7 +102,7 @@ def propose_founding(
     _require_distinct(founders)
     if not 1 <= threshold <= len(founders) or len(founders) > KEY_COUNT_MAX:
         raise ConfigError(
-            f"a threshold of {threshold} does not fit {len(founders)} founders",
+            f"a threshold of {threshold} is invalid for {len(founders)} founders",
             hint=f"choose 1 to {min(len(founders), KEY_COUNT_MAX)}",
         )
     root = first_root(
@@ -128,7 +128,8 @@ def propose_enrolment(card: Card, founded: Founded, now_ms: int) -> bytes:
     others = [org.record for org in founded.orgs if org.record.inception != card.org]
     if any(other.name == card.name for other in others):
         raise StateError(
-            f"another organisation is named {card.name!r}", hint="choose another name for the card"
+            f"an organisation named {card.name!r} already exists",
+            hint="choose another name for the card",
         )
     return write_proposal(founded.root.record, _of_card(founded.root, card, now_ms))
 
@@ -155,10 +156,11 @@ def _require_distinct(founders: Sequence[Card]) -> None:
     names = [card.name for card in founders]
     keys = [key for card in founders for key in (card.root_key, *card.org_keys, card.issuer_key)]
     if len(set(names)) < len(names):
-        raise ConfigError("two cards bear one name", hint="each founder needs a name of its own")
+        raise ConfigError("two cards have the same name", hint="each founder needs a unique name")
     if len(set(keys)) < len(keys):
         raise ConfigError(
-            "one key is on the cards twice", hint="each founder makes keys of its own"
+            "the same key appears twice on the cards",
+            hint="each founder must generate its own keys",
         )
 
 
@@ -193,9 +195,11 @@ def read_ceremony(untrusted: bytes) -> tuple[Proposable, ...]:
     records = tuple(parse_body_untrusted(body) for body in ceremony.bodies)
     for proposed in records:
         if not isinstance(proposed, Proposable):
-            raise MalformedFrame(f"a {proposed.LABEL} is not signed in a ceremony", hint=ODD)
+            raise MalformedFrame(
+                f"a {proposed.LABEL} record cannot be signed in a ceremony", hint=ODD
+            )
         if isinstance(proposed, RevocationRecord) and len(records) > 1:
-            raise MalformedFrame("a revocation is hidden among other records", hint=ODD)
+            raise MalformedFrame("the proposal mixes a revocation with other records", hint=ODD)
     if not records:
         raise MalformedFrame("the proposal is empty", hint=ODD)
     return cast("tuple[Proposable, ...]", records)
@@ -221,8 +225,8 @@ def sign_ceremony(untrusted: bytes, keyring: Keyring) -> bytes:
             partials.append(_partial(proposed, key))
     if not places:
         raise StateError(
-            "no key of this keyring is asked to sign this proposal",
-            hint="is it the right proposal, and the keyring of the right organisation?",
+            "this keyring has no key that can sign this proposal",
+            hint="check that you are using the right proposal and the right organisation's keyring",
         )
     signature = CeremonySignature(
         ceremony=_id_of(untrusted), places=tuple(places), partials=tuple(partials)
@@ -319,11 +323,11 @@ def _gather(
             raise MalformedFrame(f"signature file {position}: {error}", hint=error.hint) from None
         if found.ceremony != ceremony:
             raise StateError(
-                f"signature file {position} signs another proposal",
+                f"signature file {position} is for a different proposal",
                 hint=f"ask its holder to sign proposal {ceremony.hex()[:12]}",
             )
         if len(found.places) != len(found.partials) or max(found.places, default=0) >= count:
-            raise MalformedFrame(f"signature file {position} does not fit the proposal", hint=ODD)
+            raise MalformedFrame(f"signature file {position} does not match the proposal", hint=ODD)
         for place, partial in zip(found.places, found.partials, strict=True):
             gathered[place].append(partial)
     return gathered

@@ -37,12 +37,14 @@ REVOCATION: Final = "HIVE REVOCATION"
 RECORD_COUNT_MAX: Final = 64
 FILE_BYTES_MAX: Final = 47 * 1_024
 """What fits a file of text armour."""
-ODD: Final = "ask who made it; do not use it"
+ODD: Final = "do not use the file; contact its sender"
 
 REMEDIES: Final = {
-    Reason.NOT_YET_VALID: "compare both machines' clocks, and do it again when they agree",
-    Reason.SIGNER_SUPERSEDED: "that root has a successor: propose it anew, and name the file that "
-    "holds the newest root: `--federation`",
+    Reason.NOT_YET_VALID: "synchronise both machines' clocks and try again",
+    Reason.SIGNER_SUPERSEDED: (
+        "that root has been superseded: propose again, passing the file with the newest root to "
+        "`--federation`"
+    ),
 }
 """What helps against a refusal that is nobody's ill will."""
 
@@ -97,8 +99,9 @@ class Founded:
         found = [org for org in self.orgs if own in org.record.keys]
         if not found:
             raise StateError(
-                "no organisation of this federation has the keyring's org key",
-                hint="combine the file that enrols it, or name the keyring of another organisation",
+                "no organisation in this federation matches the keyring's org key",
+                hint="use the federation file that enrols this organisation, or another "
+                "organisation's keyring",
             )
         return found[-1]
 
@@ -126,8 +129,9 @@ def require_living_root(founded: Founded, now_ms: int) -> None:
     root = founded.root.record
     if now_ms > root.not_after_ms:
         raise StateError(
-            f"the root ended: R({root.number})",
-            hint="let its holders sign its successor first; each begins with `hive found succeed`",
+            f"the root has expired: R({root.number})",
+            hint="the root holders must sign a successor first; each starts with `hive found "
+            "succeed`",
         )
 
 
@@ -136,9 +140,9 @@ def require_living_org(founded: Founded, org: Signed[OrgRecord], now_ms: int) ->
     require_living_root(founded, now_ms)
     if now_ms > ends_ms(founded.state, cast("Signed[Record]", org)):
         raise StateError(
-            f"the organisation's own record ended: {org.record.name}",
-            hint="let the root's holders renew it first: `hive org propose --renew`; where they "
-            "did, go on from the file that they combined",
+            f"the organisation's record has expired: {org.record.name}",
+            hint="the root holders must renew it first with `hive org propose --renew`; if they "
+            "already have, use the new federation file",
         )
 
 
@@ -202,11 +206,11 @@ def founded_of(federation: FederationId, untrusted: Sequence[bytes], now_ms: int
             continue
         why = f"{verdict.reason}: {verdict.detail}" if isinstance(verdict, TrustRefusal) else ""
         raise MalformedFrame(
-            f"the file does not verify ({why or 'a record it rests on is absent'})",
+            f"the file does not verify ({why or 'its trust chain is incomplete'})",
             hint=remedy_of(why, ODD),
         )
     if state.root is None:
-        raise MalformedFrame("the file holds no root", hint=ODD)
+        raise MalformedFrame("the file contains no root", hint=ODD)
     return Founded(state, tuple(untrusted))
 
 
@@ -217,8 +221,9 @@ def write_federation(founded: Founded, fresh: Sequence[bytes], now_ms: int) -> b
     envelopes = lineage(whole.state)
     if len(envelopes) > RECORD_COUNT_MAX:
         raise StateError(
-            f"a federation's file holds {RECORD_COUNT_MAX} records at most",
-            hint="combine under the founders' file; other organisations are learned from peers",
+            f"a federation file can hold at most {RECORD_COUNT_MAX} records",
+            hint="combine using the founders' original file; nodes learn about other "
+            "organisations from peers",
         )
     return armour(FEDERATION, FederationFile(envelopes=envelopes).to_body())
 
@@ -232,7 +237,7 @@ def read_federation(untrusted: bytes, now_ms: int) -> Founded:
 def read_envelopes(untrusted: Sequence[bytes], now_ms: int) -> Founded:
     """Envelopes that begin with R(0), every record judged as a node would."""
     if not untrusted:
-        raise MalformedFrame("the federation's file is empty", hint=ODD)
+        raise MalformedFrame("the federation file is empty", hint=ODD)
     return founded_of(FederationId(_first_id(untrusted[0])), untrusted, now_ms)
 
 
@@ -248,7 +253,7 @@ def read_revocation(untrusted: bytes, now_ms: int) -> tuple[Founded, Signed[Revo
     founded = read_envelopes(RevocationFile.from_body_untrusted(body).envelopes, now_ms)
     found = founded.state.records_of(RevocationRecord)
     if len(found) != 1:
-        raise MalformedFrame(f"the file holds {len(found)} revocations", hint=ODD)
+        raise MalformedFrame(f"expected one revocation in the file, found {len(found)}", hint=ODD)
     return founded, cast("Signed[RevocationRecord]", found[0])
 
 
@@ -290,8 +295,8 @@ def issuer_for(founded: Founded, keyring: Keyring, now_ms: int) -> Signed[Issuer
             return issuer
     if org.record.threshold > 1:
         raise NotPermitted(
-            f"{org.record.threshold} keys of {org.record.name} sign its issuers together",
-            hint="its keepers do so in a ceremony: `hive org propose --renew NAME --issuers-only`",
+            f"{org.record.name} requires {org.record.threshold} keys to sign an issuer",
+            hint="collect its keepers' signatures: `hive org propose --renew NAME --issuers-only`",
         )
     successor = keyring.next_signer(ISSUER_KEY).public.digest
     return issuer_of(org, (keyring.signer(ORG_KEY),), own, successor, now_ms)

@@ -39,15 +39,16 @@ Authority: TypeAlias = RootRecord | OrgRecord | IssuerRecord
 ENDING_DIVISOR: Final = 4
 """A record is ending when less than this part of its life is left."""
 ENROL_ANEW: Final = (
-    "nothing below it lives again: have the organisation enrolled anew, under another name and "
-    "with new keys, beginning with `hive found card --org NAME --namespace NAME --dir DIR -o CARD`"
+    "its nodes and agents cannot be reinstated: enrol the organisation again under another name "
+    "and with new keys, starting with `hive found card --org NAME --namespace NAME --dir DIR -o "
+    "CARD`"
 )
 """What is left to do after the end of an issuer or organisation."""
 
 ROTATED_AWAY: Final = (
-    "bring the key of its last rotation, from a backup made since or from where it was rotated: "
-    "`hive keys recover`; if there is none begin anew under another name, an agent by `hive agent "
-    "issue NAME`, a node in a new home"
+    "recover the current key with `hive keys recover`, from a newer backup or the machine that "
+    "rotated it; if it is lost, start again under another name (`hive agent issue NAME` for an "
+    "agent, a new home for a node)"
 )
 """What is left to do where only former keys of a node or agent are at hand."""
 
@@ -97,7 +98,7 @@ def renewed_issuer(founded: Founded, keyring: Keyring, now_ms: int) -> Signed[Is
     org = next(org for org in reversed(newest(founded.orgs)) if own.public in org.record.keys)
     if org.record.threshold > 1:
         raise NotPermitted(
-            f"{org.record.threshold} keys of {org.record.name} sign its issuers together",
+            f"{org.record.name} requires {org.record.threshold} keys to sign an issuer",
             hint="propose it to its keepers: `hive org propose --renew NAME --issuers-only`",
         )
     require_living_org(founded, org, now_ms)
@@ -125,7 +126,7 @@ def propose_issuers(founded: Founded, names: Sequence[str], now_ms: int) -> byte
         require_living_org(founded, org, now_ms)
     records = [record for org in orgs for record in _issuers(founded, org, now_ms)]
     if not records:
-        raise StateError("there is no issuer to renew", hint="renew the organisation with it")
+        raise StateError("there is no issuer to renew", hint="renew the organisation as well")
     keepers = [key for org in orgs for key in org.record.keys]
     return write_proposal(founded.root.record, records, keepers)
 
@@ -136,8 +137,8 @@ def _named(founded: Founded, names: Sequence[str]) -> list[Signed[OrgRecord]]:
     if unknown:
         raise StateError(
             f"no organisation is named {unknown[0]!r}",
-            hint=f"this file knows {', '.join(orgs)}; who was enrolled in another one is proposed "
-            "again by its card, which renews it too",
+            hint=f"this file lists {', '.join(orgs)}; to renew an organisation enrolled in "
+            "another file, propose its card again",
         )
     return [orgs[name] for name in dict.fromkeys(names)]
 
@@ -163,15 +164,15 @@ def propose_succession(
     by_holder = {card.name: card for card in cards}
     if len(root.keys) != len(root.next_digests):
         raise StateError(
-            "this root does not say whose key each commitment is",
-            hint="its holders sign a successor made with `hive.trust.roots.next_root`",
+            "this root does not map its key commitments to holders",
+            hint="its holders must sign a successor built with `hive.trust.roots.next_root`",
         )
     for card in cards:
         _require_committed(card, root)
     if len(by_holder) < root.next_threshold:
         raise StateError(
-            f"{len(by_holder)} of {root.next_threshold} needed cards are there",
-            hint=f"each holder makes one with `hive found succeed`: {_holders(root)}",
+            f"only {len(by_holder)} of {root.next_threshold} required cards were given",
+            hint=f"each holder creates one with `hive found succeed`: {_holders(root)}",
         )
     keys, digests = [], []
     for entry, digest in zip(root.keys, root.next_digests, strict=True):
@@ -202,12 +203,12 @@ def _require_leavable(root: RootRecord, cards: Sequence[Card], without: Sequence
         )
     if any(card.name in without for card in cards):
         raise StateError(
-            "a holder that is left out cannot bring a card", hint="leave its card away"
+            "a card was given for a holder that is being removed", hint="omit that holder's card"
         )
     if without and len(staying) < max(root.threshold, root.next_threshold):
         raise StateError(
-            f"{len(staying)} holders would stay, and {root.threshold} decide together",
-            hint="let the successor keep as many as decide; leave fewer out",
+            f"{len(staying)} holders would remain, but the threshold is {root.threshold}",
+            hint="remove fewer holders, so that the rest can meet the threshold",
         )
 
 
@@ -217,7 +218,9 @@ def _without_voice(founded: Founded, successor: RootRecord, without: Sequence[st
     silent = {each.record.inception: None for each in founded.issuers if each.record.org in gone}
     stating = tuple(each for each in successor.freshness_issuers if each not in silent)
     if not stating:
-        raise StateError("nobody would be left to state freshness", hint="leave fewer holders out")
+        raise StateError(
+            "no issuer would remain to sign freshness statements", hint="remove fewer holders"
+        )
     needed = min(successor.freshness_threshold, len(stating))
     return replace(successor, freshness_issuers=stating, freshness_threshold=needed)
 
@@ -230,7 +233,8 @@ def _require_committed(card: Card, root: RootRecord) -> None:
     if committed.get(card.name) != card.root_key.digest:
         raise StateError(
             f"the card of {card.name} does not reveal the key that R({root.number}) commits to",
-            hint=f"its holder makes it with `hive found succeed`; holders are {_holders(root)}",
+            hint="its holder must create it with `hive found succeed`; holders are "
+            f"{_holders(root)}",
         )
 
 

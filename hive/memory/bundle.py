@@ -140,9 +140,9 @@ def write_bundle(
 
 def _too_large(what: str) -> DeltaTooLarge:
     return DeltaTooLarge(
-        f"{what} do not fit into one bundle",
-        hint=f"name some memories by their ids: at most {DELTA_COUNT_MAX:,}, and "
-        f"{FILE_BYTES_MAX:,} bytes with their proofs",
+        f"{what} do not fit in one bundle",
+        hint=f"select memories by id: a bundle holds at most {DELTA_COUNT_MAX:,} of them and "
+        f"{FILE_BYTES_MAX:,} bytes including proofs",
     )
 
 
@@ -218,7 +218,8 @@ def parse_bundle_untrusted(untrusted: bytes) -> Bundle:
     """Decodes a bundle, or raises `MalformedFrame` saying what is wrong with it."""
     if untrusted[: len(MAGIC)] != MAGIC:
         raise MalformedFrame(
-            "this is not a hive bundle of version 1", hint="was it exported by `hive`?"
+            "this is not a version 1 hive bundle",
+            hint="check that the file was created by `hive export`",
         )
     body = untrusted[len(MAGIC) + DIGEST_BYTES :]
     if hashlib.sha256(body).digest() != untrusted[len(MAGIC) : len(MAGIC) + DIGEST_BYTES]:
@@ -250,9 +251,9 @@ def _require_order(bundle: Bundle) -> None:
     if places != sorted(dict.fromkeys(places)) or forks != sorted(dict.fromkeys(forks)):
         raise MalformedFrame("the bundle's deltas or fork proofs are out of order or repeated")
     if len(dict.fromkeys(records)) != len(records):
-        raise MalformedFrame("a record of the bundle is repeated")
+        raise MalformedFrame("the bundle contains a duplicate record")
     if any(isinstance(signed.record, FreshnessRecord) for signed in bundle.records):
-        raise MalformedFrame("a freshness statement is no evidence about a delta")
+        raise MalformedFrame("a bundle must not contain freshness statements")
 
 
 def verify_bundle(
@@ -276,8 +277,8 @@ def verify_bundle(
     refused = _admit_all(trust, bundle.records, now_ms)
     if odd := _admit_all(trust, [parse_untrusted(each) for each in known], now_ms):
         raise MalformedFrame(
-            f"a revocation that was named does not verify here: {odd[0].reason}",
-            hint="is it of the same federation as the bundle?",
+            f"a supplied revocation does not verify: {odd[0].reason}",
+            hint="check that it belongs to the same federation as the bundle",
         )
     forks = proven_forks(trust, bundle.forks, bundle.deltas)
     return BundleReport(

@@ -282,5 +282,5 @@ def parse_delta_untrusted(untrusted: bytes) -> Delta:
     if not is_delta_canonical(untrusted, undecoded):
         raise MalformedFrame("a delta is not canonically encoded")
     if undecoded.plain_header[:2] != (Header.LABEL, Header.VERSION):
-        raise MalformedFrame("not a delta of this version")
+        raise MalformedFrame("not a delta of a supported version")
     return undecoded.delta

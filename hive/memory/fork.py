@@ -57,7 +57,7 @@ def parse_fork_untrusted(untrusted: bytes) -> ForkProof:
     one, other = decode_untrusted(untrusted, _SHAPE, bytes_max=2 * DELTA_BYTES_MAX + 16)
     proof = ForkProof(parse_delta_untrusted(one), parse_delta_untrusted(other))
     if _bare(proof.first) != proof.first or _bare(proof.second) != proof.second:
-        raise MalformedFrame("a fork proof carries no bodies and no receipts")
+        raise MalformedFrame("a fork proof must not contain bodies or receipts")
     _require_fork(proof)
     return proof
 

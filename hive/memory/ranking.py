@@ -31,13 +31,13 @@ class RankingConfig:
 
     def __post_init__(self) -> None:
         if not 1 <= self.rank_offset <= 1000:
-            raise ConfigError("rank_offset must lie in 1..1000")
+            raise ConfigError("rank_offset must be between 1 and 1000")
         if not (0 <= self.words_weight <= 1000 and 0 <= self.vectors_weight <= 1000):
-            raise ConfigError("weights must lie in 0..1000")
+            raise ConfigError("weights must be between 0 and 1000")
         if self.words_weight + self.vectors_weight == 0:
-            raise ConfigError("at least one list needs a weight")
+            raise ConfigError("at least one ranking weight must be positive")
         if not 1 <= self.candidates_count <= 10_000:
-            raise ConfigError("candidates_count must lie in 1..10000")
+            raise ConfigError("candidates_count must be between 1 and 10000")
 
 
 @dataclass(frozen=True, slots=True)

@@ -282,9 +282,9 @@ def _decode_joined(untrusted: bytes, ids: tuple[DeltaId, ...] | None = None) -> 
     columns = Columns(*plain[8])
     count = len(columns.stamps)
     if count < 2 or not columns.is_even or len(signatures) not in (1, count):
-        raise MalformedFrame("the columns of a run do not fit each other")
+        raise MalformedFrame("the columns of a run are inconsistent")
     if len(signature) != (SIGNATURE_BYTES if body else 0):
-        raise MalformedFrame("a run has a receipt and its signature, or neither")
+        raise MalformedFrame("a run must have both a receipt and its signature, or neither")
     receipt = receipt_untrusted(body, signature) if body else None
     common, sequence, previous = Common(*plain[5]), plain[6], plain[7]
     run = join(receipt, signatures, common, sequence, previous, columns, untrusted, ids)
@@ -295,7 +295,7 @@ def parse_run_untrusted(untrusted: bytes) -> Run:
     """Steps 1 to 3 at once, for stores; raises `MalformedFrame`."""
     undecoded = decode_run_typed(untrusted)
     if not undecoded.is_canonical or not undecoded.is_ours:
-        raise MalformedFrame("a run is not canonically encoded, or not of this version")
+        raise MalformedFrame("a run is not canonically encoded, or has an unsupported version")
     return undecoded.run
 
 
@@ -303,7 +303,7 @@ def parse_own_joined(envelope: bytes, ids: tuple[DeltaId, ...]) -> Joined:
     """A run that was judged before it was kept, with the ids found then."""
     run = _decode_joined(envelope, ids).run
     if not isinstance(run, Joined) or run.count != len(ids):
-        raise MalformedFrame("not the run that was kept")
+        raise MalformedFrame("the run does not match the stored one")
     return run
 
 

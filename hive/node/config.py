@@ -105,30 +105,36 @@ class NodeConfig:
 
     def __post_init__(self) -> None:
         if self.network not in PRESETS:
-            raise ConfigError(f"network is {self.network!r}", hint=f"one of {', '.join(PRESETS)}")
+            raise ConfigError(
+                f"unknown network {self.network!r}", hint=f"one of {', '.join(PRESETS)}"
+            )
         if self.embedder not in EMBEDDERS:
-            raise ConfigError(f"embedder is {self.embedder!r}", hint=f"one of {EMBEDDERS}")
+            raise ConfigError(f"unknown embedder {self.embedder!r}", hint=f"one of {EMBEDDERS}")
         if self.log_level not in LEVELS:
-            raise ConfigError(f"log_level is {self.log_level!r}", hint=f"one of {LEVELS}")
+            raise ConfigError(f"unknown log_level {self.log_level!r}", hint=f"one of {LEVELS}")
         for port in (self.udp_port, self.tls_port):
             if not 0 <= port <= 65_535:
-                raise ConfigError(f"{port} is not a port", hint="0 to 65535")
+                raise ConfigError(f"{port} is not a valid port", hint="0 to 65535")
         if not 8 <= self.map_mib_max <= MAP_MIB_MAX:
-            hint = f"8 to {MAP_MIB_MAX}; 65536 is the default"
-            raise ConfigError(f"map_mib_max is {self.map_mib_max}", hint=hint)
+            hint = f"use 8 to {MAP_MIB_MAX}; the default is 65536"
+            raise ConfigError(f"map_mib_max is out of range: {self.map_mib_max}", hint=hint)
         for name in QUOTAS:
             if getattr(self, name) < 1:
-                raise ConfigError(f"{name} is too small", hint="at least 1: a quota, not a ban")
+                raise ConfigError(f"{name} is too small", hint="a quota must be at least 1")
         if self.quota_reserved_permille >= 1_000:
-            raise ConfigError("quota_reserved_permille is too large", hint="1 to 999; 250 is usual")
+            raise ConfigError(
+                "quota_reserved_permille is too large", hint="use 1 to 999; 250 is typical"
+            )
         for prefix in self.interest:
             if not is_namespace(prefix):
-                raise ConfigError(f"{prefix!r} is no interest", hint=GRAMMAR_HINT)
+                raise ConfigError(f"{prefix!r} is not a valid interest prefix", hint=GRAMMAR_HINT)
         self.rules()
         if self.namespace and not is_namespace(self.namespace):
-            raise ConfigError(f"{self.namespace!r} is not a namespace", hint=GRAMMAR_HINT)
+            raise ConfigError(f"{self.namespace!r} is not a valid namespace", hint=GRAMMAR_HINT)
         if len(self.also_listen) >= ADDRESSES_MAX:
-            raise ConfigError("too many addresses", hint=f"at most {ADDRESSES_MAX} with `listen`")
+            raise ConfigError(
+                "too many addresses", hint=f"use at most {ADDRESSES_MAX}, including `listen`"
+            )
         for host in self.hosts:
             parse_address(_with_port(host))
         if self.advertise:
@@ -167,7 +173,9 @@ def _each_once(rules: Iterable[tuple[str, T]]) -> dict[str, T]:
     found: dict[str, T] = {}
     for prefix, rule in rules:
         if prefix in found:
-            raise ConfigError(f"two rules are about {prefix}", hint="leave one; only one can count")
+            raise ConfigError(
+                f"two rules have the prefix {prefix}", hint="keep one rule per prefix"
+            )
         found[prefix] = rule
     return found
 
@@ -176,7 +184,9 @@ def _life_of(rule: str) -> tuple[str, int]:
     prefix, _, days = rule.partition("=")
     is_count = days.isascii() and days.isdigit() and len(days) <= DAYS_DIGITS_MAX
     if not is_namespace(prefix) or not is_count or int(days) < 1:
-        raise ConfigError(f"{rule!r} is no retention", hint="prefix=days, e.g. acme/chat=30")
+        raise ConfigError(
+            f"{rule!r} is not a valid retention rule", hint="prefix=days, e.g. acme/chat=30"
+        )
     return prefix, int(days) * DAY_MS
 
 
@@ -185,7 +195,7 @@ def _regions_of(rule: str) -> tuple[str, tuple[str, ...]]:
     regions = tuple(sorted(set(names.split("+"))))
     if not is_namespace(prefix) or not all(is_namespace(n) and "/" not in n for n in regions):
         hint = "prefix=region+region, e.g. acme/patients=eu-west+eu-north"
-        raise ConfigError(f"{rule!r} is no residency", hint=hint)
+        raise ConfigError(f"{rule!r} is not a valid residency rule", hint=hint)
     return prefix, regions
 
 
@@ -221,7 +231,9 @@ def _from_file(path: Path) -> dict[str, Any]:
     except FileNotFoundError:
         raise absent(path) from None
     except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
-        raise ConfigError(f"{path} cannot be read: {error}", hint="mend or restore it") from None
+        raise ConfigError(
+            f"{path} cannot be read: {error}", hint="fix the file or restore it from a backup"
+        ) from None
     return {name: _fitting(name, value, str(path)) for name, value in plain.items()}
 
 
@@ -238,10 +250,13 @@ def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
 def absent(path: Path) -> ConfigError:
     """The error of a folder without settings: no node was made there, or it lost them."""
     if (path.parent / "store").exists():
-        hint = "put it back from a backup, or write an empty one: what it must say is named then"
-        return ConfigError(f"{path} is gone, and the node's store is there", hint=hint)
-    hint = "make one with `hive init`, or join with `hive join`"
-    return ConfigError(f"{path.parent} is no hive home", hint=hint)
+        hint = (
+            "restore it from a backup, or create an empty file and hive will report the required "
+            "settings"
+        )
+        return ConfigError(f"{path} is missing, but the node's store exists", hint=hint)
+    hint = "create one with `hive init` or `hive join`"
+    return ConfigError(f"{path.parent} is not a hive home", hint=hint)
 
 
 _LISTS: Final = ("bootstrap", "also_listen", "interest", "retention", "residency")
@@ -261,7 +276,9 @@ def _fitting(name: str, value: object, source: str) -> object:
     expected = _TYPES.get(name)
     if expected is None:
         known = ", ".join(sorted(_TYPES))
-        raise ConfigError(f"{source} sets unknown {name!r}", hint=f"known settings: {known}")
+        raise ConfigError(
+            f"{source} has an unknown setting {name!r}", hint=f"known settings: {known}"
+        )
     if expected == "int" and type(value) is int:
         return value
     if expected == "str" and isinstance(value, str):
@@ -273,7 +290,7 @@ def _fitting(name: str, value: object, source: str) -> object:
 
 def write(path: Path, config: NodeConfig) -> None:
     """Writes every setting that differs from its default, readable by `load`."""
-    lines = ["# Settings of this hive node; hive's README lists them all.\n"]
+    lines = ["# Settings for this hive node; see docs/configuration.md.\n"]
     for field in dataclasses.fields(NodeConfig):
         value = getattr(config, field.name)
         if value == field.default:

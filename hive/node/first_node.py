@@ -40,7 +40,7 @@ def open_founder(founder: Path, passphrase: Passphrase | None) -> FileKeyring:
     if found is None:
         raise MissingPassphrase(
             "the founder's keyring needs its passphrase",
-            hint="answer the prompt, or name an open descriptor in HIVE_PASSPHRASE_FD",
+            hint="enter it at the prompt, or set HIVE_PASSPHRASE_FD to an open file descriptor",
         )
     return FileKeyring(founder, found, clocks.entropy)
 

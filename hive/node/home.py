@@ -112,8 +112,9 @@ class Home:
         if found is None:
             raise MissingPassphrase(
                 "the keyring needs its passphrase",
-                hint="answer the prompt, or name an open descriptor in HIVE_PASSPHRASE_FD; where "
-                "nobody ever chose one, put back keyring.unlock, which lay beside the keys",
+                hint="enter it at the prompt, or set HIVE_PASSPHRASE_FD to an open file "
+                "descriptor; if you never chose a passphrase, restore the keyring.unlock "
+                "file that was stored with the keys",
             )
         return FileKeyring(self.keys, found, clocks.entropy)
 
@@ -144,7 +145,8 @@ def _require_own(folder: Path) -> None:
         return
     if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.getuid() or status.st_mode & 0o077:
         raise StoreError(
-            f"{folder} is not a folder of ours alone", hint="remove it, or use a shorter --home"
+            f"{folder} is not a private directory owned by this user",
+            hint="remove it, or use a shorter --home",
         )
 
 
@@ -167,13 +169,13 @@ def require_vacant(path: Path) -> None:
     home = Home(path)
     if home.exists:
         raise StateError(
-            f"{path} is a hive home already", hint="choose another with --home, or use this one"
+            f"{path} is already a hive home", hint="choose another with --home, or use this one"
         )
     if is_keyring(home.keys):
         raise StateError(
-            f"{path} holds keys and no settings",
-            hint="where the keys were recovered, `hive restore` brings the rest; where `hive init` "
-            "was broken off, remove the folder and begin again",
+            f"{path} contains keys but no settings",
+            hint="if you recovered the keys, run `hive restore` next; if `hive init` was "
+            "interrupted, remove the directory and start again",
         )
 
 
@@ -186,7 +188,7 @@ def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
         home.keys.mkdir(exist_ok=True, mode=0o700)
     except OSError as error:
         raise StoreError(
-            f"{path} cannot be made: {error.strerror}", hint="check its rights"
+            f"{path} cannot be created: {error.strerror}", hint="check its permissions"
         ) from None
     secret = passphrase or make_unlock_file(home.keys, clocks.entropy)
     return create_keyring(home.keys, secret, clocks.entropy)
@@ -202,7 +204,7 @@ def require_names(name: str, *namespaces: str) -> None:
     """Raises `ConfigError` where a name cannot be used."""
     for namespace in (name, *namespaces):
         if not is_namespace(namespace):
-            raise ConfigError(f"{namespace!r} is not a usable name", hint=GRAMMAR_HINT)
+            raise ConfigError(f"{namespace!r} is not a valid name", hint=GRAMMAR_HINT)
 
 
 def initialise(
@@ -279,7 +281,7 @@ def datagram_key(held: HeldKey) -> DatagramKey:
 def software_key(held: HeldKey) -> Ed25519Key:
     """A key whose secret is at hand: TLS and datagrams need it; raises `StateError`."""
     if not isinstance(held.key, Ed25519Key):
-        raise StateError("this key is not a software Ed25519 key", hint="make the node's key anew")
+        raise StateError("this key is not a software Ed25519 key", hint="generate a new node key")
     return held.key
 
 

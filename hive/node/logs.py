@@ -16,7 +16,7 @@ from hive.wire.clock import HOUR_US
 from hive.wire.version import Versions
 
 UPGRADE_HINT: Final = (
-    "upgrade the older of the two nodes; a federation is upgraded node by node, oldest first"
+    "upgrade the older of the two nodes; upgrade a federation one node at a time, oldest first"
 )
 APART_COUNT_MAX: Final = 1_024
 """Addresses remembered whose versions do not meet ours."""
@@ -101,7 +101,7 @@ class Log:
 def described(apart: VersionsApart) -> str:
     """Who speaks which protocol versions."""
     theirs, ours = _span(apart.theirs), _span(apart.ours)
-    return f"{format_address(apart.address)} speaks protocol {theirs}, this node {ours}"
+    return f"{format_address(apart.address)} supports protocol {theirs}, this node supports {ours}"
 
 
 def _span(versions: Versions) -> str:

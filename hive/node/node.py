@@ -141,7 +141,7 @@ class Node:
         made = make_embedder(self.settings.embedder, cache_folder())
         opened = SearchIndex(self.home.recall, *made)
         if not is_made_from(opened, self.store):
-            self.log.write("warning", "projection_rebuilt", reason="it is of another store")
+            self.log.write("warning", "projection_rebuilt", reason="it belongs to another store")
             opened.close()
             shutil.rmtree(self.home.recall)
             opened = SearchIndex(self.home.recall, *made)
@@ -382,7 +382,7 @@ class Node:
             try:
                 await self.renew_what_is_due()
                 for kind, days in self.upkeep.warnings():
-                    hint = "`hive doctor` says who renews it, and how"
+                    hint = "run `hive doctor` for renewal instructions"
                     self.log.write("warning", f"{kind}_ending", days_left=days, hint=hint)
                 self.store.submit(self.kin.remembered(self.tls_address), lambda error: None)
                 await self._bootstrap(is_alone=self.peer.introductions.is_alone)

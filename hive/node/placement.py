@@ -35,8 +35,8 @@ def require_place(place: NodePlace) -> None:
     for what, name in (("region", place.region), ("zone", place.zone)):
         if not is_namespace(name) or "/" in name or len(name) > NAME_BYTES_MAX:
             raise ConfigError(
-                f"{name!r} is no {what}",
-                hint=f"write a name such as {what}-1 of {_LETTERS}",
+                f"{name!r} is not a valid {what}",
+                hint=f"use a name such as {what}-1, made of {_LETTERS}",
             )
     require_cell(place.cell)
 
@@ -45,7 +45,8 @@ def require_cell(name: str) -> None:
     """Raises `ConfigError` for what is neither `cluster/cell` nor the name of a cluster."""
     if not is_namespace(name) or name.count("/") > 1 or len(name) > NAME_BYTES_MAX:
         raise ConfigError(
-            f"{name!r} is no cell", hint=f"write cluster/cell such as rhine/a, of {_LETTERS}"
+            f"{name!r} is not a valid cell",
+            hint=f"use cluster/cell, such as rhine/a, made of {_LETTERS}",
         )
 
 
@@ -72,6 +73,6 @@ def cell_for(
     if not free:
         raise ConfigError(
             f"every cell of the cluster {cluster} in {region} is full",
-            hint="begin another cluster: `hive invite --cell CLUSTER/CELL`",
+            hint="start a new cluster: `hive invite --cell CLUSTER/CELL`",
         )
     return min(free, key=lambda cell: digest("hive/cell", cell.encode() + newcomer))

@@ -101,7 +101,8 @@ def authors(trust: TrustState, name: str) -> frozenset[Inception]:
     }
     if not found:
         raise StateError(
-            f"no agent {name!r} is known here", hint="`hive log` without it names who wrote"
+            f"no agent {name!r} is known to this node",
+            hint="run `hive log` without this filter to see the authors",
         )
     return frozenset(map(Inception, found))
 

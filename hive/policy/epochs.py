@@ -14,7 +14,7 @@ NO_LEASE: Final = 0
 class OneEpoch:
     """Epoch 1 is in force everywhere; a delta that names another epoch or a lease is void."""
 
-    name = "one epoch, no rail, no leases"
+    name = "one epoch, no governance log, no leases"
 
     def epochs(self) -> tuple[int, ...]:
         """Always epoch 1."""

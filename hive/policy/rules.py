@@ -30,11 +30,14 @@ class CapabilityRules:
         for inner, outer in permutations(self._residency, 2):
             if covers_namespace(outer, inner) and not self.regions(inner):
                 raise ConfigError(
-                    f"no region may hold {inner}: {outer} names none of its regions",
-                    hint="let the inner prefix name some of the outer one's regions",
+                    f"no region may hold {inner}: {outer} allows none of its regions",
+                    hint="give the inner prefix at least one of the outer prefix's regions",
                 )
         if not all(self._residency.values()) or min(self._lives_ms.values(), default=1) < 1:
-            raise ConfigError("a rule without a region or a life", hint="leave the prefix out")
+            raise ConfigError(
+                "a rule has no region or no retention period",
+                hint="remove the rule for this prefix",
+            )
 
     def denial(self, header: Header, kind: int, region: str) -> str:
         """The reason code of a denial, or "" where the law permits; here always ""."""

@@ -96,7 +96,7 @@ class Authoring:
             held = [leaves[command.agent] for leaves in self._leaves if command.agent in leaves]
             return [_declined(request, self._core.lack_of_leaf(held))]
         if self._queued + len(command.drafts) > self._config.queued_draft_count_max:
-            return [_declined(request, Refusal(refusals.OVER_BUDGET, "too many drafts wait"))]
+            return [_declined(request, Refusal(refusals.OVER_BUDGET, "too many writes are queued"))]
         if not command.drafts:
             return [Reply(request, Authored(()))]
         key = (command.agent, command.namespace)
@@ -190,7 +190,7 @@ class Authoring:
             job.unsigned, job.is_flying = None, True
             flight = self._core.tokens.fresh()
             self._flying[flight] = job
-            refusal = Refusal(refusals.LEAF_NOT_VALID, "the agent's key did not sign")
+            refusal = Refusal(refusals.LEAF_NOT_VALID, "signing with the agent's key failed")
             return [OwnConcluded(flight, flight, (), (refusal,))]
         runs = sign_off(job.unsigned, signature)
         job.unsigned, job.is_flying = None, True

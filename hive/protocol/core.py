@@ -198,8 +198,8 @@ class Core:
         date, and no revocation."""
         chains = map(self.trust.chain_of, records)
         if any(chain is not None and self.trust.is_revoked(chain) for chain in chains):
-            return Refusal(refusals.REVOKED, "a record of this agent's chain was revoked")
-        detail = "no valid record of this agent with its key in this node's custody"
+            return Refusal(refusals.REVOKED, "a record in this agent's chain was revoked")
+        detail = "this node has no valid record and key for this agent"
         return Refusal(refusals.LEAF_NOT_VALID, detail)
 
 

@@ -293,7 +293,7 @@ def noted(reader: StoreReader, name: str, parse: Callable[[bytes], Note]) -> Not
         return parse(kept)
     except (MalformedFrame, ValueError) as error:
         raise StoreError(
-            f"the store's note {name!r} is damaged: {error}",
+            f"the store's metadata entry {name!r} is damaged: {error}",
             hint="restore a backup into a new directory with 'hive restore'",
         ) from None
 

@@ -21,7 +21,7 @@ from hive.wire.ids import Inception, RecordId
 PENDING_COUNT_MAX = 1_024
 SOUGHT_COUNT_MAX = 4_096
 """How many the index is asked for at most where much of what it names has ended already."""
-_CHANGED = Refusal(refusals.BODY_MISMATCH, "our own disk changed it: run `hive doctor`")
+_CHANGED = Refusal(refusals.BODY_MISMATCH, "corrupted on the local disk: run `hive doctor`")
 
 
 class RecallHandler:

@@ -58,35 +58,35 @@ NO_SESSION = _reason(
     "no_session",
     0,
     Fault.SENDER,
-    "The bytes came over a link whose peer has no live, attested session.",
-    "The peer must greet again with a valid node record; see `hive peers`.",
+    "The data came from a peer that has no live, attested session.",
+    "The peer must reconnect with a valid node record; see `hive peers`.",
 )
 OVER_BUDGET = _reason(
     "over_budget",
     0,
     Fault.SENDER,
-    "The peer used up its budget of bytes, verifications, requests or answers.",
-    "Wait, or find out why the peer floods; its budget refills with time.",
+    "The peer exceeded its rate limit for bytes, verifications, requests or responses.",
+    "Wait for its budget to refill, or find out why the peer sends so much traffic.",
 )
 CROWDED = _reason(
     "crowded",
     0,
     Fault.NOBODY,
-    "The peers of its organisation, or those in its subnet, used up what they share.",
-    'Wait: it refills. Many honest nodes of one site want the setting `network = "lan"`.',
+    "The peer's organisation or subnet exceeded its shared rate limit.",
+    'Wait for the budget to refill. If many trusted nodes share a site, set `network = "lan"`.',
 )
 SHUNNED = _reason(
     "shunned",
     0,
     Fault.NOBODY,
-    "The peer's faults brought its score below the floor: for a while nothing of it is served.",
-    "Find out why the peer misbehaves (`hive peers`); it is heard again by itself.",
+    "The peer is temporarily blocked because its faults lowered its score below the minimum.",
+    "Find out why the peer misbehaves (`hive peers`); the block expires automatically.",
 )
 FRAME_TOO_LARGE = _reason(
     "frame_too_large",
     0,
     Fault.SENDER,
-    "One delta is larger than the format allows.",
+    "The delta is larger than the format allows.",
     "Split the memory into parts of at most 64 KiB of text.",
 )
 MALFORMED = _reason(
@@ -94,20 +94,20 @@ MALFORMED = _reason(
     1,
     Fault.SENDER,
     "The bytes do not decode to a delta of the right arity, types and sizes.",
-    "The sending software is broken, hostile or of another version.",
+    "The sender is faulty, malicious or running an incompatible version.",
 )
 NOT_CANONICAL = _reason(
     "not_canonical",
     2,
     Fault.SENDER,
-    "The bytes decode, but are not the one canonical encoding of what they say.",
-    "The sending software is broken or tries to give one content two ids.",
+    "The delta decodes, but is not canonically encoded.",
+    "The sender is faulty, or is trying to give the same content two ids.",
 )
 WRONG_LABEL = _reason(
     "wrong_label",
     3,
     Fault.SENDER,
-    "The signed bytes are of another type or version than a delta.",
+    "The signed data is not a delta, or has an unsupported version.",
     "Check that both peers run compatible versions of hive.",
 )
 WRONG_FEDERATION = _reason(
@@ -115,20 +115,20 @@ WRONG_FEDERATION = _reason(
     3,
     Fault.SENDER,
     "The delta was signed for another federation.",
-    "Nothing to do: a delta cannot be moved between federations.",
+    "No action needed: a delta cannot be moved between federations.",
 )
 DUPLICATE = _reason(
     "duplicate",
     4,
     Fault.NOBODY,
-    "This delta has already been verified and is held.",
-    "Nothing to do.",
+    "This delta has already been verified and stored.",
+    "No action needed.",
 )
 BAD_NAMESPACE = _reason(
     "bad_namespace",
     5,
     Fault.SENDER,
-    "The namespace does not follow the grammar.",
+    "The namespace is not valid.",
     "Use 1 to 8 lower-case segments joined by '/', e.g. acme/research.",
 )
 NOT_COVERED = _reason(
@@ -142,209 +142,211 @@ OUTSIDE_RESIDENCY = _reason(
     "outside_residency",
     5,
     Fault.SENDER,
-    "The author signed that nodes of this region may not hold the delta.",
-    "Nothing to do here: whoever sent it let data leave its jurisdiction.",
+    "The delta's signed residency does not allow this node's region.",
+    "No action needed on this node: the sender let data leave its jurisdiction.",
 )
 RESIDENCY_UNLAWFUL = _reason(
     "residency_unlawful",
     5,
     Fault.AUTHOR,
-    "The regions that the author signed are not those that the law names for the namespace.",
-    "Give this node and the writing one the same `residency` in their settings, and write anew.",
+    "The delta's signed regions do not match the namespace's residency policy.",
+    "Use the same `residency` setting on this node and the writing node, then write again.",
 )
 RECEIPT_MISSING = _reason(
     "receipt_missing",
     6,
     Fault.SENDER,
-    "The delta carries no admission receipt, so nobody vouches for when it was made.",
-    "Submit deltas through a node; only the admitting node may make the receipt.",
+    "The delta has no admission receipt, so its time is not attested.",
+    "Submit deltas through a node; only the admitting node can issue the receipt.",
 )
 RECEIPT_FOREIGN = _reason(
     "receipt_foreign",
     6,
     Fault.SENDER,
-    "The receipt covers another delta or was made by a node other than the writer it names.",
-    "Nothing to do: only the node named in the header may admit the delta.",
+    "The receipt is for another delta, or was not issued by the delta's writer node.",
+    "No action needed: only the node named in the header may admit the delta.",
 )
 LEAF_NOT_VALID = _reason(
     "leaf_not_valid",
     6,
     Fault.SENDER,
-    "The author's record was not valid at the time of admission: expired or not yet begun.",
-    "Renew the agent: `hive agent renew NAME`. Where that fails `hive doctor` says why: the clock "
-    "is wrong, or what the agent rests on ended.",
+    "The author's record had expired or was not yet valid at the time of admission.",
+    "Renew the agent: `hive agent renew NAME`. If that fails, run `hive doctor`: the clock may be "
+    "wrong, or a record in the agent's chain may have expired.",
 )
 WRITER_NOT_VALID = _reason(
     "writer_not_valid",
     6,
     Fault.SENDER,
     "The admitting node's record was not valid at the time of admission.",
-    "The node renews it by itself within a minute, once it runs and reaches the node that holds "
-    "its organisation's issuer key.",
+    "The node renews its record automatically within a minute, once it is running and can reach "
+    "the node that holds its organisation's issuer key.",
 )
 STAMP_AHEAD = _reason(
     "stamp_ahead",
     6,
     Fault.SENDER,
-    "The delta's time stamp is more than 5 s after the time at which it was admitted.",
-    "Nothing to do: its author or writer lies about time.",
+    "The delta's timestamp is more than 5 s after its admission time.",
+    "No action needed: its author or writer reported a false time.",
 )
 LOG_AHEAD = _reason(
     "log_ahead",
     6,
     Fault.OURSELVES,
-    "The agent wrote to this log while the clock was ahead; it goes on when that time has come.",
+    "The agent wrote to this log while the clock was ahead; writes resume once that time is "
+    "reached.",
     "Until then write in another namespace, or as another agent: `hive agent issue NAME`.",
 )
 FROM_THE_FUTURE = _reason(
     "from_the_future",
     6,
     Fault.NOBODY,
-    "The delta's time lies more than 5 s ahead of this node's clock.",
-    "Compare the clocks of both nodes; run time synchronisation on the one that is off.",
+    "The delta's timestamp is more than 5 s ahead of this node's clock.",
+    "Compare the clocks of both nodes, and synchronise the one that is wrong.",
 )
 CLOCK_AHEAD = _reason(
     "clock_ahead",
     6,
     Fault.OURSELVES,
-    "This node's clock is ahead of what its peers attest.",
+    "This node's clock is ahead of the time attested by its peers.",
     "Synchronise this machine's clock (NTP), then try again; nothing was written.",
 )
 WRONG_EPOCH = _reason(
     "wrong_epoch",
     7,
     Fault.AUTHOR,
-    "The delta was judged under policy epochs or a lease that are not in force.",
-    "Write it again; it will be judged under the present law.",
+    "The delta was checked under policy epochs or a lease that are not in force.",
+    "Retry the write; it will be checked against the current policy.",
 )
 NOT_FRESH = _reason(
     "not_fresh",
     8,
     Fault.OURSELVES,
-    "This node has heard no recent freshness statement, so a revocation could have passed it by.",
-    "Start the node if it is down, `hive up`: only then it hears them. Else check the links to the "
-    "issuers named by the root (`hive peers`) and the clock.",
+    "This node has no recent freshness statement, so it may have missed a revocation.",
+    "If the node is stopped, run `hive up` so that it receives statements. Otherwise check the "
+    "clock and the connections to the issuers listed in the root (`hive peers`).",
 )
 REVOKED = _reason(
     "revoked",
     8,
     Fault.NOBODY,
     "A record in the author's or writer's chain was revoked or sealed before this delta.",
-    "Begin a new generation, `hive keys rotate`, where the issuer's key lies too; elsewhere, and "
-    "after `retired`, be invited under another name. If its key was rotated on another machine, "
-    "bring the new one from there: `hive keys recover`. What it forgot since, forget again.",
+    "If this node also holds the issuer key, start a new generation with `hive keys rotate`. "
+    "Otherwise, or if the identity was `retired`, ask for an invite under another name. If the "
+    "key was rotated on another machine, recover the new key with `hive keys recover`. Repeat any "
+    "forgets issued since the revocation.",
 )
 QUARANTINED = _reason(
     "quarantined",
     8,
     Fault.NOBODY,
-    "The author forked this log; nothing at or behind the fork counts.",
+    "The author forked this log; entries at and after the fork are invalid.",
     "The author's issuer must issue a new generation; see `hive log`.",
 )
 CHAIN_UNKNOWN = _reason(
     "chain_unknown",
     9,
     Fault.NOBODY,
-    "Records of the author's or writer's chain are not known here yet; they were asked for.",
-    "Nothing to do: the delta waits for them.",
+    "Records in the author's or writer's chain are missing and have been requested.",
+    "No action needed: the delta is deferred until they arrive.",
 )
 CHAIN_REFUSED = _reason(
     "chain_refused",
     9,
     Fault.SENDER,
     "The author's or writer's chain of records does not verify up to the root.",
-    "Nothing to do: an issuer is forged, amplifies rights, or is not of this federation.",
+    "No action needed: an issuer is forged, exceeds its rights or is from another federation.",
 )
 FORGED_SIGNATURE = _reason(
     "forged_signature",
     10,
     Fault.SENDER,
     "The author's signature does not verify.",
-    "Nothing to do: somebody forged or damaged the delta.",
+    "No action needed: the delta was forged or corrupted.",
 )
 FORGED_RECEIPT = _reason(
     "forged_receipt",
     10,
     Fault.SENDER,
     "The admitting node's signature on the receipt does not verify.",
-    "Nothing to do: somebody forged or damaged the receipt.",
+    "No action needed: the receipt was forged or corrupted.",
 )
 BODY_MISMATCH = _reason(
     "body_mismatch",
     10,
     Fault.SENDER,
-    "The body is not the one that the signed header commits to.",
-    "Nothing to do: somebody swapped or damaged the body.",
+    "The body does not match the digest in the signed header.",
+    "No action needed: the body was replaced or corrupted.",
 )
 GAP = _reason(
     "gap",
     11,
     Fault.NOBODY,
-    "Earlier deltas of this log are not held yet; they were asked for.",
-    "Nothing to do: the delta waits for them.",
+    "Earlier deltas in this log are missing and have been requested.",
+    "No action needed: the delta is deferred until they arrive.",
 )
 FORK = _reason(
     "fork",
     11,
     Fault.AUTHOR,
-    "The author signed two deltas at one position of its log; both are kept as proof.",
+    "The author signed two deltas at the same log position; both are kept as proof.",
     "The author's issuer must find out why and issue a new generation.",
 )
 BROKEN_CHAIN = _reason(
     "broken_chain",
     11,
     Fault.AUTHOR,
-    "The delta stands next in its log but does not continue it (previous or time contradict).",
+    "The delta is next in sequence, but its previous id or timestamp conflicts with the log.",
     "The author must continue from its own head; its issuer may have to issue a new generation.",
 )
 BEING_CUT = _reason(
     "being_cut",
     11,
     Fault.NOBODY,
-    "The end of this log is being taken out, after a fork or a revocation.",
-    "Write again in a moment; a million deltas take some minutes.",
+    "This log is being truncated after a fork or a revocation.",
+    "Retry shortly; truncating a million deltas takes a few minutes.",
 )
 LAW_DENIED = _reason(
     "law_denied",
     12,
     Fault.AUTHOR,
-    "The law of the federation forbids this delta.",
-    "Read the named law; write what it allows.",
+    "The federation's policy forbids this delta.",
+    "Check the named policy, and change the write to comply with it.",
 )
 OVER_QUOTA = _reason(
     "over_quota",
     13,
     Fault.AUTHOR,
-    "The author's organisation took what this node's store has for it, in all or in a namespace.",
-    "Forget what is not needed, or raise the quotas or `map_mib_max` of this node; `hive status`.",
+    "The author's organisation has reached its total or per-namespace quota on this node.",
+    "Forget unneeded memories, or raise this node's quotas or `map_mib_max`; see `hive status`.",
 )
 LAW_CHANGED = _reason(
     "law_changed",
     13,
     Fault.OURSELVES,
     "Epoch, lease or freshness changed while the write was in flight.",
-    "Write it again.",
+    "Retry the write.",
 )
 DURABILITY_NOT_MET = _reason(
     "durability_not_met",
     13,
     Fault.OURSELVES,
-    "Fewer durable copies exist than the namespace's durability class demands.",
-    "Wait for the peers that hold it, or choose another class.",
+    "There are fewer durable copies than the namespace's durability class requires.",
+    "Wait for the namespace's replicas, or choose another durability class.",
 )
 STORE_FULL = _reason(
     "store_full",
     13,
     Fault.OURSELVES,
-    "The store reached its configured cap; reading, forgetting and export still work.",
-    "Forget what is not needed, or raise `map_mib_max` and restart.",
+    "The store has reached its size limit; reading, forgetting and exporting still work.",
+    "Forget unneeded memories, or raise `map_mib_max` and restart.",
 )
 STORE_FAILED = _reason(
     "store_failed",
     13,
     Fault.OURSELVES,
-    "The disk did not take the write; nothing acknowledged is lost.",
-    "Free disk space or mend the file system; the node recovers by itself.",
+    "The disk write failed; no acknowledged data was lost.",
+    "Free disk space or repair the file system; the node recovers automatically.",
 )
 
 REASONS: Final = {reason.code: reason for reason in _all}

@@ -152,7 +152,7 @@ class Columns:
         header_end = 4 + int.from_bytes(content[:4], "little")
         saved_dimensions, count, terms_count = json.loads(bytes(content[4:header_end]))
         if saved_dimensions != dimensions:
-            raise SnapshotBroken("the snapshot has vectors of another length")
+            raise SnapshotBroken("the snapshot's vectors have a different dimension")
         columns = cls(dimensions)
         columns.count = count
         reader = _Reader(content, header_end)

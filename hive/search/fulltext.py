@@ -57,11 +57,11 @@ class FullTextConfig:
 
     def __post_init__(self) -> None:
         if not 3_000_000 <= self.writer_bytes <= 10**9:
-            raise ConfigError("writer_bytes must lie in 3000000..1000000000")
+            raise ConfigError("writer_bytes must be between 3000000 and 1000000000")
         if not 1 <= self.pending_rows_max <= 10**6:
-            raise ConfigError("pending_rows_max must lie in 1..1000000")
+            raise ConfigError("pending_rows_max must be between 1 and 1000000")
         if not 1 <= self.query_terms_max <= 1024:
-            raise ConfigError("query_terms_max must lie in 1..1024")
+            raise ConfigError("query_terms_max must be between 1 and 1024")
 
 
 def terms(text: str) -> NDArray[np.uint32]:
@@ -135,8 +135,9 @@ class FullTextIndex:
             self._index = tantivy.Index(self._schema, path=str(directory))
         except ValueError as error:
             raise StoreError(
-                f"the full-text index does not open: {error}",
-                hint="free space on the disk if it is full; the index is made anew from the store",
+                f"the full-text index cannot be opened: {error}",
+                hint="free space on the disk if it is full; the index will be rebuilt from the "
+                "store",
             ) from None
         self._index.register_tokenizer(ANALYZER, _whitespace())
         self._searcher = self._index.searcher()
@@ -264,7 +265,7 @@ class FullTextIndex:
             except ValueError as error:
                 raise StoreError(
                     f"the full-text index cannot be written: {error}",
-                    hint="another process has this projection open",
+                    hint="another process has this index open",
                 ) from None
         return self._writer
 
@@ -328,6 +329,6 @@ def _check_footers(directory: Path) -> None:
         try:
             expected = json.loads(content[len(body) : -8])["crc"]
         except (ValueError, KeyError, TypeError):
-            raise StoreError(f"{path.name}: no checksum where one belongs") from None
+            raise StoreError(f"{path.name}: checksum is missing") from None
         if content[-4:] != FOOTER_MAGIC or zlib.crc32(body) != expected:
             raise StoreError(f"{path.name}: checksum does not match")

@@ -39,15 +39,15 @@ class VectorsConfig:
 
     def __post_init__(self) -> None:
         if not 0 <= self.exact_items_max <= 10**7:
-            raise ConfigError("exact_items_max must lie in 0..10000000")
+            raise ConfigError("exact_items_max must be between 0 and 10000000")
         if not 4 <= self.graph_links <= 64:
-            raise ConfigError("graph_links must lie in 4..64")
+            raise ConfigError("graph_links must be between 4 and 64")
         if not 16 <= self.graph_build_effort <= 1000:
-            raise ConfigError("graph_build_effort must lie in 16..1000")
+            raise ConfigError("graph_build_effort must be between 16 and 1000")
         if not 16 <= self.graph_search_effort <= 4096:
-            raise ConfigError("graph_search_effort must lie in 16..4096")
+            raise ConfigError("graph_search_effort must be between 16 and 4096")
         if not 1 <= self.graph_threads <= 64:
-            raise ConfigError("graph_threads must lie in 1..64")
+            raise ConfigError("graph_threads must be between 1 and 64")
 
 
 class HnswGraph:
@@ -103,7 +103,9 @@ class HnswGraph:
         """Writes the whole graph durably or raises `OSError`, which hnswlib does not."""
         self._index.save_index(str(path))
         if path.stat().st_size != self._index.index_file_size():
-            raise OSError(errno.ENOSPC, "the disk took the graph in part", path.name)
+            raise OSError(
+                errno.ENOSPC, "the vector index was only partly written to disk", path.name
+            )
         sync_file(path)
 
     def load(self, path: Path, columns: Columns) -> None:

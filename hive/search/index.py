@@ -56,9 +56,9 @@ class SearchIndexConfig:
 
     def __post_init__(self) -> None:
         if not 0 <= self.exact_rows_max <= 10**7:
-            raise ConfigError("exact_rows_max must lie in 0..10000000")
+            raise ConfigError("exact_rows_max must be between 0 and 10000000")
         if not 1 <= self.feed_rows_max <= 4096:
-            raise ConfigError("feed_rows_max must lie in 1..4096")
+            raise ConfigError("feed_rows_max must be between 1 and 4096")
 
 
 @dataclass(frozen=True, slots=True)
@@ -245,7 +245,7 @@ class SearchIndex:
         try:
             words = FullTextIndex(directory, self._config.words)
         except StoreError as error:
-            self._notices.append(f"words discarded, to be rebuilt: {error}")
+            self._notices.append(f"full-text index discarded, to be rebuilt: {error}")
             discard_index(directory)
             words = FullTextIndex(directory, self._config.words)
         if words.last_row() > self._vectors.last_row:
@@ -274,7 +274,7 @@ class SearchIndex:
 
     def _usable(self) -> None:
         if self._closed:
-            raise StateError("the recall projection is closed")
+            raise StateError("the recall index is closed")
 
     # -- adding and forgetting
 

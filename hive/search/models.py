@@ -42,7 +42,8 @@ def model_directory() -> Path:
     origins = {name: spec.origin for name, spec in specs.items() if spec and spec.origin}
     if missing := [name for name in MINILM_PACKAGES if name not in origins]:
         raise ConfigError(
-            f"the embedder `minilm` is not installed: no {', '.join(missing)}", hint=MINILM_HINT
+            f"the embedder `minilm` is not installed: missing {', '.join(missing)}",
+            hint=MINILM_HINT,
         )
     return Path(origins[MODEL_PACKAGE]).parent
 

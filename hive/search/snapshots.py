@@ -57,7 +57,7 @@ def read_checked(path: Path, expected_sha256: str = "") -> memoryview:
     if hashlib.sha256(body).digest() != checksum:
         raise SnapshotBroken(f"{path.name}: checksum does not match")
     if expected_sha256 and checksum.hex() != expected_sha256:
-        raise SnapshotBroken(f"{path.name}: not the file that was saved last")
+        raise SnapshotBroken(f"{path.name}: not the most recently saved file")
     return body
 
 

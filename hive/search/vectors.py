@@ -246,7 +246,7 @@ class VectorIndex:
             bytes(read_checked(directory / MANIFEST))
         )
         if saved_format not in FORMATS_READ:
-            raise SnapshotBroken(f"of format {saved_format}, which this hive does not know")
+            raise SnapshotBroken(f"unsupported format {saved_format}")
         if saved_stamp != stamp:
             raise SnapshotBroken(f"made by {saved_stamp}, not {stamp}")
         for name, *files in entries:
@@ -274,7 +274,7 @@ class VectorIndex:
                 raise SnapshotBroken(f"{path.name}: checksum does not match")
             graph.load(path, held.columns)
         except SnapshotBroken as error:
-            notice(f"graph made again from its columns: {error}")
+            notice(f"HNSW graph rebuilt from the stored vectors: {error}")
             held.saved = None
             return
         held.graph, held.graphed_count = graph, graph.slots_count

@@ -47,7 +47,9 @@ async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
             os.fchmod(listening.fileno(), 0o600)
             listening.bind(str(path))
         except OSError as error:
-            raise StoreError(f"{path} cannot be made: {error}", hint="check its folder") from None
+            raise StoreError(
+                f"{path} cannot be created: {error}", hint="check the socket's directory"
+            ) from None
         path.chmod(0o600)
         listening.listen(BACKLOG_COUNT)
         listener = trio.SocketListener(trio.socket.from_stdlib_socket(listening.dup()))
@@ -110,8 +112,8 @@ def _is_stop(line: bytes) -> bool:
 async def _turn_away(stream: trio.SocketStream, count: int) -> None:
     """Says why before the connection closes; whoever asks reads it in place of an answer."""
     crowded = StateError(
-        f"{count} programs are connected to this node, and it serves no more",
-        hint="ask again later, and let programs close connections that they do not use",
+        f"this node has reached its limit of {count} connected clients",
+        hint="close unused connections, or try again later",
     )
     with contextlib.suppress(trio.BrokenResourceError):
         async with stream:
@@ -143,7 +145,7 @@ async def _line(stream: trio.SocketStream, buffer: bytearray) -> bytes | None:
     while (end := buffer.find(b"\n", searched)) < 0:
         searched = len(buffer)
         if searched > LINE_BYTES_MAX:
-            raise MalformedFrame("a control line is too long")
+            raise MalformedFrame("a control message is too long")
         chunk = await stream.receive_some(CHUNK_BYTES)
         if not chunk:
             return None
@@ -160,7 +162,7 @@ async def _answered(api: Api, line: bytes) -> bytes:
     except Exception as defect:  # noqa: BLE001 (told to the user and the log; the node goes on)
         name = type(defect).__name__
         api.node.log.write("error", "verb_failed", reason=f"{name}: {defect}"[:200])
-        failed = HiveError(f"hive failed inside: {name}", hint="see the node's log")
+        failed = HiveError(f"internal error: {name}", hint="see the node's log")
         return json.dumps(_failure(failed)).encode()
 
 

@@ -136,7 +136,9 @@ def verify_backup(backup: Path) -> Contents:
     """Walks every page, then every entry; raises `StoreError` with the first things found."""
     data = backup / DATA_FILE
     if not data.is_file():
-        raise StoreError(f"{backup} holds no backup", hint="name the directory of a backup")
+        raise StoreError(
+            f"{backup} contains no backup", hint="specify a directory created by `hive backup`"
+        )
     require_sound_file(data, was_killed=False)
     require_sound_pages(data)
     config = LmdbStoreConfig()
@@ -216,8 +218,8 @@ def _require_of(federation: str, restored: LmdbReader, backup: Path) -> None:
     """A federation's id is that of its first root, which every store of it holds."""
     if all(id.hex() != federation for id, _ in restored.records_by_id()):
         raise StateError(
-            f"{backup} is of another federation than this home",
-            hint="name a backup of this home, or restore that one to an empty --home",
+            f"{backup} and this home belong to different federations",
+            hint="use a backup of this home, or restore into an empty --home",
         )
 
 
@@ -288,7 +290,8 @@ def _require_free(directory: Path) -> Path:
     """The directory to work in beside an absent or empty one; what a kill left there goes."""
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise StateError(
-            f"{directory} is not empty", hint="name a new directory; nothing is overwritten"
+            f"{directory} is not empty",
+            hint="choose a new directory; existing files are never overwritten",
         )
     partial = directory.with_name(directory.name + ".partial")
     shutil.rmtree(partial, ignore_errors=True)

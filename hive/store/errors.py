@@ -21,25 +21,25 @@ class DiskFull(StoreFull):
 
 
 FULL_HINT: Final = (
-    "forget what is no longer needed, or raise `map_mib_max` in config.toml and restart; "
-    "reading, forgetting and exporting still work"
+    "forget unneeded memories, or raise `map_mib_max` in config.toml and restart; reading, "
+    "forgetting and exporting still work"
 )
 DISK_HINT: Final = (
-    "free space on the disk that holds the store: a node that runs then writes on by itself, one "
-    "that did not start is to be started again"
+    "free space on the store's disk; a running node resumes writing automatically, but a node that "
+    "failed to start must be started again"
 )
 CLOSED_HINT: Final = (
-    "hive must own the store's folder and may write there: check its rights, and whether its file "
-    "system is mounted read-only"
+    "check the ownership and permissions of the store's directory, and that its file system is not "
+    "mounted read-only"
 )
 FAILED_HINT: Final = (
-    "free space on the disk if it is full; else look for its errors in the system's log, and where "
-    "it does not recover restore a backup elsewhere with 'hive restore'"
+    "free space on the disk if it is full; otherwise check the system log for disk errors and, if "
+    "they persist, restore a backup elsewhere with 'hive restore'"
 )
 """LMDB says the same of a write that a full disk took in part and of a broken disk."""
 DAMAGED_HINT: Final = (
-    "the files were damaged or are not hive's: restore a backup into a new directory "
-    "with 'hive restore', or move these away and let peers refill an empty store"
+    "the files are damaged or are not a hive store: restore a backup into a new directory with "
+    "'hive restore', or move the files aside and let peers refill an empty store"
 )
 
 _DAMAGE: Final = (
@@ -54,7 +54,7 @@ _CLOSED: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
 
 def full() -> StoreFull:
     """The refusal at the configured cap."""
-    return StoreFull("the store has reached its cap", hint=FULL_HINT)
+    return StoreFull("the store has reached its size limit", hint=FULL_HINT)
 
 
 def fault_of(error: Exception) -> StoreError:

@@ -16,10 +16,10 @@ from hive.store.errors import fault_of
 
 LOCK_FILE: Final = "hive.lock"
 OTHERS_HINT: Final = (
-    "wait, if that is another command: beside a running node (`hive up`) many work at once; "
-    "a node is stopped by `hive down`"
+    "wait for the other command to finish, or stop the node with `hive down`; to run commands "
+    "concurrently, start a node with `hive up`"
 )
-OWN_HINT: Final = "this program has it open already: share that client, or close it first"
+OWN_HINT: Final = "this program already has the store open: share that client, or close it first"
 
 
 class StoreInUse(StateError):

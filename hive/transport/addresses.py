@@ -88,7 +88,9 @@ def parse_address(text: str) -> Address:
     """`192.0.2.1:7000` or `[2001:db8::1]:7000`; raises `ConfigError`."""
     host, separator, port = text.rpartition(":")
     if not separator or not port.isascii() or not port.isdigit() or int(port) > PORT_MAX:
-        raise ConfigError(f"{text!r} is not host:port", hint="write 192.0.2.1:7000 or [::1]:7000")
+        raise ConfigError(
+            f"{text!r} is not host:port", hint="use the form 192.0.2.1:7000 or [::1]:7000"
+        )
     host = host.removeprefix("[").removesuffix("]")
     try:
         numeric = ipaddress.ip_address(host)
@@ -105,7 +107,7 @@ def parse_seed(text: str) -> Address:
     if not _NAME.fullmatch(host) or len(host) > NAME_LENGTH_MAX or _NUMBERS.fullmatch(host):
         return parse_address(text)
     if not (port.isascii() and port.isdigit() and 0 < int(port) <= PORT_MAX):
-        raise ConfigError(f"{text!r} has no port", hint="write seed.example.org:7440")
+        raise ConfigError(f"{text!r} has no port", hint="use the form seed.example.org:7440")
     return host.lower(), int(port)
 
 

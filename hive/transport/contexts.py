@@ -55,7 +55,10 @@ class TlsContexts:
         context = self._server()
         if context is None:
             if self._leaf_pem is None:
-                raise ConfigError("a node without a leaf cannot serve", hint="enrol it first")
+                raise ConfigError(
+                    "a node without a TLS certificate cannot accept connections",
+                    hint="enrol it first",
+                )
             context = self._make(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_OPTIONAL)
             context.num_tickets = 0
             self._server = weakref.ref(context)
@@ -84,7 +87,7 @@ class TlsContexts:
                 with _as_file(self._leaf_pem) as path:
                     context.load_cert_chain(path)
         except OSError as error:  # no descriptor left, say; the next stream tries again
-            raise TransportError(f"no TLS context could be made: {error}") from None
+            raise TransportError(f"cannot create a TLS context: {error}") from None
         return context
 
     def _bare(self, protocol: int, mode: ssl.VerifyMode) -> ssl.SSLContext:

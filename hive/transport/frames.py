@@ -104,7 +104,7 @@ class FrameStream:
         if self._frames_left is None:
             return
         if self._frames_left == 0:
-            raise ProtocolViolation("an anonymous stream spent its budget of frames")
+            raise ProtocolViolation("an anonymous stream exceeded its frame limit")
         self._frames_left -= 1
 
     def _ending(self, verb: str) -> _Ending:
@@ -125,8 +125,8 @@ class _Ending:
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         match error:
             case trio.TooSlowError():
-                raise TransportError(f"{self._verb}: the other side is too slow") from None
+                raise TransportError(f"{self._verb}: the peer is too slow") from None
             case trio.BrokenResourceError() | trio.ClosedResourceError():
                 raise TransportError(f"{self._verb}: the stream is broken") from error
             case trio.BusyResourceError():
-                raise StateError(f"{self._verb}: another task is doing that already") from error
+                raise StateError(f"{self._verb}: already in progress in another task") from error

@@ -49,7 +49,9 @@ class LoopbackCarrier:
         if not address[1]:
             address = (address[0], network.free_port())
         if address in network.carriers:
-            raise TransportError(f"cannot bind {format_address(address)}", hint="it is taken")
+            raise TransportError(
+                f"cannot bind {format_address(address)}", hint="the address is in use"
+            )
         network.carriers[address] = self
         self._network = network
         self._address = address
@@ -199,16 +201,16 @@ class LoopbackStreams:
         await trio.lowlevel.checkpoint()
         listener = self._network.listeners.get(address)
         if listener is None:
-            raise TransportError(f"nobody listens at {format_address(address)}")
+            raise TransportError(f"nothing is listening at {format_address(address)}")
         if expected is not None and listener.own.inception != expected:
-            raise TransportError(f"{format_address(address)} is another node")
+            raise TransportError(f"{format_address(address)} is not the expected node")
         here, there = pipe()
         peer = listener.own if expected is not None else None
         accepting = FrameStream(there, self._config, self._address, own, is_bounded=own is None)
         stream = FrameStream(here, self._config, address, peer)
         if not listener.offer(accepting) or await stream.receive() != _ACCEPTED:
             await stream.abort()
-            raise TransportError(f"{format_address(address)} refused us")
+            raise TransportError(f"{format_address(address)} refused the connection")
         return stream
 
     async def serve(

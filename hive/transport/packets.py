@@ -178,7 +178,7 @@ def cookie_untrusted(datagram: bytes) -> bytes:
 def versions_of_untrusted(datagram: bytes) -> Versions:
     """What a HELLO or VERSIONS says is spoken there; raises `MalformedFrame`."""
     if len(datagram) < _BODY_AT + VERSIONS_BYTES:
-        raise MalformedFrame("no versions are said")
+        raise MalformedFrame("no protocol versions are listed")
     return versions_untrusted(datagram[_BODY_AT : _BODY_AT + VERSIONS_BYTES])
 
 
@@ -195,7 +195,7 @@ def welcome_untrusted(datagram: bytes) -> tuple[bytes, bytes]:
     """Node record and sealed part of a WELCOME; raises `MalformedFrame`."""
     length = int.from_bytes(datagram[_BODY_AT:_WELCOME_RECORD_AT], "big")
     if len(datagram) != _WELCOME_RECORD_AT + length + _WELCOME_SEALED_BYTES:
-        raise MalformedFrame("a welcome has a wrong length")
+        raise MalformedFrame("a welcome packet has the wrong length")
     end = _WELCOME_RECORD_AT + length
     return datagram[_WELCOME_RECORD_AT:end], datagram[end:]
 
@@ -206,19 +206,19 @@ def page_untrusted(datagram: bytes) -> tuple[int, int, bytes]:
         raise MalformedFrame("a page is too short")
     number, count = datagram[_BODY_AT], datagram[_BODY_AT + 1]
     if number >= count:
-        raise MalformedFrame("a page lies behind the last one")
+        raise MalformedFrame("a page number is out of range")
     return number, count, datagram[_BODY_AT + 2 :]
 
 
 def want_untrusted(datagram: bytes) -> int:
     """The page that a WANT asks for; raises `MalformedFrame`."""
     if len(datagram) != _BODY_AT + 1:
-        raise MalformedFrame("a want has a wrong length")
+        raise MalformedFrame("a want packet has the wrong length")
     return datagram[_BODY_AT]
 
 
 def confirm_untrusted(datagram: bytes) -> bytes:
     """Nonce and box of a CONFIRM; raises `MalformedFrame`."""
     if len(datagram) != CONFIRM_BYTES:
-        raise MalformedFrame("a confirm has a wrong length")
+        raise MalformedFrame("a confirm packet has the wrong length")
     return datagram[_BODY_AT:]

@@ -87,7 +87,7 @@ class TlsStreams:
         async with _closed_on_failure(tls):
             peer = self._bind(tls)
             if peer is None or peer.inception != expected:
-                raise TransportError(f"{format_address(address)} is another node")
+                raise TransportError(f"{format_address(address)} is not the expected node")
             stream = FrameStream(tls, self._config, address, peer)
             await self._await_acceptance(stream)
         return stream
@@ -106,21 +106,23 @@ class TlsStreams:
             with trio.fail_after(seconds(self._config.dial_deadline_us)):
                 transport = await trio.open_tcp_stream(*address)
         except (OSError, trio.TooSlowError) as error:
-            raise TransportError(f"nobody listens at {place}") from error
+            raise TransportError(f"nothing is listening at {place}") from error
         try:
             async with _closed_on_failure(transport):
                 return await self._handshake(transport, context, is_server=False)
         except (trio.BrokenResourceError, trio.TooSlowError, MalformedFrame) as error:
-            raise TransportError(f"no handshake with {place}: {_cause(error)}") from error
+            raise TransportError(f"handshake with {place} failed: {_cause(error)}") from error
 
     async def _await_acceptance(self, stream: FrameStream) -> None:
         try:
             with trio.fail_after(seconds(self._config.handshake_deadline_us)):
                 said = await stream.receive()
         except (trio.TooSlowError, RemoteError, TransportError) as error:
-            raise TransportError(f"{format_address(stream.address)} refused us") from error
+            raise TransportError(
+                f"{format_address(stream.address)} refused the connection"
+            ) from error
         if said != _ACCEPTED:
-            raise TransportError(f"{format_address(stream.address)} refused us")
+            raise TransportError(f"{format_address(stream.address)} refused the connection")
 
     # -- accepting
 
@@ -240,7 +242,7 @@ class TlsStreams:
         finally:
             _let_go(tls)
         if not (tls.selected_alpn_protocol() or "").startswith(ALPN_PREFIX):
-            raise MalformedFrame("the other side speaks no version of hive that we do")
+            raise MalformedFrame("the peer has no protocol version in common with this node")
         return tls
 
     def _limit_silence(self, transport: trio.SocketStream) -> None:
@@ -260,7 +262,7 @@ class TlsStreams:
         name = read_leaf_untrusted(der)
         known = self._book.node(name.inception, name.node_record_id)
         if known is None or not verify_leaf(der, known.record, known.issuer_key):
-            raise TransportError("no verified node record agrees with the certificate")
+            raise TransportError("no verified node record matches the certificate")
         return interned(StreamPeer(name.inception, name.org, name.node_record_id))
 
 

@@ -45,7 +45,7 @@ class UdpConfig:
 
     def __post_init__(self) -> None:
         if min(self.drain_count, self.outbox_count, self.buffer_bytes) <= 0:
-            raise ConfigError("bounds of a UDP socket must be positive")
+            raise ConfigError("UDP socket limits must be positive")
 
 
 class AddressAbsent(TransportError):
@@ -62,7 +62,7 @@ class UdpCarrier:
         try:
             self._socket = socket.socket(family, socket.SOCK_DGRAM)
         except OSError as error:
-            hint = "this machine has no IPv6: leave it out of `listen` and `also_listen`"
+            hint = "this machine has no IPv6: remove IPv6 addresses from `listen` and `also_listen`"
             raise AddressAbsent(f"cannot bind {format_address(address)}", hint=hint) from error
         try:
             self._prepare(family)
@@ -70,8 +70,8 @@ class UdpCarrier:
         except OSError as error:
             self._socket.close()
             hint = (
-                "the port is taken, or the address is another machine's: change `listen`, "
-                "`udp_port` and `tls_port` in config.toml of the home"
+                "the port is in use, or the address is not local: change `listen`, `udp_port` and "
+                "`tls_port` in the home's config.toml"
             )
             kind = AddressAbsent if error.errno == errno.EADDRNOTAVAIL else TransportError
             raise kind(f"cannot bind {format_address(address)}", hint=hint) from error

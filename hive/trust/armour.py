@@ -25,7 +25,7 @@ SEALED_ARMOUR_BYTES_MAX: Final = 1_024 * 1_024
 """The same for a file in which a seal of 4,096 logs may be."""
 
 _HEADER: Final = re.compile(r"bytes (\d{1,6}) check ([0-9a-f]{16})")
-_RESEND: Final = "ask its sender to send the whole file again, as an attachment if mail mangled it"
+_RESEND: Final = "ask the sender to resend the whole file, as an attachment if email altered it"
 
 
 def armour(title: str, payload: bytes) -> bytes:
@@ -40,7 +40,9 @@ def armour(title: str, payload: bytes) -> bytes:
 def unarmour(title: str, untrusted: bytes, bytes_max: int = ARMOUR_BYTES_MAX) -> bytes:
     """The payload again; raises `MalformedFrame` saying what is wrong and what to do."""
     if len(untrusted) > bytes_max:
-        raise MalformedFrame(f"the file exceeds {bytes_max} bytes", hint="is it the right file?")
+        raise MalformedFrame(
+            f"the file exceeds {bytes_max} bytes", hint="check that this is the right file"
+        )
     lines = [
         line.strip().lstrip(">").strip()
         for line in untrusted.decode("utf-8", "replace").split("\n")
@@ -53,21 +55,24 @@ def _between(title: str, lines: list[str]) -> tuple[str, str]:
     begin, end = f"-----BEGIN {title}-----", f"-----END {title}-----"
     if begin not in lines:
         raise MalformedFrame(
-            f"no line says {begin!r}", hint="is it the right file? Its first line may be missing"
+            f"the line {begin!r} is missing",
+            hint="check that this is the right file and that it includes its first line",
         )
     inside = lines[lines.index(begin) + 1 :]
     if end not in inside:
-        raise MalformedFrame(f"it is cut off: no line says {end!r}", hint=_RESEND)
+        raise MalformedFrame(f"the file is truncated: the line {end!r} is missing", hint=_RESEND)
     inside = inside[: inside.index(end)]
     if not inside:
-        raise MalformedFrame("it is empty between its first and last line", hint=_RESEND)
+        raise MalformedFrame(
+            "the file has no content between its first and last lines", hint=_RESEND
+        )
     return inside[0], "".join(inside[1:])
 
 
 def _payload(title: str, header: str, body: str) -> bytes:
     found = _HEADER.fullmatch(header)
     if found is None:
-        raise MalformedFrame("its second line is damaged", hint=_RESEND)
+        raise MalformedFrame("the file's second line is damaged", hint=_RESEND)
     try:
         payload = base64.b64decode(body, validate=True)
     except (binascii.Error, ValueError):
@@ -75,10 +80,10 @@ def _payload(title: str, header: str, body: str) -> bytes:
     announced = int(found[1])
     expected_characters = -(-announced // 3) * 4
     if len(body) < expected_characters:
-        detail = f"{len(body)} of {expected_characters} characters are there"
-        raise MalformedFrame(f"it is cut off: {detail}", hint=_RESEND)
+        detail = f"found {len(body)} of {expected_characters} characters"
+        raise MalformedFrame(f"the file is truncated: {detail}", hint=_RESEND)
     if payload is None or len(payload) != announced or _check(title, payload) != found[2]:
-        raise MalformedFrame("it was altered on its way: its check does not fit", hint=_RESEND)
+        raise MalformedFrame("the file was altered: its checksum does not match", hint=_RESEND)
     return payload
 
 

@@ -47,7 +47,7 @@ def empty_life(case: Case) -> str | None:
     """A life begins before it ends."""
     record = case.record
     if isinstance(record, DATED) and record.not_before_ms >= record.not_after_ms:
-        return "it ends before it begins"
+        return "it expires before it becomes valid"
     return None
 
 
@@ -58,7 +58,9 @@ def life_too_long(case: Case) -> str | None:
         return None
     life_ms = record.not_after_ms - record.not_before_ms
     life_ms_max = links.LIVES_MS_MAX[type(record)]
-    return f"{life_ms} ms exceed {life_ms_max} ms" if life_ms > life_ms_max else None
+    return (
+        f"its lifetime of {life_ms} ms exceeds {life_ms_max} ms" if life_ms > life_ms_max else None
+    )
 
 
 def begins_ms(record: Record) -> int:
@@ -88,7 +90,7 @@ def not_yet_valid(case: Case) -> str | None:
     if isinstance(case.record, RevocationRecord):
         return None
     ahead_ms = begins_ms(case.record) - case.now_ms
-    return f"it begins in {ahead_ms} ms" if ahead_ms > HLC_AHEAD_MS_MAX else None
+    return f"it becomes valid in {ahead_ms} ms" if ahead_ms > HLC_AHEAD_MS_MAX else None
 
 
 def signer_unknown(case: Case) -> str | None:
@@ -118,7 +120,7 @@ def signer_superseded(case: Case) -> str | None:
         return None
     if case.record.not_before_ms < case.known.reign_ends_ms(case.signer.id):
         return None
-    return "its root did not reign when it began"
+    return "its root was not in force at its start time"
 
 
 def signed_outside_life(case: Case) -> str | None:
@@ -129,7 +131,7 @@ def signed_outside_life(case: Case) -> str | None:
     dates = signer.record
     if isinstance(dates, DATED) and dates.not_before_ms <= record.at_ms <= dates.not_after_ms:
         return None
-    return "its signer did not live at its date"
+    return "its signer was not valid at the time of signing"
 
 
 def unsound_key(case: Case) -> str | None:
@@ -251,7 +253,7 @@ def region_outside(case: Case) -> str | None:
             return _capability_outside(record)
         case NodeRecord():
             wanted = (record.region,)
-    return f"{wanted[0]} is not among them" if not are_inside(wanted, offered) else None
+    return f"{wanted[0]} is not allowed by its signer" if not are_inside(wanted, offered) else None
 
 
 def are_inside(wanted: Sequence[str], offered: Sequence[str]) -> bool:
@@ -262,7 +264,7 @@ def are_inside(wanted: Sequence[str], offered: Sequence[str]) -> bool:
 def _capability_outside(record: IssuerRecord) -> str | None:
     for capability in record.capabilities:
         if not is_narrower_place(capability.regions, record.regions):
-            return f"the capability under {capability.prefix!r} reaches beyond the issuer's regions"
+            return f"the capability under {capability.prefix!r} exceeds the issuer's regions"
     return None
 
 
@@ -274,11 +276,14 @@ def revokes_beyond(case: Case) -> str | None:
     own = signer.record
     if isinstance(own, IDENTITIES) and own.inception == record.subject:
         if not isinstance(own, OrgRecord):
-            return "nobody but an org revokes itself"
+            return "only an organisation can revoke itself"
         if record.generation > own.generation:
-            return f"generation {record.generation} by keys of {own.generation}"
+            return (
+                f"generation {record.generation} cannot be revoked by keys of generation "
+                f"{own.generation}"
+            )
     if isinstance(own, RootRecord):
-        return None if record.subject == record.org else "roots revoke orgs only"
+        return None if record.subject == record.org else "a root can revoke only organisations"
     return None
 
 
@@ -288,10 +293,10 @@ def freshness_not_named(case: Case) -> str | None:
     if not isinstance(record, FreshnessRecord) or signer is None:
         return None
     if isinstance(signer.record, IssuerRecord) and signer.record.inception != record.issuer:
-        return "the statement names another issuer than its signer"
+        return "the statement's issuer is not its signer"
     root = case.known.newest_root()
     if root is None or record.issuer not in root.record.freshness_issuers:
-        return "the root does not name its issuer"
+        return "the root does not list its issuer"
     return None
 
 
@@ -326,7 +331,7 @@ def _wrong_root_number(record: RootRecord, signer: Signed[Record] | None) -> str
     if signer is None or not isinstance(signer.record, RootRecord):
         return None
     expected = signer.record.number + 1
-    return None if record.number == expected else f"{record.number} where {expected} follows"
+    return None if record.number == expected else f"got number {record.number}, expected {expected}"
 
 
 def broken_commitment(case: Case) -> str | None:
@@ -341,7 +346,7 @@ def broken_commitment(case: Case) -> str | None:
     same_keys = links.keys_of(record) == links.keys_of(previous)
     if same_keys and links.commitment_of(record) == links.commitment_of(previous):
         return None
-    return "a renewal changes keys or commitment"
+    return "a renewal must not change the keys or commitment"
 
 
 def wrong_inception(case: Case) -> str | None:
@@ -354,11 +359,11 @@ def wrong_inception(case: Case) -> str | None:
         same = isinstance(previous, IDENTITIES) and previous.inception == record.inception
         if same and links.org_of(case.previous) == links.org_of(case.signed):
             return None
-        return "it continues another identity"
+        return "its predecessor belongs to another identity"
     org = b"" if isinstance(record, OrgRecord) else record.org
     digests, _ = links.commitment_of(record)
     begun = inception(record.LABEL, links.keys_of(record), digests, org)
-    return None if begun == record.inception else "its first keys give another inception"
+    return None if begun == record.inception else "its initial keys do not match its inception id"
 
 
 def wrong_seal(case: Case) -> str | None:
@@ -368,7 +373,11 @@ def wrong_seal(case: Case) -> str | None:
         return None
     if any(left.chain >= right.chain for left, right in pairwise(record.seal)):
         return "its entries are not sorted, or a chain appears twice"
-    return None if seal_root(record.seal) == record.seal_root else "its root is not its entries'"
+    return (
+        None
+        if seal_root(record.seal) == record.seal_root
+        else "its Merkle root does not match its entries"
+    )
 
 
 def quota_exceeded(case: Case) -> str | None:
@@ -391,5 +400,5 @@ def forged_signature(case: Case) -> str | None:
     for entry in case.signed.signatures:
         key = keys.get(entry.key_digest)
         if key and not verify(key, case.record.LABEL, case.signed.subject, entry.octets):
-            return f"the signature of key {entry.key_digest.hex()[:12]} is not genuine"
+            return f"the signature of key {entry.key_digest.hex()[:12]} is invalid"
     return None

@@ -118,19 +118,21 @@ def read_invite(untrusted: bytes, now_ms: int) -> Invite:
     """The invite again; `MalformedFrame` where it is damaged, `StateError` where it is over."""
     invite = Invite.from_body_untrusted(unarmour(INVITE, untrusted))
     if not 0 < invite.not_after_ms - invite.not_before_ms <= INVITE_LIFE_MS_MAX:
-        raise MalformedFrame("the invite claims a life beyond 24 hours", hint="ask for a new one")
+        raise MalformedFrame("the invite's lifetime exceeds 24 hours", hint="ask for a new one")
     if now_ms > invite.not_after_ms:
         minutes = (now_ms - invite.not_after_ms) // 60_000
         raise StateError(
-            f"by this machine's clock the invite ended {minutes} minutes ago",
-            hint="ask for a new one; if this one is new, the clock is ahead",
+            f"the invite expired {minutes} minutes ago, according to this machine's clock",
+            hint="ask for a new invite; if this one is new, this machine's clock is ahead",
         )
     return invite
 
 
 def _require_sound(invite: Invite) -> None:
     if not 0 < invite.not_after_ms - invite.not_before_ms <= INVITE_LIFE_MS_MAX:
-        raise ConfigError("an invite lives at most 24 hours", hint="choose a shorter life")
+        raise ConfigError(
+            "an invite's lifetime must be at most 24 hours", hint="choose a shorter lifetime"
+        )
     if invite.kind not in ("node", "agent"):
         raise ConfigError(
             f"{invite.kind!r} cannot be invited", hint='invite a "node" or an "agent"'
@@ -266,7 +268,8 @@ class InviteLedger:
         self._withdraw(invite.kind, invite.name)
         if len(self._issued) >= self._invite_count_max:
             raise StateError(
-                f"{self._invite_count_max} invites are open", hint="wait until some have ended"
+                f"the limit of {self._invite_count_max} open invites has been reached",
+                hint="wait until some have expired",
             )
         entry = LedgerEntry(
             invite=invite.to_body(),

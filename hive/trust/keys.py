@@ -123,7 +123,7 @@ class Ed25519Key:
 
     def __init__(self, seed: bytes) -> None:
         if len(seed) != SEED_BYTES:
-            raise ValueError("an Ed25519 seed has 32 bytes")
+            raise ValueError("an Ed25519 seed must be 32 bytes")
         public, self._secret = sodium.crypto_sign_seed_keypair(seed)
         self.seed = seed
         self.public = PublicKey(ED25519, public)

@@ -183,8 +183,8 @@ def read_proposal(untrusted: bytes) -> Proposable:
     if isinstance(proposed, Proposable):
         return proposed
     raise MalformedFrame(
-        f"a {proposed.LABEL} is not signed in a ceremony",
-        hint="proposals are made for roots, organisations, issuers and revocations only",
+        f"a {proposed.LABEL} record cannot be signed in a ceremony",
+        hint="only roots, organisations, issuers and revocations can be proposed",
     )
 
 
@@ -230,8 +230,8 @@ def _needs(
     for record_id, signed in ((signer_id, signer), (previous_id, previous)):
         if record_id and signed is None:
             raise StateError(
-                f"the proposal rests on record {record_id.hex()[:12]}, which is not known here",
-                hint="combine on a node of the federation, or give the newest root's file",
+                f"the proposal depends on unknown record {record_id.hex()[:12]}",
+                hint="combine on a node in the federation, or use the file with the newest root",
             )
     return requirements(proposed, signer, previous)
 
@@ -243,12 +243,12 @@ def _read_partial(position: int, untrusted: bytes, label: str, subject: Digest) 
         raise MalformedFrame(f"signature file {position}: {error}", hint=error.hint) from None
     if partial.subject != subject:
         raise StateError(
-            f"signature file {position} signs another proposal, {partial.subject.hex()[:12]}",
+            f"signature file {position} is for a different proposal, {partial.subject.hex()[:12]}",
             hint=f"ask its holder to sign proposal {subject.hex()[:12]}",
         )
     if not is_sound(partial.key) or not verify(partial.key, label, subject, partial.octets):
         raise StateError(
-            f"signature file {position} is not genuine for key {partial.key.digest.hex()[:12]}",
+            f"signature file {position} does not verify with key {partial.key.digest.hex()[:12]}",
             hint="ask its holder to sign the proposal again",
         )
     return partial
@@ -258,8 +258,9 @@ def _require_needed(position: int, key: PublicKey, needs: Sequence[Requirement])
     if not any(key in need.keys for need in needs):
         wanted = ", ".join(need.what for need in needs)
         raise StateError(
-            f"signature file {position} is by key {key.digest.hex()[:12]}, not one of {wanted}",
-            hint="was it signed with an old key, or with the key of another role?",
+            f"signature file {position} was signed by key {key.digest.hex()[:12]}, not one of "
+            f"{wanted}",
+            hint="check whether it was signed with an old key or a key for another role",
         )
 
 
@@ -278,6 +279,6 @@ def _require_enough(needs: Sequence[Requirement], signed_by: Sequence[bytes]) ->
                 if key.digest not in signed_by
             ]
             raise StateError(
-                f"{count} of {need.threshold} needed signatures of {need.what} are there",
-                hint=f"still to sign: {', '.join(absent) or 'nobody is left who could'}",
+                f"only {count} of {need.threshold} required signatures from {need.what} were given",
+                hint=f"still to sign: {', '.join(absent) or 'no eligible signers remain'}",
             )

@@ -249,7 +249,7 @@ def _require_committed(old: Record, keys: Sequence[PublicKey]) -> None:
     if sum(key.digest in digests for key in keys) < threshold:
         raise StateError(
             f"the {old.LABEL}'s last record does not commit to this key",
-            hint="rotate with the next key kept since the last rotation, or recover it from backup",
+            hint="use the successor key from the last rotation, or recover it from a backup",
         )
 
 

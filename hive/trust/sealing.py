@@ -31,7 +31,7 @@ class DatagramKey:
 
     def __init__(self, seed: bytes) -> None:
         if len(seed) != KEY_BYTES:
-            raise ValueError("an X25519 seed has 32 bytes")
+            raise ValueError("an X25519 seed must be 32 bytes")
         self._secret = digest("hive/datagram-secret", seed)
         self.public: bytes = sodium.crypto_scalarmult_base(self._secret)
 
@@ -73,7 +73,7 @@ class Boxer:
         """The box, 16 bytes longer than `plaintext`; a nonce is used once under a key."""
         size = len(plaintext)
         if len(nonce) != NONCE_BYTES or len(key) != KEY_BYTES:
-            raise ValueError("a nonce has 24 bytes and a key 32")
+            raise ValueError("the nonce must be 24 bytes and the key 32 bytes")
         if size + BOX_OVERHEAD_BYTES > self._bytes_max:
             raise ValueError("the plaintext is too long")
         lib.crypto_box_easy_afternm(self._place, plaintext, size, nonce, key)

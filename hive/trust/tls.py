@@ -102,7 +102,9 @@ def issue_leaf(
     `tls_key` stands in for the record's key where that one cannot be used by a TLS library.
     """
     if issuer_key.public != issuer.key:
-        raise ConfigError("the key is not the issuer record's", hint="unlock the issuer's own key")
+        raise ConfigError(
+            "the key does not match the issuer record", hint="unlock the issuer's own key"
+        )
     key = tls_key or record.key
     record_id = record.id_of(record.to_body())
     issuer_public = _to_library(issuer.key)
@@ -140,9 +142,9 @@ def read_leaf_untrusted(untrusted_der: bytes) -> LeafName:
         (common_name,) = certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
         federation, org, kind, inception = uri.removeprefix(_SPIFFE).split("/")
     except _NO_LEAF as error:
-        raise MalformedFrame(f"not a node's leaf: {type(error).__name__}") from None
+        raise MalformedFrame(f"not a node certificate: {type(error).__name__}") from None
     if not uri.startswith(_SPIFFE) or kind != "node":
-        raise MalformedFrame("a leaf's URI names no node")
+        raise MalformedFrame("the certificate's URI does not identify a node")
     return LeafName(
         FederationId(_from_hex(federation)),
         Inception(_from_hex(org)),
@@ -181,7 +183,7 @@ def leaf_key_untrusted(untrusted_der: bytes) -> PublicKey:
     try:
         return _from_library(_certificate_untrusted(untrusted_der).public_key())
     except (ValueError, UnsupportedAlgorithm):
-        raise MalformedFrame("a leaf's key has an unknown algorithm") from None
+        raise MalformedFrame("the certificate's key has an unknown algorithm") from None
 
 
 def leaf_pem(der: bytes, key: SoftwareKey) -> bytes:
@@ -314,7 +316,7 @@ def _from_hex(text: str) -> bytes:
     try:
         octets = bytes.fromhex(text)
     except ValueError:
-        raise MalformedFrame("a leaf's name is not hex") from None
+        raise MalformedFrame("the certificate's name is not hexadecimal") from None
     if len(octets) != DIGEST_BYTES or octets.hex() != text:
-        raise MalformedFrame("a leaf's name is no digest")
+        raise MalformedFrame("the certificate's name is not a digest")
     return octets

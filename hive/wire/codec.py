@@ -65,9 +65,9 @@ class Octets:
 
     def check(self, value: object) -> None:
         if type(value) is not bytes:
-            raise MalformedFrame("octets were expected")
+            raise MalformedFrame("bytes were expected")
         if not self.bytes_min <= len(value) <= self.bytes_max:
-            raise MalformedFrame("octets have a wrong length")
+            raise MalformedFrame("a byte string has the wrong length")
 
     def condition(self, it: str) -> str:
         if self.bytes_min == self.bytes_max:
@@ -167,10 +167,10 @@ class Fields:
         if type(value) is not tuple:
             raise MalformedFrame("an array was expected")
         if len(value) != len(self.fields):
-            raise MalformedFrame(f"{len(self.fields)} fields were expected, {len(value)} came")
+            raise MalformedFrame(f"expected {len(self.fields)} fields, got {len(value)}")
         for shape, item in zip(self.fields, value, strict=True):
             shape.check(item)
-        raise MalformedFrame("the fields do not fit")
+        raise MalformedFrame("the fields do not match the schema")
 
 
 def _is_wide_text(text: str, bytes_max: int) -> bool:

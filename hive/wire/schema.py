@@ -102,7 +102,7 @@ def _field_shape(hint: Any) -> tuple[Shape, bool, type[Part] | None]:
     if isinstance(hint, type) and issubclass(hint, Part):
         return hint.SHAPE, False, hint
     if get_origin(hint) is not Annotated:
-        raise TypeError(f"{hint!r} carries no shape")
+        raise TypeError(f"{hint!r} has no wire shape annotation")
     inner, mark = get_args(hint)[:2]
     if not isinstance(mark, Many):
         return mark, False, None

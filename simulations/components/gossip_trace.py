@@ -94,7 +94,7 @@ class TreesWorld:
         now_us, end_us = self.engine.now_us, self.config.end_us
         for effect in node.machine.handle(event, clock(now_us)):
             if not isinstance(effect, Send):
-                raise StateError(f"views at rest do not want {type(effect).__name__}")
+                raise StateError(f"static views do not support {type(effect).__name__}")
             self._send(node, self._numbers[effect.receiver], effect.payload)
         due = node.machine.deadline
         due_us = end_us if due is None else due - clock(0).monotonic_us

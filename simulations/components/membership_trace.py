@@ -116,16 +116,16 @@ class SettledConfig:
 
     def __post_init__(self) -> None:
         if not 2 <= self.cell_size <= min(512, self.swim.members_max):
-            raise ConfigError("a cell has 2 to 512 members, and no more than members_max")
+            raise ConfigError("a cell must have 2 to 512 members, and no more than members_max")
         if self.peer_count < 2 or self.peer_count % self.cell_size == 1:
-            raise ConfigError("no cell may have one member alone")
+            raise ConfigError("a cell must have more than one member")
         rates = (self.crash_every, self.slow_every, self.half_connected_every, self.liar_every)
         if min(self.loss_ppm, *rates) < 0 or self.org_count < 1:
-            raise ConfigError("no rate is negative, and there is an organisation")
+            raise ConfigError("rates must not be negative, and there must be an organisation")
         if not 0 <= self.crash_from_us < self.crash_until_us:
-            raise ConfigError("crashes need a time from and a later time until")
+            raise ConfigError("the crash period must end after it starts")
         if self.swim.reap_after_us <= SECONDS_MAX * SECOND_US:
-            raise ConfigError(f"nobody may be reaped within {SECONDS_MAX} s")
+            raise ConfigError(f"members must not be reaped within {SECONDS_MAX} s")
 
     @property
     def cell_count(self) -> int:
@@ -357,7 +357,7 @@ class SettledWorld:
             case MemberAstray():
                 pass  # nobody moves in a settled cell
             case _:
-                raise AssertionError(f"a settled cell knows no {news}")
+                raise AssertionError(f"a converged cell does not support {news}")
 
     def _verdict(
         self, observer: int, kind: int, peer: PeerId, incarnation: int, accuser: int

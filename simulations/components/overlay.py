@@ -63,13 +63,17 @@ class OverlayConfig:
         if self.peer_count < ViewConfig().mesh_max + 2:
             raise ConfigError("a cell of fewer than 10 nodes is a mesh, which has no trees")
         if not 3 <= self.neighbour_count <= 6:
-            raise ConfigError("a node has 3 to 6 neighbours")
+            raise ConfigError("a node must have 3 to 6 neighbours")
         if min(self.delta_count, self.at_once, self.author_count, self.interval_us) < 1:
-            raise ConfigError("there is a delta, an author, and time between deltas")
+            raise ConfigError("the delta count, author count and interval must be positive")
         if min(self.warm_count, self.loss_ppm) < 0 or self.payload_bytes < ID_BYTES:
-            raise ConfigError(f"no rate is negative, and a delta has at least {ID_BYTES} bytes")
+            raise ConfigError(
+                f"rates must not be negative, and a delta must be at least {ID_BYTES} bytes"
+            )
         if self.written_count > DELTA_COUNT_MAX:
-            raise ConfigError(f"at most {DELTA_COUNT_MAX} deltas, which one message holds")
+            raise ConfigError(
+                f"at most {DELTA_COUNT_MAX} deltas are supported (the limit of one message)"
+            )
         if self.end_us > SECONDS_MAX * SECOND_US:
             raise ConfigError(f"at most {SECONDS_MAX} virtual seconds")
 

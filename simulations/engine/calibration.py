@@ -87,7 +87,7 @@ def main() -> None:
     measured = measure(entity_count, seconds, seed.to_bytes(8, "big"))
     print(measured.digest)
     rate = measured.event_count / max(measured.cpu_s, 1e-9)
-    print(f"{measured.event_count} events, {rate:,.0f} a cpu-second", file=sys.stderr)
+    print(f"{measured.event_count} events, {rate:,.0f} per CPU second", file=sys.stderr)
 
 
 if __name__ == "__main__":

@@ -183,7 +183,9 @@ class Throttle(Disturbance):
 
     def __post_init__(self) -> None:
         if self.bytes_per_second < 1:
-            raise ConfigError("bytes_per_second must be at least 1", hint="a cut lets nothing pass")
+            raise ConfigError(
+                "bytes_per_second must be at least 1", hint="use a cut to block all traffic"
+            )
 
     def strike(self, packet: Packet, luck: Luck) -> None:
         link = packet.source, packet.destination

@@ -64,7 +64,7 @@ class TopologyConfig:
         if len(self.one_way_us) < len(self.regions):
             raise ConfigError("the matrix of regions has too few rows")
         if self.between_clusters_us < LOOKAHEAD_US or min(self.in_zone_us, 0) < 0:
-            raise ConfigError(f"clusters are at least {LOOKAHEAD_US} us apart")
+            raise ConfigError(f"clusters must be at least {LOOKAHEAD_US} us apart")
 
 
 class Topology:
@@ -155,7 +155,9 @@ def matrix_of_round_trips(text: str, cluster_count: int, seed: bytes) -> list[li
     """
     rows = [[_milliseconds(cell) for cell in line.split()] for line in text.splitlines() if line]
     if not 1 < len(rows) <= MATRIX_SITES_MAX or any(len(row) != len(rows) for row in rows):
-        raise ConfigError("a latency matrix is a square table of round trips in milliseconds")
+        raise ConfigError(
+            "a latency matrix must be a square table of round-trip times in milliseconds"
+        )
     if cluster_count > len(rows):
         raise ConfigError(f"the matrix has {len(rows)} sites for {cluster_count} clusters")
     known = sorted(value for row in rows for value in row if value > 0)
@@ -177,7 +179,7 @@ def _milliseconds(cell: str) -> int:
     try:
         value = float(cell)
     except ValueError:
-        raise ConfigError(f"no round trip in milliseconds: {cell[:20]}") from None
+        raise ConfigError(f"not a round-trip time in milliseconds: {cell[:20]}") from None
     if not value < 60_000:
-        raise ConfigError(f"no sane round trip in milliseconds: {cell[:20]}")
+        raise ConfigError(f"round-trip time in milliseconds is out of range: {cell[:20]}")
     return max(0, int(value * 1_000))

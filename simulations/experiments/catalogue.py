@@ -46,14 +46,14 @@ class Experiment:
 EXPERIMENTS: Final = (
     Experiment(
         "detection",
-        "how fast deaths are noticed in a cell",
+        "failure detection time in a cell",
         studies.detection,
         (("members", (32, 128)), ("loss", (0.0,)), ("kills", (5,))),
     ),
     Experiment(
         "false-positives",
-        "who is suspected or buried alive, against loss and slow members, with and without "
-        "local health",
+        "false suspicions and false deaths under loss and slow members, with and without local "
+        "health",
         studies.false_positives,
         (
             ("members", (64,)),
@@ -65,7 +65,7 @@ EXPERIMENTS: Final = (
     ),
     Experiment(
         "endurance",
-        "who is buried alive in hours of loss, slow members and lying accusers",
+        "false deaths over hours of loss, slow members and false accusations",
         long_studies.endurance,
         (
             ("members", (128,)),
@@ -83,13 +83,13 @@ EXPERIMENTS: Final = (
     ),
     Experiment(
         "take-over",
-        "how soon a dead super-peer is replaced in its cell, and in the ring of its cluster",
+        "time to replace a dead super-peer in its cell and its cluster's ring",
         long_studies.take_over,
         (("members", (16,)), ("loss", (0.0, 0.02)), ("kills", (5,))),
     ),
     Experiment(
         "dissemination",
-        "when and by how many hops deltas come, by scope",
+        "delivery latency and hop count, by scope",
         studies.dissemination,
         (("nodes", (50, 100)), ("loss", (0.0,)), ("deltas", (10,))),
     ),
@@ -107,19 +107,19 @@ EXPERIMENTS: Final = (
     ),
     Experiment(
         "partition",
-        "whole peers through a partition and its healing, second by second",
+        "full peers during a partition and recovery, second by second",
         studies.partition,
         (("nodes", (9,)), ("cut_s", (30,)), ("inject_s", (60,)), ("writes", (30,))),
     ),
     Experiment(
         "churn",
-        "whole peers that come and go, second by second",
+        "full peers under churn, second by second",
         studies.churn,
         (("nodes", (9,)), ("inject_s", (90,)), ("writes", (30,))),
     ),
     Experiment(
         "engine",
-        "what engine and network cost by themselves",
+        "overhead of the simulation engine and network",
         studies.engine,
         (("entities", (100, 1_000, 10_000)), ("seconds", (5,))),
     ),
@@ -146,7 +146,7 @@ def find(name: str) -> Experiment:
         if experiment.name == name:
             return experiment
     known = ", ".join(each.name for each in EXPERIMENTS)
-    raise ConfigError(f"no experiment is called {name}", hint=f"one of: {known}")
+    raise ConfigError(f"unknown experiment {name}", hint=f"one of: {known}")
 
 
 def tasks_of(name: str, seeds: range, given: Mapping[str, Sequence[str]]) -> list[Task]:
@@ -172,14 +172,16 @@ def _value(key: str, text: str, known: Values) -> Any:
     """What a text says; words are those of the experiment, and what has a point is a share."""
     if isinstance(known[0], str):
         if text not in known:
-            raise ConfigError(f"{key} is {' or '.join(known)}, not {text!r}")
+            raise ConfigError(f"{key} must be {' or '.join(known)}, not {text!r}")
         return text
     try:
         value = type(known[0])(text)
     except ValueError:
-        raise ConfigError(f"{key} is a number, not {text!r}") from None
+        raise ConfigError(f"{key} must be a number, not {text!r}") from None
     if isinstance(value, float) and not 0 <= value < 1:
-        raise ConfigError(f"{key} must be at least 0 and below 1", hint="it is a share, not %")
+        raise ConfigError(
+            f"{key} must be at least 0 and below 1", hint="use a fraction, not a percentage"
+        )
     if isinstance(value, int) and value < LEAST.get(key, 1):
         raise ConfigError(f"{key} must be at least {LEAST.get(key, 1)}")
     return value
@@ -188,11 +190,16 @@ def _value(key: str, text: str, known: Values) -> Any:
 def _refuse_unfit(settings: Mapping[str, Any]) -> None:
     """ConfigError: values that are right one by one and make no world together."""
     if settings.get("kills", 0) >= settings.get("members", math.inf):
-        raise ConfigError("kills must be below members", hint="somebody must notice")
+        raise ConfigError(
+            "kills must be below members",
+            hint="at least one member must survive to detect the failures",
+        )
     if settings.get("slow", 0) + settings.get("liars", 0) >= 1:
-        raise ConfigError("slow and liars together must be below 1", hint="somebody must be well")
+        raise ConfigError(
+            "slow and liars together must be below 1", hint="at least one member must be healthy"
+        )
     if settings.get("cut_s", 0) + CUT_AFTER_S > settings.get("inject_s", math.inf):
-        hint = f"the cut begins {CUT_AFTER_S} s after the faults' time does"
+        hint = f"the partition starts {CUT_AFTER_S} s into the fault injection period"
         raise ConfigError("cut_s does not fit into inject_s", hint=hint)
 
 

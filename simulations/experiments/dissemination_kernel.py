@@ -92,16 +92,16 @@ class TreesReport:
         """For people."""
         config, case = self.config, self.case
         lines = [
-            f"{config.peer_count} nodes, {config.delta_count} deltas of {config.author_count} "
-            f"authors, {config.at_once} at once, seed {self.seed} (left out: {LEAVES_OUT})",
+            f"{config.peer_count} nodes, {config.delta_count} deltas from {config.author_count} "
+            f"authors, {config.at_once} at once, seed {self.seed} (not simulated: {LEAVES_OUT})",
             f"redundancy {self.redundancy:.3f} (goal {REDUNDANCY_GOALS[case]}), last hop "
             f"{self.last_hop} (goal at 100 to 1,000 nodes {HOPS_GOALS[case]}), "
             f"{self.p50_ms:.0f}/{self.p99_ms:.0f} ms p50/p99, {self.missed_count} missed",
             ", ".join(f"{count} {name}" for name, count in self.counts.items())
-            + f"; {self.bytes_per_s:,.0f} B/s sent by a node",
-            f"{self.event_count} events, {self.event_count / max(self.cpu_s, 1e-9):,.0f} a "
-            f"cpu-second; {self.cpu_s:.1f} cpu-s, {self.peak_bytes / 1e6:,.0f} MB resident; "
-            f"compiled in {self.compile_s:.1f} s before",
+            + f"; {self.bytes_per_s:,.0f} B/s sent per node",
+            f"{self.event_count} events, {self.event_count / max(self.cpu_s, 1e-9):,.0f} per CPU "
+            f"second; {self.cpu_s:.1f} cpu-s, {self.peak_bytes / 1e6:,.0f} MB resident; compile "
+            f"time {self.compile_s:.1f} s",
             f"history {self.digest}",
         ]
         if self.real_digest:

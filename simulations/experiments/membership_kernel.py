@@ -198,18 +198,19 @@ class TwinReport:
         """For people."""
         lines = [
             f"{self.peer_count} members in cells of {self.cell_size}, {self.seconds} virtual "
-            f"seconds, seed {self.seed}, {self.worker_count} workers (left out: {self.leaves_out})",
-            f"{self.event_count} events, {self.events_per_cpu_s:,.0f} a cpu-second; "
-            f"{self.cpu_s:.1f} cpu-s, {self.wall_s:.1f} s on the wall (goal at 10^6: 180), "
-            f"{self.peak_bytes / 1e6:,.0f} MB resident (goal 1,500); compiled in "
-            f"{self.compile_s:.1f} s before",
-            f"{self.crash_count} crashes, known after {self.detection_p50_ms}/"
-            f"{self.detection_p99_ms} ms p50/p99, by somebody after "
-            f"{self.first_detection_p50_ms} ms p50; {self.unaware_count} did not learn",
+            f"seconds, seed {self.seed}, {self.worker_count} workers (not simulated: "
+            f"{self.leaves_out})",
+            f"{self.event_count} events, {self.events_per_cpu_s:,.0f} per CPU second; "
+            f"{self.cpu_s:.1f} cpu-s, {self.wall_s:.1f} s wall time (goal at 10^6: 180), "
+            f"{self.peak_bytes / 1e6:,.0f} MB resident (goal 1,500); compile time "
+            f"{self.compile_s:.1f} s",
+            f"{self.crash_count} crashes, detected after "
+            f"{self.detection_p50_ms}/{self.detection_p99_ms} ms p50/p99, first detection after "
+            f"{self.first_detection_p50_ms} ms p50; {self.unaware_count} missed detections",
             f"{self.suspected_count} suspicions, {self.refuted_count} refutations, "
-            f"{self.false_death_count} false deaths (in {self.cell_hours:,.1f} hours of a cell); "
-            f"{self.median_bytes_per_s} B/s sent by the median member, {self.mean_bytes_per_s:.1f} "
-            "by the mean one",
+            f"{self.false_death_count} false deaths (in {self.cell_hours:,.1f} cell-hours); sent "
+            f"per member: median {self.median_bytes_per_s} B/s, mean {self.mean_bytes_per_s:.1f} "
+            "B/s",
             f"history {self.digest}",
         ]
         if self.real_digest:

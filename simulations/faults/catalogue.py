@@ -264,7 +264,7 @@ class OtherBuild(NodeFault):
 
     def __post_init__(self) -> None:
         if not self.floor <= self.newest <= VERSION_MAX:
-            raise ConfigError(f"a build speaks from floor to newest, at most {VERSION_MAX}")
+            raise ConfigError(f"a build's versions must satisfy floor <= newest <= {VERSION_MAX}")
 
     def strike(self, world: World, node: Node) -> None:
         """The build that came last runs."""
@@ -326,7 +326,7 @@ class ClockFault(NodeFault):
 
     def __post_init__(self) -> None:
         if abs(self.drift_ppm) > DRIFT_PPM_MAX:
-            raise ConfigError(f"no clock drifts by more than {DRIFT_PPM_MAX} ppm")
+            raise ConfigError(f"clock drift must not exceed {DRIFT_PPM_MAX} ppm")
 
     def strike(self, world: World, node: Node) -> None:
         node.clock.jump(self.jump_us)
@@ -436,7 +436,9 @@ def parse(data: dict[str, Any]) -> Fault:
     kind = data.get("kind")
     cls = _BY_NAME.get(str(kind))
     if cls is None:
-        raise ConfigError(f"no fault is called {kind}", hint="was the case written elsewhere?")
+        raise ConfigError(
+            f"unknown fault {kind}", hint="check that this version of hive wrote the case"
+        )
     given = {name: value for name, value in data.items() if name != "kind"}
     if isinstance(given.get("disturbance"), dict):
         given["disturbance"] = _disturbance(given["disturbance"])
@@ -446,7 +448,7 @@ def parse(data: dict[str, Any]) -> Fault:
 def _disturbance(data: dict[str, Any]) -> Disturbance:
     cls = getattr(link_faults, str(data.get("kind")), None)
     if not (isinstance(cls, type) and issubclass(cls, Disturbance)) or cls is Disturbance:
-        raise ConfigError(f"no disturbance is called {data.get('kind')}")
+        raise ConfigError(f"unknown disturbance {data.get('kind')}")
     given = {
         name: tuple(value) if isinstance(value, list) else value
         for name, value in data.items()

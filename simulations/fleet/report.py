@@ -13,7 +13,7 @@ from ..runs.statistics import Plain, Quantiles
 from .deliveries import WRITES_FROM_US, WRITES_WITHIN_US, wanted
 from .shards import Ran, Share
 
-LEAVES_OUT: Final = "the rail, and looking up who is where"
+LEAVES_OUT: Final = "the governance log and peer discovery"
 WRITTEN_US: Final = WRITES_FROM_US + WRITES_WITHIN_US
 ARRIVED_US: Final = 5 * SECOND_US
 """When all have written, and how long the last delta may take to cross all cells."""
@@ -85,25 +85,25 @@ class FleetReport:
         """For people."""
         rings = f"{self.formed_ring_count} of {self.ring_count} rings formed"
         if self.is_apart:
-            rings = f"cells apart, {self.peers_at_once} peers at once"
-        missed = "were under way at the end" if self.is_cut_short else "missed"
+            rings = f"isolated cells, {self.peers_at_once} peers at a time"
+        missed = "were in flight at the end" if self.is_cut_short else "missed"
         return "\n".join(
             [
-                f"{self.peer_count} whole peers, {self.seconds} virtual seconds, seed {self.seed}, "
+                f"{self.peer_count} full peers, {self.seconds} virtual seconds, seed {self.seed}, "
                 f"{self.worker_count} workers, {self.mode}, {self.loss_ppm / 1e4:g} % loss",
-                f"{rings}; left out: {self.leaves_out}",
-                f"{self.event_count} events, {self.events_per_cpu_s:,.0f} a cpu-second, "
-                f"{self.cpu_us_per_peer_second:.0f} cpu-us a peer and second; "
-                f"{self.run_cpu_s:.0f} cpu-s, {self.wall_s:.0f} s on the wall, settling included",
-                f"{self.resident_bytes_per_peer / 1e3:.1f} kB resident a peer; "
+                f"{rings}; not simulated: {self.leaves_out}",
+                f"{self.event_count} events, {self.events_per_cpu_s:,.0f} per CPU second, "
+                f"{self.cpu_us_per_peer_second:.0f} cpu-us per peer-second; {self.run_cpu_s:.0f} "
+                f"cpu-s, {self.wall_s:.0f} s wall time including setup",
+                f"{self.resident_bytes_per_peer / 1e3:.1f} kB resident per peer; "
                 f"{self.median_bytes_per_s} B/s sent by the median peer",
                 f"{self.written_count} of {self.author_count} deltas written, {self.missed_count} "
                 f"deliveries {missed}, {self.repaired_count} by reconciliation; "
                 f"{self.false_death_count} false deaths",
                 f"in the cell {self.delivered_count}, p50 {self.delivery_p50_ms:.1f} ms, "
                 f"p99 {self.delivery_p99_ms:.1f} ms",
-                f"across cells {self.across_count}, p50 {self.across_p50_ms:.1f} ms, "
-                f"p99 {self.across_p99_ms:.1f} ms; {self.unasked_count} came unasked",
+                f"across cells {self.across_count}, p50 {self.across_p50_ms:.1f} ms, p99 "
+                f"{self.across_p99_ms:.1f} ms; {self.unasked_count} unsolicited",
                 f"history {self.digest}",
             ]
         )

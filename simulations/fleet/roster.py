@@ -47,13 +47,13 @@ class FleetConfig:
 
     def __post_init__(self) -> None:
         if not 2 <= self.cell_size <= 512 or self.peer_count < self.cell_size:
-            raise ConfigError("a fleet has at least one cell, of 2 to 512 peers")
+            raise ConfigError("a fleet needs at least one cell of 2 to 512 peers")
         if self.contact_count % 2 or self.contact_count < 2:
-            raise ConfigError("contact_count is even and above 0")
+            raise ConfigError("contact_count must be even and positive")
         if self.cluster_count_max < 3 or min(self.author_every, self.for_all_every) < 1:
-            raise ConfigError("a fleet has three clusters or more, and some authors")
+            raise ConfigError("a fleet needs at least three clusters and one author")
         if not 0 <= self.loss_ppm < 1_000_000:
-            raise ConfigError("loss_ppm is a share of a million, and not all of it")
+            raise ConfigError("loss_ppm must be at least 0 and below 1,000,000")
 
     @property
     def cell_count(self) -> int:

@@ -45,8 +45,8 @@ class Manner:
     def __post_init__(self) -> None:
         if self.checkpoint is not None and not self.portion_peers:
             raise ConfigError(
-                "a fleet whose cells talk has no checkpoint",
-                hint="run its cells apart, so many peers at once",
+                "checkpoints are not supported with connected cells",
+                hint="isolate the cells with --apart",
             )
 
 
@@ -70,7 +70,9 @@ def run_fleet(
         try:
             rans = _run_together(shares, on_progress)
         except StateError as error:
-            raise StateError(f"seed {seed}: {error}", hint="less peers need less memory") from None
+            raise StateError(
+                f"seed {seed}: {error}", hint="use fewer peers to reduce memory use"
+            ) from None
         at_once = config.peer_count
     wall_s = time.perf_counter() - began
     return report_of(shares[0], rans, manner.worker_count, at_once, wall_s)
@@ -133,6 +135,7 @@ def _run_all(shares: list[Share], worker_count: int) -> Iterator[Ran]:
                 raise StateError(
                     f"seed {share.seed}: the worker of portion {share.portion} died with exit "
                     f"code {ran.exit_code}",
-                    hint="smaller portions need less memory; a checkpoint keeps what is done",
+                    hint="use smaller portions to reduce memory use, and a checkpoint to save "
+                    "progress",
                 )
             yield ran

@@ -309,4 +309,4 @@ def draft_of(number: int, seed: bytes) -> Draft:
 def _admit(trust: TrustState, signed: Signed[Any]) -> None:
     verdict = trust.judge(signed, NOW_MS)
     if not isinstance(verdict, Admitted):
-        raise ConfigError(f"a record of the fleet is refused: {verdict}")
+        raise ConfigError(f"a fleet record was refused: {verdict}")

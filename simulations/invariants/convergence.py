@@ -67,7 +67,7 @@ class Convergence:
             digest = replica_digest(first.store, shared)
             for node in others:
                 is_same = replica_digest(node.store, shared) == digest
-                text = f"has another replica than {first.identity.name}"
+                text = f"has a different replica from {first.identity.name}"
                 yield Comparison("P9", is_same, node, text)
 
     def bodies(self) -> Iterator[Comparison]:
@@ -96,7 +96,7 @@ class Convergence:
             told = [fork for fork in proven if self._may_hold(node, names[fork.chain])]
             if told:
                 is_agreed = _exclusions(told) == excluded
-                yield Comparison("P5", is_agreed, node, "does not hold every fork that was proven")
+                yield Comparison("P5", is_agreed, node, "is missing a fork proof")
 
     def members(self) -> Iterator[Comparison]:
         """M1: whom a node watches, in its cell or in a ring, it sees alive."""
@@ -118,7 +118,7 @@ class Convergence:
             is_heard = any(knowing) or self._truth.is_heard(agent)
             if is_heard and len(knowing) > 1:
                 for node, is_known in zip(self._nodes, knowing, strict=True):
-                    yield Comparison("P4", is_known, node, "has not heard of every revocation")
+                    yield Comparison("P4", is_known, node, "is missing a revocation")
 
     def _may_hold(self, node: Node, namespace: str) -> bool:
         return self._residency.may_be_in(node.identity.region, namespace)

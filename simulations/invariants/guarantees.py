@@ -39,21 +39,21 @@ REVOKED_WITHIN_US: Final = 60 * SECOND_US
 """How long after the last fault a revocation may need to reach everybody."""
 
 PROMISES: Final[dict[str, str]] = {
-    "P1": "nothing unproven is stored",
+    "P1": "only verified data is stored",
     "P2": "one content, one id",
-    "P3": "rights only narrow",
-    "P4": "revocations reach everybody in 60 s and end what they name; who hears none is silent",
+    "P3": "delegation only narrows rights",
+    "P4": "revocations take effect everywhere within 60 s; a stale node stops writing",
     "P5": "forks are proven everywhere",
-    "P6": "law before write",
+    "P6": "policy is checked before a write",
     "P7": "data stays in its jurisdiction",
     "P8": "an acknowledged write survives",
     "P9": "replicas converge",
-    "P10": "the past is fixed",
-    "P11": "forgetting wins",
-    "P12": "recall is honest",
-    "P13": "no input kills a node, and its memory is bounded",
+    "P10": "history is immutable",
+    "P11": "forgotten data stays forgotten",
+    "P12": "recall returns only verified memories",
+    "P13": "no input crashes a node, and its memory is bounded",
     "P14": "same seed, same history",
-    "M1": "who lives and is reachable is not held dead",
+    "M1": "a live, reachable node is not declared dead",
 }
 NOT_BUILT: Final = ("P6", "P10", "P12")
 """Their machinery (rail, frontier, hive-wide recall) is not there yet."""
@@ -156,14 +156,16 @@ class Guarantees:
                 for id in answer.ids:
                     self._acknowledged[node.number, id] = self._world.now_us
                     held = node.store.delta(id)
-                    text = f"{id.hex()[:16]} is acknowledged and not on the disk"
+                    text = f"{id.hex()[:16]} was acknowledged but is not on disk"
                     self.expect("P8", held is not None, node, text)
                     if held is not None:
                         self._is_fresh(node, held.delta)
             case Recalled():
                 for hit in answer.hits:
                     self._forgotten(node, hit.held.delta.id)
-                    text = f"answers with {hit.held.delta.id.hex()[:16]}, which its disk changed"
+                    text = (
+                        f"returned {hit.held.delta.id.hex()[:16]}, which is corrupted on its disk"
+                    )
                     self.expect("P1", _is_whole(hit.held.delta), node, text)
             case _:
                 pass
@@ -192,7 +194,9 @@ class Guarantees:
         if not self.residency.is_at_stake(region):
             return
         leak = self.residency.leak(region, payload)
-        self.expect("P7", not leak, node, f"was told {leak[:8].hex()}, bound to other regions")
+        self.expect(
+            "P7", not leak, node, f"received {leak[:8].hex()}, which is restricted to other regions"
+        )
 
     # While it runs.
 
@@ -205,16 +209,18 @@ class Guarantees:
                     self.residency.learn(delta)
             if node.number not in self.liars:
                 is_kept = self.residency.kept(node.identity.region, write)
-                self.expect("P7", not is_kept, node, f"keeps {type(write).__name__} from outside")
+                self.expect("P7", not is_kept, node, f"stored {type(write).__name__} from outside")
 
     def _stored(self, node: Node, delta: Delta, state: State) -> None:
         if delta.id not in self._bytes_of:
             self._bytes_of[delta.id] = delta.header_bytes
         is_same = self._bytes_of[delta.id] == delta.header_bytes
         is_canonical = DeltaId(Header.id_of(delta.header_bytes)) == delta.id and _is_parsed(delta)
-        self.expect("P2", is_same and is_canonical, node, f"{delta.id.hex()[:16]} has two forms")
+        self.expect(
+            "P2", is_same and is_canonical, node, f"{delta.id.hex()[:16]} has two encodings"
+        )
         if state is State.LIVE:
-            self.expect("P1", self._is_proven(delta), node, f"{delta.id.hex()[:16]} is unproven")
+            self.expect("P1", self._is_proven(delta), node, f"{delta.id.hex()[:16]} is unverified")
             self.expect("P3", self._is_allowed(delta), node, f"wrote {delta.header.namespace}")
             self._note_forget(delta)
             self._is_ended(node, delta)
@@ -229,7 +235,9 @@ class Guarantees:
             return
         held = node.disk.store.delta(delta.id)
         is_gone = held is None or held.state is not State.LIVE
-        self.expect("P4", is_gone, node, f"holds {delta.id.hex()[:16]} of an author it knows ended")
+        self.expect(
+            "P4", is_gone, node, f"holds {delta.id.hex()[:16]} from an author it knows is revoked"
+        )
 
     def _note_forget(self, delta: Delta) -> None:
         """What a forget says by its own body, whatever a machine makes of it."""
@@ -281,14 +289,16 @@ class Guarantees:
         binding = [f for f in node.disk.store.forgets_of(target) if f.binds(held.delta.header)]
         if binding:
             is_gone = held.state is not State.LIVE and not held.delta.body
-            self.expect("P11", is_gone, node, f"{target.hex()[:16]} is back")
+            self.expect(
+                "P11", is_gone, node, f"{target.hex()[:16]} reappeared after being forgotten"
+            )
 
     def _is_fresh(self, node: Node, delta: Delta) -> None:
         if node.number in self._odd_clocks or not delta.receipt:
             return
         index = parse_receipt_untrusted(delta.receipt).receipt.freshness_index
         age_ms = (START_US + self._world.now_us) // MILLISECOND_US - index
-        text = f"authored on knowledge {age_ms} ms old"
+        text = f"wrote with revocation information {age_ms} ms old"
         self.expect("P4", age_ms <= FRESHNESS_MS_MAX, node, text)
 
     # When faults have ended.
@@ -328,7 +338,7 @@ class Guarantees:
         carrier = None if node.datagrams is None else node.datagrams.machine
         count, name = max(largest_table(node.peer), largest_table(carrier))
         held_count = len(node.store.rows_after(Row(0), 100_000))
-        text = f"remembers {count} entries in {name}"
+        text = f"holds {count} entries in {name}"
         self.expect("P13", count <= ENTRY_COUNT_MAX + held_count, node, text)
 
     def _keeps_whole(self, node: Node) -> None:
@@ -337,9 +347,11 @@ class Guarantees:
         for held in node.store.rows_after(Row(0), 100_000):
             is_bare = held.state is State.LIVE and not held.delta.body
             if is_bare and held.delta.id not in self._world.flipped:
-                self.expect("P9", False, node, f"holds {held.delta.id.hex()[:16]} without words")
+                self.expect("P9", False, node, f"holds {held.delta.id.hex()[:16]} without its body")
             if held.delta.body and held.delta.id not in node.disk.flipped:
-                text = f"{held.delta.id.hex()[:16]} has another body than its author gave it"
+                text = (
+                    f"{held.delta.id.hex()[:16]} has a different body from the one its author wrote"
+                )
                 self.expect("P1", _is_whole(held.delta), node, text)
             if held.state is State.LIVE:
                 self._is_ended(node, held.delta)
@@ -362,7 +374,7 @@ class Guarantees:
         state = State.VOID if held is None else held.state
         has_words = held is not None and (bool(held.delta.body) or id in self._world.flipped)
         is_there = state is State.FORGOTTEN or (state is State.LIVE and has_words)
-        text = f"{id.hex()[:16]}, acknowledged at {at_us / 1e6:.3f} s, is gone"
+        text = f"{id.hex()[:16]}, acknowledged at {at_us / 1e6:.3f} s, was lost"
         self.expect("P8", is_there, node, text)
 
     def _is_excused(self, id: DeltaId) -> bool:

@@ -26,7 +26,7 @@ def add_statement(c: Cell, author: Any, about: Any, says: Any, at: Any) -> Any:
     """One more row of the pool, signed alone until told otherwise."""
     row, pool = c.g[t.G_POOL], c.pool
     if row >= t.POOL_MAX:
-        raise Overflow("the statements of a cell fill their table")
+        raise Overflow("the cell's statement table is full")
     c.g[t.G_POOL] = row + 1
     pool[row, t.AUTHOR], pool[row, t.ABOUT], pool[row, t.SAYS] = author, about, says
     pool[row, t.AT], pool[row, t.INDEX], pool[row, t.COUNT] = at, 0, 1
@@ -53,7 +53,7 @@ def put(c: Cell, i: Any, about: Any, says: Any, at: Any, to: Any, sequence: Any)
             return False
         at_row, count = count, count + 1
     if count >= t.DUE_MAX:
-        raise Overflow("what waits to be signed fills its table")
+        raise Overflow("the signing queue is full")
     due[at_row, t.D_ABOUT], due[at_row, t.D_SAYS], due[at_row, t.D_AT] = about, says, at
     due[at_row, t.D_TO], due[at_row, t.D_SEQUENCE] = to, sequence
     c.m[i, t.DUE_COUNT] = count
@@ -100,7 +100,7 @@ def pend(c: Cell, kind: Any) -> Any:
     """The next thing that the member at work will be told."""
     at = c.g[t.G_LAST]
     if at >= t.PENDING_MAX:
-        raise Overflow("what a member will be told fills its table")
+        raise Overflow("a member's notification table is full")
     c.g[t.G_LAST] = at + 1
     c.pending[at, t.P_KIND], c.pending[at, t.P_COUNT] = kind, 0
     return at

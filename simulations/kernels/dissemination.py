@@ -123,7 +123,7 @@ class TreesTwin:
 
     def __init__(self, config: OverlayConfig, seed: bytes) -> None:
         if config.peer_count > 1 << NODE_BITS:
-            raise ConfigError(f"the kernel knows at most {1 << NODE_BITS} nodes")
+            raise ConfigError(f"the kernel supports at most {1 << NODE_BITS} nodes")
         self.config = config
         self._seed = seed
 

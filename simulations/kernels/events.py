@@ -28,7 +28,7 @@ def push(c: Cell, at_us: Any, order: Any, what: Any) -> None:
     """Puts an event in."""
     heap, at = c.heap, c.g[t.G_HEAP]
     if at >= heap.shape[0]:
-        raise Overflow("the events that wait fill their table")
+        raise Overflow("the event queue is full")
     c.g[t.G_HEAP] = at + 1
     while at > 0:
         up = (at - 1) >> 1
@@ -72,7 +72,7 @@ def post(c: Cell, at_us: Any, destination: Any, source: Any, what: Any) -> None:
     number = c.m[source, t.POSTED] + 1
     c.m[source, t.POSTED] = number
     if number >= 1 << 40:
-        raise Overflow("a member's events outgrow their numbers")
+        raise Overflow("a member's event counter overflowed")
     first = c.g[t.G_FIRST]
     there, here = c.who[destination, t.NUMBER] - first, c.who[source, t.NUMBER] - first
     now = c.g[t.G_NOW]
@@ -99,7 +99,7 @@ def note(c: Cell, i: Any, kind: Any, subject: Any, incarnation: Any, accuser: An
     c.m[i, t.TRACE] = fold_end(fold(folded, c.who[accuser, t.NUMBER]), 6)
     at = c.g[t.G_NOTES]
     if at >= t.NOTES_MAX:
-        raise Overflow("the verdicts of a cell fill their table")
+        raise Overflow("the cell's verdict table is full")
     c.notes[at, 0], c.notes[at, 1] = c.g[t.G_NOW], c.who[i, t.NUMBER]
     c.notes[at, 2], c.notes[at, 3] = kind, c.who[subject, t.NUMBER]
     c.g[t.G_NOTES] = at + 1
@@ -195,7 +195,7 @@ def send(c: Cell, i: Any, j: Any, end: Any, size: Any, mark: Any) -> None:
     start = c.g[t.G_ARENA]
     at = start & (_WORDS - 1)
     if end - at > _MESSAGE_WORDS_MAX:
-        raise Overflow("a message outgrows its words")
+        raise Overflow("a message exceeds its buffer")
     c.arena[at + t.A_MARK] = mark
     c.g[t.G_ARENA] = start + end - at
     post(c, c.g[t.G_NOW] + wait, j, i, (start << 3) | t.MESSAGE)
@@ -207,7 +207,7 @@ def opened(c: Cell, what: Any) -> Any:
     start = what >> 3
     at = start & (_WORDS - 1)
     if c.arena[at + t.A_SERIAL] != start:
-        raise Overflow("messages on their way fill their table")
+        raise Overflow("the table of in-flight messages is full")
     return at
 
 
@@ -238,7 +238,7 @@ def send_statements(c: Cell, i: Any, j: Any, kind: Any, head: Any, rows: Any, co
     """A ping, an ack or gossip: `head` its fields (sequence, subject, incarnation known)."""
     at = begin(c, i, kind)
     if count > t.STATEMENTS_PER_MESSAGE:
-        raise Overflow("a message has more statements than fit")
+        raise Overflow("a message has too many statements")
     size, fields = 10, 0  # a record of label "gossip"
     folded = fold_begin()
     if kind != t.GOSSIP:

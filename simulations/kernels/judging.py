@@ -99,7 +99,7 @@ def is_news(c: Cell, i: Any, row: Any) -> Any:
         return False
     seen = c.pair[i, about, t.SEEN]
     if says == t.SAYS_LEFT:
-        raise Overflow("the kernel does not cover members that leave")
+        raise Overflow("the kernel does not support members that leave")
     if about == i:
         ours = c.m[i, t.INCARNATION]
         if says == t.SAYS_ALIVE:

@@ -68,7 +68,7 @@ def settings_of(config: SettledConfig) -> list[int]:
     swim, topology = config.swim, TopologyConfig()
     _check(swim)
     if config.org_count > t.ORGS_MAX:
-        raise ConfigError(f"the kernel knows at most {t.ORGS_MAX} organisations")
+        raise ConfigError(f"the kernel supports at most {t.ORGS_MAX} organisations")
     return [
         swim.probe_interval_us,
         swim.ping_timeout_us,
@@ -116,9 +116,9 @@ def _check(swim: SwimConfig) -> None:
         swim.suspicion_floor_us * swim.suspicion_maximum_factor,
     )
     if longest + SECONDS_MAX * SECOND_US >= _NARROW_MAX:
-        raise ConfigError("a wait of membership is longer than the kernel's tables hold")
+        raise ConfigError("a membership timeout is too long for the kernel's tables")
     if swim.helpers > t.HELPERS_MAX:
-        raise ConfigError(f"the kernel asks at most {t.HELPERS_MAX} helpers")
+        raise ConfigError(f"the kernel supports at most {t.HELPERS_MAX} helpers")
     if swim.relays_max > t.RELAYS_MAX:
         raise ConfigError(f"the kernel relays at most {t.RELAYS_MAX} pings")
 

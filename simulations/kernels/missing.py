@@ -111,7 +111,7 @@ def _note_silent(c: Tables, i: Any, slots: Any) -> None:
         if slots >> k & 1:
             c.links[i, k, t.UNANSWERED] += 1
             if c.links[i, k, t.UNANSWERED] >= c.s[t.S_FAILURES]:
-                raise Overflow("a neighbour would lose its place")
+                raise Overflow("the kernel does not support evicting a neighbour")
 
 
 @compiled

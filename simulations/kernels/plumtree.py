@@ -26,7 +26,7 @@ def pushed(c: Tables, i: Any, k: Any, count: Any, is_aside: Any) -> None:
             continue
         ways = c.runs[i, d, t.WAYS]
         if ways and (is_aside or c.held[i, d, t.IS_ASIDE]):
-            raise Overflow("a delta comes aside from the tree and along it at once")
+            raise Overflow("a delta arrived through the tree and outside it at the same time")
         c.runs[i, d, t.WAYS], c.held[i, d, t.IS_ASIDE] = t.appended(ways, k), is_aside
 
 
@@ -67,7 +67,7 @@ def stored(c: Tables, i: Any, k: Any, count: Any) -> None:
     """
     ids, hops, now = c.lists[t.OF_EVENT], c.lists[t.EVENT_HOPS], c.g[t.G_NOW]
     if hops[0] > t.HOPS_MAX:
-        raise Overflow("a delta came farther than its table holds")
+        raise Overflow("a delta's hop count is too large for the kernel's table")
     for at in range(count):
         trace_delivery(c, i, ids[at], k, hops[at])
     c.m[i, t.STORED_AT] = now

@@ -36,7 +36,7 @@ def _close_gap(c: Cell, i: Any, at: Any) -> None:
 def _open_gap(c: Cell, i: Any, at: Any, row: Any, sends: Any) -> None:
     count, queue = c.m[i, t.QUEUE_COUNT], c.queue[i]
     if count >= t.QUEUE_MAX:
-        raise Overflow("what waits to be said fills its table")
+        raise Overflow("the gossip queue is full")
     for k in range(count, at, -1):
         queue[k, 0], queue[k, 1] = queue[k - 1, 0], queue[k - 1, 1]
     queue[at, 0], queue[at, 1] = row, sends

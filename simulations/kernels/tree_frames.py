@@ -37,7 +37,7 @@ def post(c: Tables, at_us: Any, destination: Any, source: Any, what: Any) -> Non
     number = c.m[source, t.POSTED] + 1
     c.m[source, t.POSTED] = number
     if number >= 1 << POSTED_BITS:
-        raise Overflow("a node's events outgrow their numbers")
+        raise Overflow("a node's event counter overflowed")
     order = (destination << NODE_BITS | source) << POSTED_BITS | number
     push(c, at_us, order, what)
 
@@ -74,7 +74,7 @@ def opened(c: Tables, what: Any) -> Any:
         c.lists[t.OF_EVENT, 0], c.lists[t.EVENT_HOPS, 0] = start, 0
         return count
     if count and c.g[t.G_ARENA] - start > size:
-        raise Overflow("deltas named by messages on their way fill their table")
+        raise Overflow("the table of deltas in in-flight messages is full")
     for at in range(count):
         place = (start + at) & (size - 1)
         c.lists[t.OF_EVENT, at] = c.arena[place, 0]

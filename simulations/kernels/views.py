@@ -213,7 +213,7 @@ def accuse_row(c: Cell, i: Any, j: Any, row: Any) -> None:
     """Keeps one more accusation of a member."""
     at = c.pair[i, j, t.ACCUSATION_COUNT]
     if at >= t.ACCUSATIONS_MAX:
-        raise Overflow("the accusations of a member fill their table")
+        raise Overflow("a member's accusation table is full")
     c.pair[i, j, t.ACCUSATION + at] = row
     c.pair[i, j, t.ACCUSATION_COUNT] = at + 1
 

@@ -57,13 +57,13 @@ class Comparison:
     def text(self) -> str:
         """For people."""
         lines = [f"moved: {moved.text()}" for moved in self.moved]
-        lines += [f"differs, too few seeds to say: {name}" for name in self.uncertain]
+        lines += [f"differs, but too few seeds to be sure: {name}" for name in self.uncertain]
         lines += [f"only in the baseline: {name}" for name in self.missing]
         lines += [f"new: {name}" for name in self.added]
         lines.append(
             f"{len(self.moved)} figures moved, {self.stayed_count} stayed within their intervals; "
-            f"of runs of the same seed {self.same_history_count} have one history, "
-            f"{self.other_history_count} another"
+            f"among runs with the same seed, {self.same_history_count} have the same history and "
+            f"{self.other_history_count} differ"
         )
         return "\n".join(lines)
 

@@ -16,8 +16,8 @@ from .plots import DASHED, Chart, Heat, Point, Series, chart_svg, heat_svg
 
 MEASURE = "hive simulate measure"
 SPREAD = (
-    "Bands and brackets are 95 % confidence intervals over seeds (Student's t: two or three seeds "
-    "make wide ones, which may reach below what is possible)."
+    "Bands and brackets are 95 % confidence intervals over seeds (Student's t; with two or three "
+    "seeds they are wide and may include impossible values)."
 )
 
 
@@ -127,11 +127,11 @@ def dissemination(results: Results) -> Section:
     return Section(
         title="Dissemination",
         about=(
-            "Shipped views and trees; membership, streams, ingress and reconciliation are "
-            "modelled. Six clusters of three regions are a cell each, and three nodes of each cell "
-            "its super-peers, the only neighbours of other cells. Theory: no overlay is faster "
-            "than one direct link and one ingress; hops at least log of n to the base D - 1, "
-            f"D = {active}. {SPREAD}"
+            "Views and trees run production code; membership, streams, ingress and reconciliation "
+            "are modelled. There are six single-cell clusters in three regions. Each cell "
+            "connects to the others only through its three super-peers. Theory: latency is at "
+            "least one direct link plus one ingress, and the hop count is at least log n to the "
+            f"base D - 1, with D = {active}. {SPREAD}"
         ),
         command=f"{MEASURE} dissemination --seeds 0:5 --to DIR",
         used=[row for rows in groups for row in rows],
@@ -177,19 +177,19 @@ def detection(results: Results) -> Section:
         *("each verdict p50; p99 s", "last verdict p99 s", "theory", "unaware; false deaths"),
     ]
     plot = Chart(
-        title="Deaths noticed",
-        x_label="seconds after the death",
+        title="Failures detected",
+        x_label="seconds after the failure",
         y_label="share",
         series=series,
     )
     return Section(
         title="Detection",
         about=(
-            "Shipped membership with the settings of a LAN. Theory (means, of an idealised "
-            "SWIM that takes turns): 19/12 of an interval to the first suspicion, where hive may "
-            "be earlier since it judges as soon as the helpers' nacks are in; the shortest "
-            "suspicion to the verdict; "
-            f"log(n) to the base 1 + f, and ln(n)/f, rounds of gossip until all know. {SPREAD}"
+            "Production membership code with LAN settings. Theory (means for an idealised "
+            "round-robin SWIM): the first suspicion takes 19/12 of an interval, the verdict takes "
+            "the minimum suspicion timeout, and gossip reaches all members in log(n) to the base "
+            "1 + f plus ln(n)/f rounds. hive can suspect earlier because it decides as soon as "
+            f"the helpers' nacks arrive. {SPREAD}"
         ),
         command=f"{MEASURE} detection --seeds 0:5 --to DIR",
         used=[row for rows in groups for row in rows],
@@ -205,7 +205,7 @@ def false_positives(results: Results) -> Section:
     plots = []
     for name, title in (
         ("false suspicions a member-hour", "False suspicions against loss"),
-        ("false deaths a member-hour", "False verdicts of death against loss"),
+        ("false deaths a member-hour", "False death verdicts against loss"),
     ):
         series: list[Series] = []
         for slow in slow_shares:
@@ -221,7 +221,7 @@ def false_positives(results: Results) -> Section:
                 Chart(
                     title=title,
                     x_label="packets lost, %",
-                    y_label="per member and hour (log; 0 on the edge)",
+                    y_label="per member-hour (log scale; 0 on the axis)",
                     series=series,
                     is_y_log=True,
                 )
@@ -249,10 +249,10 @@ def false_positives(results: Results) -> Section:
     return Section(
         title="False positives",
         about=(
-            "Nobody dies; slow members stand still up to two seconds every ten or so. A "
-            "suspicion counts once for all who share it, a verdict once an observer. Theory is "
-            "of loss alone: (1 - q^2)^tries * (1 - q^4)^helpers a probe; it knows no slow "
-            f"members. {SPREAD}"
+            "No member fails; slow members pause for up to two seconds about every ten seconds. "
+            "Each suspicion is counted once, and each verdict once per observer. The theory "
+            "covers only loss, not slow members: (1 - q^2)^tries * (1 - q^4)^helpers per probe. "
+            f"{SPREAD}"
         ),
         command=f"{MEASURE} false-positives --seeds 0:3 --to DIR",
         used=used,
@@ -298,7 +298,8 @@ def heat(results: Results) -> Section:
         tables.append(Table([f"{name}: slow \\ loss", *columns], texts))
     return Section(
         title="Loss and slow members",
-        about="The shipped settings, local health on: what both do together.",
+        about="The combined effect of loss and slow members, with default settings and local "
+        "health on.",
         command=f"{MEASURE} false-positives --seeds 0:3 --set health=on --to DIR",
         used=used,
         plots=plots,
@@ -327,8 +328,8 @@ def lookups(results: Results) -> Section:
             ]
         )
     plots = [
-        Chart(title="Lookups", x_label="ms", y_label="share of lookups ended", series=latency),
-        Chart(title="Hops to the nearest", x_label="hops", y_label="share", series=hops),
+        Chart(title="Lookups", x_label="ms", y_label="share of lookups completed", series=latency),
+        Chart(title="Hops to the nearest peer", x_label="hops", y_label="share", series=hops),
     ]
     head = [
         *(
@@ -346,11 +347,11 @@ def lookups(results: Results) -> Section:
     return Section(
         title="Lookups",
         about=(
-            "Shipped discovery in three regions; a share dies at once, then others look up "
-            "random keys from tables that still name the dead. A lookup is right where it finds "
-            "exactly the k nearest that live; messages count answers and introductions of "
-            "everybody meanwhile; an ask after a timeout counts as farther than all before. "
-            f"Theory: log2(n / k) + 1 hops at most where nobody is dead. {SPREAD}"
+            "Production discovery code in three regions. A fraction of the peers fail at once, "
+            "then the others look up random keys with stale routing tables. A lookup is correct "
+            "if it finds exactly the k nearest live peers. Message counts include all responses "
+            "and handshakes in that period. A query sent after a timeout counts as an additional "
+            f"hop. Theory: at most log2(n / k) + 1 hops with no failures. {SPREAD}"
         ),
         command=f"{MEASURE} lookups --seeds 0:5 --to DIR",
         used=[row for rows in groups for row in rows],

@@ -10,7 +10,7 @@ from ..runs.rows import Results, origins, read, seeds
 from . import components, kernels, scaling, worlds
 from .pages import Section, html_page, markdown_page
 
-TITLE: Final = "The virtual world: what was measured"
+TITLE: Final = "Simulation results"
 SECTIONS: Final = (
     worlds.promises,
     worlds.mutants,
@@ -52,8 +52,9 @@ def report_of(results: Results) -> Report:
     sections = [make(results) for make in SECTIONS]
     about = [
         f"{len(results.rows)} runs of {len(results.experiments())} experiments, seeds "
-        f"{seeds(results.rows)}. Every figure follows from its seed; times are virtual but those "
-        "of processors. Intervals are over independent seeds; one seed has none and says so.",
+        f"{seeds(results.rows)}. Every result is determined by its seed. Times are virtual, "
+        "except CPU times. Intervals are computed over independent seeds; single-seed results are "
+        "marked and have none.",
         *(f"Measured on: {line}" for line in origins(results.rows)),
     ]
     return Report(

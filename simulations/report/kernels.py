@@ -16,9 +16,7 @@ _MEMORY: Final = {"peak_bytes": "kernel"}
 _DETECTION: Final = {"detection_p50_ms": "p50", "detection_p99_ms": "p99"}
 _HOPS: Final = {"last hop": "last hop"}
 _COMMAND: Final = "hive simulate kernel {} --beside-real --rows DIR/kernel.jsonl"
-_ONE_HISTORY: Final = (
-    "Where both ran, they came to one history, to the bit, or the row says that they did not."
-)
+_ONE_HISTORY: Final = "When both ran, their histories were identical unless the row says otherwise."
 
 
 def membership_kernel(results: Results) -> Section:
@@ -30,17 +28,17 @@ def membership_kernel(results: Results) -> Section:
         *("cpu_s", "real_cpu_s", "peak_bytes"),
     )
     return Section(
-        title="The kernel of membership",
+        title="Membership kernel",
         about=(
-            "Settled cells of the shipped SWIM machine, and of a compiled twin of it. "
+            "Converged cells running the production SWIM state machine and its compiled kernel. "
             + _ONE_HISTORY
         ),
         command=_COMMAND.format("membership"),
         used=[row for rows in groups for row in rows],
         plots=[
-            _plot(groups, "peers", "Processor time", "cpu-seconds", _CPU),
-            _plot(groups, "peers", "Memory of all processes at its highest", "bytes", _MEMORY),
-            _plot(groups, "peers", "Until everybody knows of a crash", "ms", _DETECTION),
+            _plot(groups, "peers", "CPU time", "cpu-seconds", _CPU),
+            _plot(groups, "peers", "Peak memory of all processes", "bytes", _MEMORY),
+            _plot(groups, "peers", "Time until all members detect a crash", "ms", _DETECTION),
         ],
         tables=[_table(groups, names)],
     )
@@ -54,18 +52,18 @@ def dissemination_kernel(results: Results) -> Section:
         *("events_per_cpu_s", "cpu_s", "real_cpu_s", "rss_bytes"),
     )
     return Section(
-        title="The kernel of dissemination",
+        title="Dissemination kernel",
         about=(
-            "One cell of the shipped trees over views at rest, and a compiled twin of it. "
-            f"{_ONE_HISTORY} Goals: redundancy {REDUNDANCY_GOALS['multi']}, in bursts "
-            f"{REDUNDANCY_GOALS['burst']}; last hop at 100 to 1,000 nodes {HOPS_GOALS['multi']}, "
-            f"in bursts {HOPS_GOALS['burst']}."
+            "One cell with static views, running the production broadcast trees and their "
+            f"compiled kernel. {_ONE_HISTORY} Goals: redundancy {REDUNDANCY_GOALS['multi']}, in "
+            f"bursts {REDUNDANCY_GOALS['burst']}; last hop at 100 to 1,000 nodes "
+            f"{HOPS_GOALS['multi']}, in bursts {HOPS_GOALS['burst']}."
         ),
         command=_COMMAND.format("dissemination"),
         used=[row for rows in groups for row in rows],
         plots=[
-            _plot(groups, "nodes", "Processor time", "cpu-seconds", _CPU),
-            _plot(groups, "nodes", "The farthest delivery", "hops", _HOPS),
+            _plot(groups, "nodes", "CPU time", "cpu-seconds", _CPU),
+            _plot(groups, "nodes", "Last delivery hop", "hops", _HOPS),
         ],
         tables=[_table(groups, names)],
     )

@@ -53,7 +53,7 @@ class Section:
 
     def absence(self) -> str:
         """What to say in the place of figures."""
-        return f"No rows. This command makes them: `{self.command}`"
+        return f"No rows. Generate them with `{self.command}`"
 
 
 def html_page(title: str, about: Sequence[str], sections: Sequence[Section]) -> str:

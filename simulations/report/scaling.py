@@ -19,9 +19,9 @@ from .plots import DASHED, DOTS, Chart, Series, chart_svg
 TIME, BYTES, MEMORY, SPEED = "time", "bytes", "memory", "speed"
 MEASURES: Final = {
     TIME: ("Time until 99 % of deliveries", "ms"),
-    BYTES: ("Traffic", "bytes a peer and second"),
-    MEMORY: ("Memory at its highest", "bytes"),
-    SPEED: ("Speed", "events a cpu-second"),
+    BYTES: ("Traffic", "bytes per peer per second"),
+    MEMORY: ("Peak memory", "bytes"),
+    SPEED: ("Speed", "events per CPU second"),
 }
 
 
@@ -56,20 +56,20 @@ KINDS: Final = (
     ),
     Kind(
         "fleet",
-        "whole peers, real code",
+        "full peers, real code",
         "peers",
         {TIME: "delivery_p99_ms", BYTES: "median_bytes_per_s", MEMORY: "resident_bytes"},
     ),
     Kind(
         "kernel",
-        "membership, compiled twin",
+        "membership, compiled kernel",
         "peers",
         {BYTES: "median_bytes_per_s", MEMORY: "peak_bytes"},
         "membership",
     ),
     Kind(
         "kernel",
-        "dissemination, compiled twin",
+        "dissemination, compiled kernel",
         "nodes",
         {TIME: "p99 ms", BYTES: "bytes a node a second", MEMORY: "rss_bytes"},
         "dissemination",
@@ -88,18 +88,18 @@ def scaling(results: Results) -> Section:
     return Section(
         title="Scaling",
         about=(
-            "Dissemination: shipped views and trees of one region, every node a machine of its "
-            "own. Whole peers: settled cells, as many at once as the settings say. Twins: their "
-            "histories are to the bit those of the real code. Memory is that of all "
-            f"processes at its highest, of whole peers what holding them added. {SPREAD}"
+            "Dissemination: production views and trees in one region, with one state machine per "
+            "node. Full peers: converged cells, as many at a time as the settings specify. "
+            "Kernels: their histories are identical to those of the real code. Memory is the peak "
+            f"over all processes; for full peers it is the increase from loading them. {SPREAD}"
         ),
         command=f"{MEASURE} scaling --set nodes=100,1000,10000 --seeds 0:3 --to DIR",
         used=[row for groups in found.values() for rows in groups for row in rows],
         plots=[_plot(found, measure) for measure in MEASURES],
         tables=[Table(["points", "settings", *(" in ".join(m) for m in MEASURES.values())], table)],
         notes=tuple(
-            f"No rows of {kind.name}: `hive simulate {kind.command} … --rows DIR/"
-            f"{kind.experiment}.jsonl` makes them."
+            f"No rows for {kind.name}: generate them with `hive simulate {kind.command} … --rows "
+            f"DIR/{kind.experiment}.jsonl`."
             for kind in KINDS[1:]
             if not found[kind.name]
         ),
@@ -135,4 +135,4 @@ def _least(groups: Sequence[Sequence[Result]]) -> Series:
     counts = sorted({int(rows[0].settings["nodes"]) for rows in groups})
     hop_ms, active = (IN_ZONE_US + INGRESS_US) / 1e3, ViewConfig().active_max
     points = [(float(n), theory.hops_at_least(n, active) * hop_ms) for n in counts]
-    return Series(name="theory: the farthest, least", points=points, style=DASHED, colour=7)
+    return Series(name="theory: minimum for the last hop", points=points, style=DASHED, colour=7)

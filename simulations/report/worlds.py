@@ -26,9 +26,9 @@ def partition(results: Results) -> Section:
         "partition",
         "Partition and healing",
         (ONE_HIVE, SEEN, UP),
-        "Whole peers, real bytes and signatures. A third of the nodes is cut off; the bar shows "
-        "when. Users write on both sides all the while, so that contents differ now and then "
-        "even when nothing is wrong.",
+        "Full peers with real encoding and signatures. A third of the nodes are partitioned "
+        "during the period shown by the bar. Users keep writing on both sides, so replicas can "
+        "differ briefly even without a fault.",
     )
 
 
@@ -39,8 +39,8 @@ def churn(results: Results) -> Section:
         "churn",
         "Churn",
         (UP, STALE, SEEN),
-        "Whole peers in heavy-tailed sessions, drawn by the seed; bars are those of the first "
-        "seed. A stale entry: a node that is down and held alive by one that is up.",
+        "Full peers with seeded, heavy-tailed session lengths; bars show the first seed. A stale "
+        "entry is a stopped node that a running node still considers alive.",
     )
 
 
@@ -90,7 +90,7 @@ def traffic(results: Results) -> Section:
         plots.append(
             heat_svg(
                 Heat(
-                    title=f"Bytes a virtual second, {name}",
+                    title=f"Bytes per virtual second, {name}",
                     x_label="to",
                     y_label="from",
                     columns=regions,
@@ -106,7 +106,8 @@ def traffic(results: Results) -> Section:
         tables.append(Table([f"{name}: from \\ to", *regions], texts))
     return Section(
         title="Traffic between regions",
-        about="Everything whole peers sent, headers and seals included; means over all runs.",
+        about="All traffic sent by full peers, including headers and encryption overhead, "
+        "averaged over all runs.",
         command=f"{MEASURE} partition --seeds 0:3 --to DIR",
         used=[row for rows in groups.values() for row in rows],
         plots=plots,
@@ -130,7 +131,7 @@ def promises(results: Results) -> Section:
     for first, again in _repeated(used):
         checked["P14"] += 1
         if first.digest != again.digest:
-            text = f"two histories: {first.digest[:16]} and {again.digest[:16]}"
+            text = f"histories differ: {first.digest[:16]} and {again.digest[:16]}"
             broken.append((again, {"promise": "P14", "text": text}))
     counts = {name: sum(each["promise"] == name for _, each in broken) for name in PROMISES}
     lines = [
@@ -148,8 +149,8 @@ def promises(results: Results) -> Section:
     return Section(
         title="Promises",
         about=(
-            "Checks of running worlds of whole peers. A promise whose machinery is not built "
-            "says so and never counts as kept; one that was never exercised proves nothing."
+            "Invariant checks on simulations of full peers. A guarantee that is not implemented "
+            "or was never exercised is marked as such and does not count as kept."
         ),
         command="hive simulate sweep correctness --seeds 0:200 --rows DIR/sweep.jsonl",
         used=[*used, *(row for row in dead if row not in used)],
@@ -197,8 +198,8 @@ def mutants(results: Results) -> Section:
     return Section(
         title="Mutants",
         about=(
-            "Shipped machines with one thing wrong: without them the checks would prove nothing. "
-            "Nothing installed makes one, so their rows come from the tests of the tree."
+            "Each mutant is production code with one deliberate bug, to show that the checks "
+            "detect it. Mutants are run from the test suite in the source tree."
         ),
         command="python -m tests.simulations.mutant_rows DIR 0:5",
         used=used,
@@ -222,15 +223,15 @@ def engine(results: Results) -> Section:
         "settings",
         "events",
         "cpu-s",
-        "events a cpu-s",
+        "events per cpu-s",
         "virtual s",
-        "highest memory",
+        "peak memory",
     ]
     return Section(
         title="Engine",
         about=(
-            "What each run cost, machines included; `engine` is the engine and the network by "
-            "themselves. Other work on the machine makes it slower."
+            "The cost of each run, including the state machines; `engine` measures only the "
+            "engine and network. Other load on the host slows the runs."
         ),
         command=f"{MEASURE} engine --seeds 0:3 --to DIR",
         used=used,

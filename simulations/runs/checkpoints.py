@@ -30,9 +30,9 @@ class Checkpoint:
         found = [_parse(line, path, number) for number, line in enumerate(lines, 1)]
         if found[:1] != [spec]:
             raise ConfigError(
-                f"{path} is no checkpoint of this run",
-                hint="name another file, or give the same peers, seconds, seed, mode and portion "
-                "to the same build of hive",
+                f"{path} is not a checkpoint of this run",
+                hint="choose another file, or use the same peers, seconds, seed, mode, portion "
+                "and build of hive",
             )
         self.rows = found[1:]
         os.truncate(path, whole.rfind(b"\n") + 1)
@@ -57,5 +57,5 @@ def _parse(line: bytes, path: Path, number: int) -> dict[str, Any]:
     except ValueError:
         row = None
     if not isinstance(row, dict):
-        raise ConfigError(f"{path}, line {number}: this is no row of a checkpoint")
+        raise ConfigError(f"{path}, line {number}: not a checkpoint row")
     return row

@@ -86,13 +86,13 @@ class DaskPool(Generic[Task, Result]):
         try:
             client = self._dask.Client(self._scheduler, timeout=CONNECT_S)
         except (OSError, ValueError) as error:
-            hint = "start one with `dask scheduler` and name it as tcp://host:8786"
+            hint = "start one with `dask scheduler` and pass its address as tcp://host:8786"
             raise ConfigError(f"no Dask scheduler at {self._scheduler}", hint=hint) from error
         allowed = client.run_on_scheduler(_allowed_failures)
         if allowed:
             client.close()
             raise ConfigError(
-                f"the scheduler tries a task of a dead worker again, {allowed} times",
+                f"the scheduler retries a dead worker's task {allowed} times",
                 hint="start it with DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES=0",
             )
         self._count = max(1, sum(client.nthreads().values()))
@@ -108,6 +108,6 @@ def _installed() -> Any:
         import distributed
     except ImportError:
         raise ConfigError(
-            "the engine dask is not installed", hint="pip install 'hive[dask]'"
+            "the dask engine is not installed", hint="pip install 'hive[dask]'"
         ) from None
     return distributed

@@ -99,8 +99,8 @@ def read(folder: Path) -> Results:
     paths = sorted(folder.rglob("*.jsonl")) if folder.is_dir() else []
     if not paths:
         raise ConfigError(
-            f"{folder} holds no rows",
-            hint="make some: hive simulate measure detection --to DIR",
+            f"{folder} contains no rows",
+            hint="generate some: hive simulate measure detection --to DIR",
         )
     rows: dict[tuple[str, str, int, int], Result] = {}
     for path in paths:
@@ -120,8 +120,8 @@ def read_file(path: Path) -> Iterator[Result]:
             if number == len(lines) and not held.endswith(b"\n"):
                 return
             raise ConfigError(
-                f"{path.name}, line {number}: no row of results",
-                hint="`hive simulate measure` writes rows, and so does the option --rows",
+                f"{path.name}, line {number}: not a result row",
+                hint="use rows written by `hive simulate measure` or --rows",
             ) from None
         yield row
 
@@ -162,8 +162,8 @@ def drop_torn_line(path: Path) -> None:
     for at in (0, whole_bytes):
         if not _begins_a_row(held[at:]):
             line = 1 + held.count(b"\n", 0, at)
-            hint = "rows are appended to a file of rows, or a new one"
-            raise ConfigError(f"{path}, line {line}: no row", hint=hint)
+            hint = "use an existing results file or a new file"
+            raise ConfigError(f"{path}, line {line}: not a result row", hint=hint)
     if whole_bytes < len(held):
         os.truncate(path, whole_bytes)
 

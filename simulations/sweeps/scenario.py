@@ -67,26 +67,28 @@ class WorldConfig:
         if not 1 <= len(self.orgs) <= self.nodes <= NODE_COUNT_MAX:
             raise ConfigError(
                 f"nodes must be between the number of orgs and {NODE_COUNT_MAX}",
-                hint="each org's issuer lives on a node of its own",
+                hint="each org's issuer needs its own node",
             )
         for name in ("orgs", "regions"):
             if len(set(getattr(self, name))) < len(getattr(self, name)):
-                raise ConfigError(f"{name}: two have one name")
+                raise ConfigError(f"{name}: duplicate name")
         for org in self.orgs:
             if "/" in org or org == COMMONS or not is_namespace(org):
-                hint = "it owns a namespace of its name: lower-case letters, digits and dashes"
-                raise ConfigError(f"orgs: {org!r} names no organisation", hint=hint)
+                hint = "the name is also a namespace: use lower-case letters, digits and dashes"
+                raise ConfigError(f"orgs: {org!r} is not a valid organisation name", hint=hint)
         if not 1 <= len(self.regions) <= min(self.clusters, len(ONE_WAY_US)) or self.zones < 1:
             raise ConfigError(
                 f"regions must be 1 to {len(ONE_WAY_US)} and no more than clusters",
                 hint="every region needs a cluster",
             )
         if self.cells < 1:
-            raise ConfigError("cells must be at least 1", hint="every node stands in a cell")
+            raise ConfigError("cells must be at least 1", hint="every node needs a cell")
         if self.network not in NETWORKS:
             raise ConfigError("network must be lan or internet")
         if not 0 <= self.loss < 1:
-            raise ConfigError("loss must be at least 0 and below 1", hint="it is a share, not %")
+            raise ConfigError(
+                "loss must be at least 0 and below 1", hint="use a fraction, not a percentage"
+            )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,11 +119,13 @@ class LiarConfig:
 
     def __post_init__(self) -> None:
         if self.count < 0:
-            raise ConfigError("count cannot be below 0", hint="how many of the nodes lie")
+            raise ConfigError(
+                "count must not be negative", hint="this is the number of Byzantine nodes"
+            )
         for kind in self.kinds:
             if kind not in LIES:
                 hint = f"one of: {', '.join(LIES)}"
-                raise ConfigError(f"kinds names {kind}, which is no lie", hint=hint)
+                raise ConfigError(f"kinds: unknown Byzantine behaviour {kind}", hint=hint)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,8 +147,8 @@ class Scenario:
     def __post_init__(self) -> None:
         if self.liars.count > self.world.nodes - len(self.world.orgs):
             raise ConfigError(
-                "count: more liars than peers that may lie",
-                hint="the issuers' nodes (one an org) stay honest",
+                "count: more Byzantine nodes than eligible peers",
+                hint="the issuer nodes (one per org) are always honest",
             )
 
     @property
@@ -164,10 +168,10 @@ _SECTIONS: Final[dict[str, type]] = {
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
 _KINDS: Final = {
-    int: "a whole number",
+    int: "an integer",
     float: "a number",
-    str: "a text",
-    tuple: "a list of texts",
+    str: "a string",
+    tuple: "a list of strings",
 }
 _USERS: Final = {f"{name}s": f"{name}_count" for name in ("write", "forget", "recall", "revoke")}
 
@@ -184,7 +188,7 @@ def load(name: str) -> Scenario:
         text = path.read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError):
         raise ConfigError(
-            f"no scenario called {name}", hint=f"a TOML file, or one of: {', '.join(names())}"
+            f"unknown scenario {name}", hint=f"a TOML file, or one of: {', '.join(names())}"
         ) from None
     return parse(text, path.stem, path.parent)
 
@@ -194,7 +198,7 @@ def parse(text: str, name: str, folder: Path = SCENARIOS) -> Scenario:
     try:
         data = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise ConfigError(f"{name}: {error}", hint="the file is no TOML") from None
+        raise ConfigError(f"{name}: {error}", hint="the file is not valid TOML") from None
     return of_plain(data, name, folder, text)
 
 
@@ -208,7 +212,7 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     occurs = _names(file, data, "occurs", SITUATIONS)
     residency = _bounds(file, data, parts["world"].regions)
     if not isinstance(about, str):
-        raise file.wrong("about must be a text", "", "about")
+        raise file.wrong("about must be a string", "", "about")
     try:
         scenario = Scenario(
             name=name,
@@ -241,7 +245,7 @@ class _File:
     def refuse_unknown(self, given: Mapping[str, Any], known: set[str], section: str) -> None:
         for key in given:
             if key not in known:
-                hint = f"known here: {', '.join(sorted(known))}"
+                hint = f"valid keys: {', '.join(sorted(known))}"
                 raise self.wrong(f"unknown key {key}", section, key, hint=hint)
 
     def table(self, data: Mapping[str, Any], section: str) -> dict[str, Any]:
@@ -257,7 +261,7 @@ def _chances(file: _File, data: Mapping[str, Any]) -> tuple[tuple[str, float], .
     for key, share in faults.items():
         is_number = isinstance(share, int | float) and not isinstance(share, bool)
         if not is_number or not 0 <= share <= 1:
-            hint = "how likely a seed draws it"
+            hint = "this is the probability that a seed includes it"
             raise file.wrong(f"{key} must be between 0 and 1", "faults", key, hint=hint)
     return tuple(faults.items())
 
@@ -271,7 +275,7 @@ def _names(
     wrong = [each for each in given if not isinstance(each, str) or each not in known]
     if wrong:
         hint = f"one of: {', '.join(known)}"
-        raise file.wrong(f"{key} names {wrong[0]}, which is none", "", key, hint=hint)
+        raise file.wrong(f"{key} has an unknown value {wrong[0]}", "", key, hint=hint)
     return tuple(given)
 
 
@@ -281,10 +285,10 @@ def _bounds(
     bounds = file.table(data, "residency")
     for prefix, regions in bounds.items():
         if not is_namespace(prefix):
-            raise file.wrong(f"{prefix} is no namespace", "residency", prefix)
+            raise file.wrong(f"{prefix} is not a valid namespace", "residency", prefix)
         is_list = isinstance(regions, list | tuple) and bool(regions)
         if not is_list or any(region not in known for region in regions):
-            said = f"{prefix} must be bound to some of {', '.join(known)}"
+            said = f"{prefix} must be restricted to one or more of {', '.join(known)}"
             raise file.wrong(said, "residency", prefix)
     return tuple((prefix, tuple(regions)) for prefix, regions in bounds.items())
 
@@ -296,12 +300,12 @@ def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
     try:
         table = (folder / matrix).read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError):
-        hint = f"put it into {folder} or name it whole"
+        hint = f"put it in {folder} or use an absolute path"
         raise file.wrong(f"no matrix file {matrix}", "world", "matrix", hint=hint) from None
     try:
         matrix_of_round_trips(table, scenario.world.clusters, b"")
     except ConfigError as error:
-        hint = "rows of numbers, parted by tabs or spaces"
+        hint = "use rows of numbers separated by tabs or spaces"
         raise file.wrong(f"{matrix}: {error}", "world", "matrix", hint=hint) from None
     return replace(scenario, matrix_text=table)
 
@@ -369,7 +373,7 @@ def _place_of(key: str) -> tuple[str, str]:
             return name, leaf
     if leaf in DRAWS or leaf == "all":
         return "faults", leaf
-    raise ConfigError(f"no setting is called {key}", hint="name it as section.key")
+    raise ConfigError(f"unknown setting {key}", hint="use the form section.key")
 
 
 def _value(text: str) -> Any:

@@ -55,7 +55,10 @@ class Shrinker:
         self.case = case
         self.outcome = self._run(case)
         if not self.outcome.violations:
-            raise StateError("the case breaks no promise", hint="is it of this version of hive?")
+            raise StateError(
+                "the case violates no guarantee",
+                hint="check that this version of hive wrote the case",
+            )
         self.promise = self.outcome.violations[0].promise
 
     def shrink(self) -> Shrunk:

@@ -87,7 +87,7 @@ class SweepConfig:
 
     def __post_init__(self) -> None:
         if not 0 <= self.first < self.end:
-            raise ConfigError("seeds are a range A:B with A below B", hint="--seeds 0:100")
+            raise ConfigError("seeds must be a range A:B with A less than B", hint="--seeds 0:100")
         if self.worker_count < 1 or self.twice_every < 0:
             raise ConfigError("a sweep needs a worker")
 
@@ -158,7 +158,7 @@ class Summary:
             return
         self.checked["P14"] += 1
         if other != row["digest"]:
-            text = f"two histories: {other[:16]} and {row['digest'][:16]}"
+            text = f"histories differ: {other[:16]} and {row['digest'][:16]}"
             broken = {"promise": "P14", "at_us": 0, "node": "", "text": text}
             self.findings.append({**row, "violations": [broken]})
 
@@ -209,8 +209,8 @@ class Sweep:
                 row = json.loads(line)
                 key = _key_of(row)
             except (ValueError, KeyError, TypeError, AttributeError):
-                hint = "rows are what `hive simulate sweep --rows` writes"
-                raise ConfigError(f"{rows}, line {number}: no row of a sweep", hint=hint) from None
+                hint = "use a file written by `hive simulate sweep --rows`"
+                raise ConfigError(f"{rows}, line {number}: not a sweep row", hint=hint) from None
             if key in self._tasks:
                 done[key] = row
         return done
@@ -249,7 +249,7 @@ def engine_of(name: str, worker_count: int, scheduler: str = "") -> Engine:
     if name == "dask":
         return DaskPool(work, worker_count, scheduler)
     if scheduler:
-        raise ConfigError("only the engine dask has a scheduler", hint="--engine dask")
+        raise ConfigError("a scheduler requires the dask engine", hint="--engine dask")
     return Pool(work, worker_count)
 
 

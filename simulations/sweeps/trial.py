@@ -49,7 +49,7 @@ FEDERATION_COUNT: Final = 8
 
 SEED_END: Final = 1 << 64
 
-_SEED_HINT: Final = "a whole number of 64 bits, from 0 up"
+_SEED_HINT: Final = "use an unsigned 64-bit integer"
 _WRITTEN: Final = "cases are written by `hive simulate run --case` and by `shrink`"
 
 Alter = Callable[[World], None]
@@ -84,19 +84,21 @@ def parse_case(text: str) -> Case:
     try:
         data = json.loads(text)
     except json.JSONDecodeError as error:
-        raise ConfigError(f"line {error.lineno}: no case: {error.msg}", hint=_WRITTEN) from None
+        raise ConfigError(
+            f"line {error.lineno}: not a valid case: {error.msg}", hint=_WRITTEN
+        ) from None
     version = data.get("version") if isinstance(data, dict) else None
     if version != CASE_VERSION:
         raise ConfigError(
-            f"line {line_of(text, '', 'version') or 1}: the case is of version {version}, "
-            f"this is {CASE_VERSION}",
+            f"line {line_of(text, '', 'version') or 1}: the case has version {version}, expected "
+            f"{CASE_VERSION}",
             hint="run it with the hive that wrote it, or sweep its scenario and seed again",
         )
     try:
         scenario = of_plain(data["scenario"], str(data["name"]), SCENARIOS, text)
         if not isinstance(data["seed"], int) or not 0 <= data["seed"] < SEED_END:
             line = line_of(text, "", "seed")
-            raise ConfigError(f"line {line}: {data['seed']!r} is no seed", hint=_SEED_HINT)
+            raise ConfigError(f"line {line}: {data['seed']!r} is not a valid seed", hint=_SEED_HINT)
         return Case(
             scenario=_with_table(scenario, str(data["matrix"]), text),
             seed=data["seed"],
@@ -104,7 +106,9 @@ def parse_case(text: str) -> Case:
             deeds=_each(text, data, "deeds", deed_data.parse, scenario),
         )
     except (AttributeError, KeyError, TypeError, ValueError) as error:
-        raise ConfigError(f"the case lacks or garbles {error}", hint=_WRITTEN) from None
+        raise ConfigError(
+            f"the case has a missing or invalid field: {error}", hint=_WRITTEN
+        ) from None
 
 
 def _with_table(scenario: Scenario, table: str, text: str) -> Scenario:
@@ -132,9 +136,11 @@ def _each(
         parts = tuple(parsed(each) for each in data[key])
         for part in parts:
             if max(named_by(part), default=0) >= count:
-                raise ConfigError(f"there are {count} nodes, counted from 0: {part}")
+                raise ConfigError(
+                    f"node index out of range ({count} nodes, numbered from 0): {part}"
+                )
             if part.at_us >= end_us or getattr(part, "for_us", 0) > end_us:
-                raise ConfigError(f"all that goes wrong or is done has {end_us} us: {part}")
+                raise ConfigError(f"faults and actions must occur within {end_us} us: {part}")
         return parts
     except ConfigError as error:
         line = line_of(text, "", key) or 1
@@ -165,7 +171,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
 
 def _key(seed: int) -> bytes:
     if not 0 <= seed < SEED_END:
-        raise ConfigError(f"{seed} is no seed", hint=_SEED_HINT)
+        raise ConfigError(f"{seed} is not a valid seed", hint=_SEED_HINT)
     return seed.to_bytes(8, "big")
 
 

@@ -23,11 +23,11 @@ def made(cls: type[Part], given: Mapping[str, Any]) -> Part:
         if not _fits(value, wanted[name]):
             raise ConfigError(f"{name} of {cls.__name__} cannot be {value!r}")
         if type(value) is int and value < 0 and name not in _SIGNED:
-            raise ConfigError(f"{name} of {cls.__name__} cannot be below 0")
+            raise ConfigError(f"{name} of {cls.__name__} must not be negative")
     try:
         return cls(**given)
     except TypeError as error:
-        raise ConfigError(f"{cls.__name__} lacks something: {error}") from None
+        raise ConfigError(f"{cls.__name__} is incomplete: {error}") from None
 
 
 def _fits(value: Any, wanted: Any) -> bool:

@@ -65,7 +65,7 @@ class Watch:
             self._busy_with[_name_of(what)] += 1
         if self._count > HAPPENINGS_MAX:
             most = ", ".join(name for name, _ in self._busy_with.most_common(3))
-            text = f"{self._count} happenings within a second, most of them {most}"
+            text = f"{self._count} events within a second, most of them {most}"
             raise StormError(self._number, text)
 
     def wakes(self, peer: Any, now_us: int, clock_us: int) -> None:

@@ -138,7 +138,9 @@ class UserConfig:
     def __post_init__(self) -> None:
         for name in ("write", "forget", "recall", "revoke"):
             if getattr(self, f"{name}_count") < 0:
-                raise ConfigError(f"{name}s cannot be below 0", hint="how often in the whole run")
+                raise ConfigError(
+                    f"{name}s must not be negative", hint="this is the total for the whole run"
+                )
         if self.batch_count_max < 1:
             raise ConfigError("batch_count_max must be at least 1")
 
@@ -203,6 +205,6 @@ def parse(data: dict[str, Any]) -> Deed:
     """A deed from JSON. ConfigError: none of ours."""
     cls = _BY_NAME.get(str(data.get("kind")))
     if cls is None:
-        raise ConfigError(f"no deed is called {data.get('kind')}")
+        raise ConfigError(f"unknown action {data.get('kind')}")
     deed: Deed = made(cls, {name: value for name, value in data.items() if name != "kind"})
     return deed

@@ -62,5 +62,5 @@ def test_a_node_that_did_not_start_or_ended_is_no_node_at_rest(tmp_path: Path) -
     with pytest.raises(StateError, match="did not start"), running(home):
         """Nothing is there."""
     initialise(home, listen="127.0.0.1:0")
-    with pytest.raises(StateError, match="ended while it was measured"), running(home) as pid:
+    with pytest.raises(StateError, match="exited during the benchmark"), running(home) as pid:
         kill(pid)

@@ -56,4 +56,4 @@ def test_a_fuzzed_node_answers_raises_nothing_and_stays_in_its_bounds() -> None:
     assert max(REASONS[code].step for code in report.refused) >= 5, "deltas passed the codec"
     assert "over_budget" not in report.refused
     assert json.loads(json.dumps(report.as_dict()))["goal_met"]
-    assert "escapes" in report.text()
+    assert "uncaught" in report.text()

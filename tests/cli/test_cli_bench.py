@@ -36,7 +36,7 @@ def test_a_benchmark_of_too_little_is_refused_before_it_runs() -> None:
             words = ["bench", name, "--set", f"{argument}={count - 1}"]
             done = CliRunner().invoke(main, words)
             assert done.exit_code == 2
-            assert f"{argument} is at least {count}" in done.stderr
+            assert f"{argument} must be at least {count}" in done.stderr
     done = CliRunner().invoke(main, ["bench", "reconciliation", "--set", "deltas_count=1000"])
     assert done.exit_code == 2
     assert "at most half of the deltas can differ" in done.stderr
@@ -46,4 +46,4 @@ def test_a_number_that_fits_nowhere_is_refused_before_anything_runs() -> None:
     for number in (str(2**63), "9" * 5_000):
         done = CliRunner().invoke(main, ["bench", "network", "--set", f"seed={number}"])
         assert done.exit_code == 2
-        assert "seed is at most" in done.stderr
+        assert "seed must be at most" in done.stderr

@@ -86,8 +86,8 @@ def test_every_line_of_a_federation_by_hand_works(folder: Path) -> None:
         script = script.replace(f":{written}", f":{free}")
     done = run(f"PS4='>> '; set -x\n{script}", folder)
     assert done.returncode == 0, done.stdout[-3_000:] + done.stderr[-6_000:]
-    assert "2 imported, 0 known before" in done.stdout
-    assert "0 imported, 2 known before" in done.stdout
+    assert "2 imported, 0 already known" in done.stdout
+    assert "0 imported, 2 already known" in done.stdout
     assert "Pump seven was replaced in May" in done.stdout
 
 
@@ -109,11 +109,11 @@ def test_memories_cross_organisations_and_the_stranger_at_the_door_is_told_why(
     assert (hit["org_name"], hit["writer_name"]) == ("acme", "acme-1")
     assert next(link["kind"] for link in hit["chain"]) == "root"
     again = run("hive join acme-2.invite --home acme-3 --listen 127.0.0.1:0", folder)
-    assert (again.returncode, "spent" in again.stderr) == (3, True)
+    assert (again.returncode, "already used" in again.stderr) == (3, True)
     scout = run("hive agent list --json --home acme-2", folder)
     rights = json.loads(scout.stdout)["agents"][0]["capabilities"][0]
     assert (rights["prefix"], rights["actions"]) == ("commons", ["remember", "recall"])
     second = run("hive agent join scout.invite --home acme-2", folder)
-    assert (second.returncode, "exists here" in second.stderr) == (1, True)
+    assert (second.returncode, "already exists" in second.stderr) == (1, True)
     swapped = run("hive agent join acme-2.invite --home acme-2", folder)
     assert (swapped.returncode, "for a node" in swapped.stderr) == (1, True)

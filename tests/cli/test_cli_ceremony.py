@@ -66,7 +66,7 @@ def test_the_issuer_of_the_file_is_used_while_it_lives(keyrings: dict[str, FileK
 def test_one_of_three_is_not_enough_and_says_who_must_still_sign(
     keyrings: dict[str, FileKeyring],
 ) -> None:
-    with pytest.raises(StateError, match="1 of 2 needed signatures") as caught:
+    with pytest.raises(StateError, match="1 of 2 required signatures") as caught:
         founded(keyrings, "acme")
     assert "bell, corp" in caught.value.hint
 
@@ -87,7 +87,7 @@ def test_a_newcomer_cannot_enrol_itself(keyrings: dict[str, FileKeyring]) -> Non
     federation = read_federation(founded(keyrings, *NAMES), NOW_MS)
     proposal = propose_enrolment(card_of(keyrings, "dora"), federation, NOW_MS)
     own = sign_ceremony(proposal, keyrings["dora"])
-    with pytest.raises(StateError, match="0 of 2 needed signatures of the root"):
+    with pytest.raises(StateError, match="0 of 2 required signatures from the root"):
         combine_ceremony(proposal, [own], NOW_MS, federation)
 
 
@@ -97,7 +97,7 @@ def test_the_same_steps_give_the_same_bytes(keyrings: dict[str, FileKeyring]) ->
 
 
 def test_a_stranger_is_not_asked_to_sign(keyrings: dict[str, FileKeyring]) -> None:
-    with pytest.raises(StateError, match="no key of this keyring is asked"):
+    with pytest.raises(StateError, match="has no key that can sign"):
         sign_ceremony(founding(keyrings), keyrings["dora"])
 
 
@@ -105,7 +105,7 @@ def test_a_signature_over_another_proposal_is_named(keyrings: dict[str, FileKeyr
     proposal = founding(keyrings)
     cards = [card_of(keyrings, name) for name in NAMES]
     other = propose_founding(cards, name="other", threshold=1, now_ms=NOW_MS)
-    with pytest.raises(StateError, match="signature file 1 signs another proposal"):
+    with pytest.raises(StateError, match="signature file 1 is for a different proposal"):
         combine_ceremony(proposal, [sign_ceremony(other, keyrings["acme"])], NOW_MS)
 
 
@@ -119,29 +119,29 @@ def test_a_threshold_that_cannot_be_met_is_refused(
     keyrings: dict[str, FileKeyring], threshold: int
 ) -> None:
     cards = [card_of(keyrings, name) for name in NAMES]
-    with pytest.raises(ConfigError, match="does not fit 3 founders"):
+    with pytest.raises(ConfigError, match="is invalid for 3 founders"):
         propose_founding(cards, name="world", threshold=threshold, now_ms=NOW_MS)
 
 
 def test_one_card_twice_is_refused(keyrings: dict[str, FileKeyring]) -> None:
     cards = [card_of(keyrings, "acme")] * 2
-    with pytest.raises(ConfigError, match="two cards bear one name"):
+    with pytest.raises(ConfigError, match="two cards have the same name"):
         propose_founding(cards, name="world", threshold=1, now_ms=NOW_MS)
 
 
 def test_a_card_with_a_bad_namespace_is_refused(keyrings: dict[str, FileKeyring]) -> None:
-    with pytest.raises(ConfigError, match="'Acme!' is no namespace"):
+    with pytest.raises(ConfigError, match="'Acme!' is not a valid namespace"):
         make_card(keyrings["acme"], name="acme", namespaces=("Acme!",))
 
 
 def test_damage_on_the_way_is_told_from_truncation(keyrings: dict[str, FileKeyring]) -> None:
     text = write_card(card_of(keyrings, "acme"))
     assert read_card(text) == card_of(keyrings, "acme")
-    with pytest.raises(MalformedFrame, match="cut off"):
+    with pytest.raises(MalformedFrame, match="truncated"):
         read_card(text[: len(text) // 2])
     lines = text.split(b"\n")
     lines[3] = lines[3][::-1]
-    with pytest.raises(MalformedFrame, match="altered on its way"):
+    with pytest.raises(MalformedFrame, match="was altered"):
         read_card(b"\n".join(lines))
 
 
@@ -149,5 +149,5 @@ def test_a_federation_file_is_judged_whole(keyrings: dict[str, FileKeyring]) -> 
     text = founded(keyrings, "acme", "bell")
     with pytest.raises(MalformedFrame, match="not_yet_valid"):
         read_federation(text, NOW_MS - 86_400_000)
-    with pytest.raises(MalformedFrame, match="no line says"):
+    with pytest.raises(MalformedFrame, match="is missing"):
         read_federation(founding(keyrings), NOW_MS)

@@ -59,6 +59,6 @@ def test_evidence_says_to_which_regions_it_is_bound(
     laptop.ask("remember", "bed seven has a fever", "--namespace", "home/patients")
     bundle = str(tmp_path / "patients.bundle")
     made = laptop.type("export", "--namespace", "home/patients", "-o", bundle)
-    assert "home/patients may be held in local only" in made.stderr
+    assert "home/patients may be stored only in local" in made.stderr
     told = laptop.type("verify", bundle).stdout
     assert "bound to regions:\n  home/patients: local" in told

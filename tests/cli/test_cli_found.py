@@ -46,7 +46,7 @@ def test_the_same_steps_again_change_nothing(proposal: Path) -> None:
 def test_nothing_is_overwritten_by_something_else(proposal: Path) -> None:
     before = proposal.read_bytes()
     done = typed(PROPOSE.replace("world", "moon"))
-    assert (done.exit_code, "nothing is overwritten" in done.stderr) == (1, True)
+    assert (done.exit_code, "never overwritten" in done.stderr) == (1, True)
     changed = card("acme", "-n acme -n more", "other")
     assert (changed.exit_code, "founder.card exists" in changed.stderr) == (1, True)
     assert proposal.read_bytes() == before
@@ -57,7 +57,7 @@ def test_a_holder_does_not_sign_what_its_card_does_not_say(proposal: Path) -> No
     Path("acme-founder/founder.card").unlink()
     assert card("acme", "-n acme -n more", "acme-more").exit_code == 0
     done = typed("found sign proposal --dir acme-founder -o acme.sig")
-    assert (done.exit_code, "changes what your own card says" in done.stderr) == (1, True)
+    assert (done.exit_code, "does not match your card" in done.stderr) == (1, True)
     assert not Path("acme.sig").exists()
 
 
@@ -82,7 +82,7 @@ def test_a_holder_does_not_sign_keys_that_its_card_does_not_name(change: str, fo
     Path("acme.card").write_bytes(write_card(forged))
     assert typed(PROPOSE).exit_code == 0
     done = typed("found sign proposal --dir acme-founder -o acme.sig")
-    assert (done.exit_code, "changes what your own card says" in done.stderr) == (1, True)
+    assert (done.exit_code, "does not match your card" in done.stderr) == (1, True)
     assert typed("found sign proposal --dir bell-founder -o bell.sig").exit_code == 0
 
 
@@ -96,7 +96,7 @@ def test_a_founder_signs_no_issuer_but_its_own(proposal: Path) -> None:
     asked = write_proposal(root, [theirs.record], [acme.org_key])
     Path("renewal").write_bytes(asked)
     done = typed("org sign renewal --dir acme-founder -o renewal.sig")
-    assert (done.exit_code, "changes what your own card says" in done.stderr) == (1, True)
+    assert (done.exit_code, "does not match your card" in done.stderr) == (1, True)
 
 
 @pytest.mark.parametrize("is_key_changed", [False, True])
@@ -122,7 +122,7 @@ def test_a_holder_signs_no_successor_that_commits_to_anothers_key(
     revealed = [entry.key for entry in honest.keys]
     Path("forged").write_bytes(write_proposal(before, [changed], revealed))
     result = typed("org sign forged --dir bell-founder -o forged.sig")
-    assert (result.exit_code, "names another root key of yours" in result.stderr) == (1, True)
+    assert (result.exit_code, "lists a different root key" in result.stderr) == (1, True)
     done("org sign successor --dir bell-founder -o successor.sig")
 
 
@@ -132,7 +132,7 @@ def test_damaged_files_are_named(proposal: Path) -> None:
     whole = Path("bell.sig").read_bytes()
     Path("bell.sig").write_bytes(whole[:200])
     done = typed("found combine proposal acme.sig bell.sig -o federation.root")
-    assert (done.exit_code, "signature file 2: it is cut off" in done.stderr) == (1, True)
+    assert (done.exit_code, "signature file 2: the file is truncated" in done.stderr) == (1, True)
     assert "2: bell.sig" in done.stderr
     Path("bell.sig").write_bytes(whole)
     assert typed("found combine proposal acme.sig bell.sig -o federation.root").exit_code == 0
@@ -150,6 +150,6 @@ def test_secrets_stay_private_on_disk(proposal: Path) -> None:
 def test_a_wrong_founder_is_told(proposal: Path) -> None:
     assert card("corp").exit_code == 0
     done = typed("found sign proposal --dir corp-founder -o corp.sig")
-    assert (done.exit_code, "no key of this keyring is asked" in done.stderr) == (1, True)
+    assert (done.exit_code, "has no key that can sign" in done.stderr) == (1, True)
     empty = typed("found sign proposal --dir nobody -o nobody.sig")
-    assert (empty.exit_code, "is no keyring" in empty.stderr) == (6, True)
+    assert (empty.exit_code, "is not a keyring" in empty.stderr) == (6, True)

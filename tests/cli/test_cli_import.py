@@ -327,8 +327,8 @@ def test_all_files_with_a_fault_are_named_at_once(tmp_path: Path) -> None:
         items_of_all({path: path.name for path in (good, *bad)})
     told = str(caught.value).splitlines()
     assert ("1.txt:1 is not UTF-8" in told[0], len(told)) == (True, 51)
-    assert told[-1] == "and 3 files more"
-    assert caught.value.hint == "convert the file, or leave it out"
+    assert told[-1] == "and 3 more files"
+    assert caught.value.hint == "convert the file to UTF-8, or exclude it"
 
 
 def test_what_a_killed_import_kept_is_not_kept_twice(home: Path, tmp_path: Path) -> None:
@@ -396,7 +396,7 @@ def test_of_bundles_in_the_wrong_order_is_said_what_to_do(home: Path, tmp_path: 
     for bundle, told in ((early, "2 of 2"), (late, "2 of 2"), (late, "0 of 2")):
         done = typed(other, "import", str(bundle))
         assert (done.exit_code, f"{told} admitted" in done.stdout) == (0, True)
-    assert "2 known before" in done.stdout
+    assert "2 already known" in done.stdout
 
 
 def test_a_log_is_asked_for_by_authors_of_other_nodes_too(home: Path, tmp_path: Path) -> None:
@@ -411,7 +411,7 @@ def test_a_log_is_asked_for_by_authors_of_other_nodes_too(home: Path, tmp_path: 
         (entry,) = asked(other, "log", "--author", author)["entries"]
         assert entry["id"] == told["id"]
     nobody = typed(other, "log", "--author", "bob")
-    assert (nobody.exit_code, "names who wrote" in nobody.stderr) == (1, True)
+    assert (nobody.exit_code, "to see the authors" in nobody.stderr) == (1, True)
 
 
 def test_a_bundle_is_taken_through_ingress(home: Path, tmp_path: Path) -> None:
@@ -441,4 +441,4 @@ def test_marks_that_a_full_disk_refused_are_told_with_what_to_do(tmp_path: Path)
             marks.ask(["0" * 64])
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
-    assert "free some space" in caught.value.hint
+    assert "free disk space" in caught.value.hint

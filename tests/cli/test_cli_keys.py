@@ -40,11 +40,14 @@ def test_a_key_from_before_two_rotations_is_said_to_be_ended_with_what_to_do(
     backup: Path, name: str
 ) -> None:
     said = recovered(backup, name, 2)
-    assert f"{name} was rotated 2 times since this backup: its key was ended" in said
-    assert "backup made since" in said
-    assert "backup made since" in typed(f"doctor {HOME}").stdout
+    assert (
+        f"{name} was rotated 2 times after this backup: the recovered key is no longer valid"
+        in said
+    )
+    assert "newer backup" in said
+    assert "newer backup" in typed(f"doctor {HOME}").stdout
     again = typed(f"keys rotate {name.removeprefix('agent-')} {HOME}")
-    assert (again.exit_code, "rotated away" in again.stderr) == (3, True)
+    assert (again.exit_code, "replaced by a rotation" in again.stderr) == (3, True)
 
 
 def test_a_key_from_before_one_rotation_serves_for_the_last_time(backup: Path) -> None:

@@ -118,7 +118,7 @@ def test_an_empty_path_is_not_the_present_folder(laptop: Laptop) -> None:
     laptop.ask("remember", "Otters hold hands")
     for words in (("export", "--namespace", "home", "-o", ""), ("init", "--home", "")):
         refused = laptop.type(*words)
-        assert (refused.exit_code, "no path is named" in refused.stderr) == (2, True)
+        assert (refused.exit_code, "the path is empty" in refused.stderr) == (2, True)
 
 
 def test_a_backup_restores_into_an_empty_home_with_recovered_keys(
@@ -180,7 +180,7 @@ def test_a_backup_of_another_federation_is_not_restored_into_a_home(
     assert other.type("backup", str(tmp_path / "monday")).exit_code == 0
     laptop.ask("remember", "Bananas are yellow")
     done = laptop.type("restore", str(tmp_path / "monday"))
-    assert (done.exit_code, "another federation" in done.stderr) == (1, True)
+    assert (done.exit_code, "different federations" in done.stderr) == (1, True)
     assert [hit["text"] for hit in laptop.ask("recall", "bananas")["hits"]] == [
         "Bananas are yellow"
     ]
@@ -223,7 +223,7 @@ def test_a_namespace_too_large_for_a_bundle_goes_into_several_that_verify(
         assert laptop.ask("verify", part["file"])["totals"] == {"valid": part["count"]}
     assert not output.exists()
     piped = laptop.type("export", "--namespace", "home", "-o", "-")
-    assert (piped.exit_code, "name a file" in piped.stderr) == (2, True)
+    assert (piped.exit_code, "write to files" in piped.stderr) == (2, True)
 
 
 def test_whoever_revokes_what_the_home_itself_needs_is_told_and_asked(
@@ -231,7 +231,7 @@ def test_whoever_revokes_what_the_home_itself_needs_is_told_and_asked(
 ) -> None:
     refused = laptop.type("revoke", "laptop", "--reason", "retired")
     assert (refused.exit_code, "--yes" in refused.stderr) == (1, True)
-    assert "for ever:\n- writing at this node" in refused.stderr
+    assert "permanently:\n- writes on this node" in refused.stderr
     assert laptop.type("revoke", "me").exit_code == 1
     monkeypatch.setattr("cli.session._is_person", lambda: True)
     assert laptop.type("revoke", "me", stdin="n\n").exit_code == 1
@@ -309,7 +309,7 @@ def test_after_an_init_that_was_broken_off_the_hint_says_what_to_do(laptop: Lapt
     (laptop.home / "config.toml").unlink()
     done = laptop.type("init")
     assert done.exit_code == 1
-    assert done.stderr.startswith(f"error: {laptop.home} holds keys and no settings\nhint: ")
+    assert done.stderr.startswith(f"error: {laptop.home} contains keys but no settings\nhint: ")
 
 
 def test_without_a_home_the_hint_says_init(empty: Laptop) -> None:
@@ -326,7 +326,7 @@ def test_what_needs_a_running_node_says_so(laptop: Laptop) -> None:
 def test_a_second_init_does_not_touch_the_first(laptop: Laptop) -> None:
     before = (laptop.home / "config.toml").read_bytes()
     done = laptop.type("init", "--org", "other")
-    assert (done.exit_code, "hive home already" in done.stderr) == (1, True)
+    assert (done.exit_code, "already a hive home" in done.stderr) == (1, True)
     assert (laptop.home / "config.toml").read_bytes() == before
 
 
@@ -335,7 +335,7 @@ def test_a_join_into_a_home_says_so_before_it_speaks_of_a_passphrase(
 ) -> None:
     (tmp_path / "invite").touch()
     done = laptop.type("join", str(tmp_path / "invite"))
-    assert done.stderr.startswith(f"error: {laptop.home} is a hive home already")
+    assert done.stderr.startswith(f"error: {laptop.home} is already a hive home")
 
 
 def test_keys_that_others_may_read_are_not_used(laptop: Laptop) -> None:
@@ -358,7 +358,7 @@ def test_a_wrong_passphrase_is_told_from_damage(empty: Laptop, tmp_path: Path) -
     told = ("remember", "Sealed", "--passphrase-fd")
     assert empty.type(*told, descriptor(right)).exit_code == 0
     done = empty.type(*told, descriptor(wrong))
-    assert (done.exit_code, "does not open" in done.stderr) == (6, True)
+    assert (done.exit_code, "wrong passphrase" in done.stderr) == (6, True)
     assert empty.type("remember", "Sealed").exit_code == 6
 
 
@@ -423,7 +423,7 @@ def test_lost_settings_are_named_until_they_are_back(laptop: Laptop) -> None:
         file.write_text(text, encoding="utf-8")
         named = laptop.type("status")
         assert named.exit_code == 2
-        (line,) = [line for line in named.stderr.splitlines() if "put back" in line]
+        (line,) = [line for line in named.stderr.splitlines() if "restore this line" in line]
         assert line.partition(": federation")[2] in kept
     file.write_text("federation" + line.partition(": federation")[2], encoding="utf-8")
     assert laptop.type("status").exit_code == 0
@@ -438,7 +438,7 @@ def test_what_a_keyring_lost_is_named_or_made_anew(laptop: Laptop) -> None:
     assert "keyring.unlock" in told.stderr
     (laptop.home / "keys").rename(laptop.home / "elsewhere")
     told = laptop.type("status")
-    assert (told.exit_code, "is no keyring" in told.stderr) == (6, True)
+    assert (told.exit_code, "is not a keyring" in told.stderr) == (6, True)
 
 
 def test_a_node_that_hangs_does_not_hang_who_stops_it(laptop: Laptop) -> None:
@@ -446,7 +446,7 @@ def test_a_node_that_hangs_does_not_hang_who_stops_it(laptop: Laptop) -> None:
         hung.bind(str(laptop.home / "control.sock"))
         hung.listen()
         told = laptop.type("down", "--within", "0.2")
-    assert (told.exit_code, "does not answer" in told.stderr) == (4, True)
+    assert (told.exit_code, "is not responding" in told.stderr) == (4, True)
 
 
 def test_who_asks_a_node_that_hangs_is_told_so(
@@ -457,14 +457,14 @@ def test_who_asks_a_node_that_hangs_is_told_so(
         hung.bind(str(laptop.home / "control.sock"))
         hung.listen()
         told = laptop.type("status")
-    assert (told.exit_code, "does not answer" in told.stderr) == (4, True)
+    assert (told.exit_code, "is not responding" in told.stderr) == (4, True)
 
 
 def test_an_answer_is_waited_for_as_long_as_the_node_lives(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(client, "SILENCE_S", 0.2)
-    refusal = {"error": {"type": "ConfigError", "message": "unknown verb", "hint": ""}}
+    refusal = {"error": {"type": "ConfigError", "message": "unknown operation", "hint": ""}}
     path = tmp_path / "control.sock"
 
     def serve(listening: socket.socket) -> None:
@@ -501,4 +501,4 @@ def test_the_home_of_another_user_is_named(laptop: Laptop) -> None:
         if is_root:
             os.seteuid(0)
         laptop.home.chmod(0o700)
-    assert (told.exit_code, "may not be opened" in told.stderr) == (5, True)
+    assert (told.exit_code, "permission denied" in told.stderr) == (5, True)

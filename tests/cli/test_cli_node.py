@@ -167,7 +167,7 @@ def test_a_copy_that_waits_for_its_issuer_is_not_said_to_listen(home: Path, tmp_
     copy = tmp_path / "copy"
     shutil.copytree(home, copy)
     (copy / "keys" / "issuer.key").unlink()
-    assert "off the network" in typed(copy, "up", "--detach").stdout
+    assert "currently offline" in typed(copy, "up", "--detach").stdout
     told = typed(copy, "doctor")
     assert (told.returncode, "copied_store" in told.stdout) == (3, True)
     assert typed(copy, "down").returncode == 0

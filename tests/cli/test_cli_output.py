@@ -72,7 +72,7 @@ def test_json_is_utf_8_and_steers_no_terminal_in_any_locale(tmp_path: Path) -> N
 def test_a_home_whose_name_is_no_text_is_refused_with_what_to_do(tmp_path: Path) -> None:
     home = tmp_path / os.fsdecode(b"caf\xe9")
     done = CliRunner().invoke(main, ["init", "--home", str(home)])
-    assert (done.exit_code, "rename the folder" in done.stderr) == (2, True)
+    assert (done.exit_code, "rename the directory" in done.stderr) == (2, True)
 
 
 def test_moments_are_shown_as_people_read_them_and_spans_as_they_are() -> None:

@@ -79,7 +79,7 @@ def test_an_issuer_that_ended_is_revived(
 def test_no_issuer_outlives_its_org_and_the_remedy_is_named(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
-    with pytest.raises(StateError, match="own record ended") as caught:
+    with pytest.raises(StateError, match="record has expired") as caught:
         renewed_issuer(founded, keyrings["acme"], NOW_MS + ORG_LIFE_MS + 1)
     assert "hive org propose --renew" in caught.value.hint
 
@@ -103,7 +103,7 @@ def test_two_of_three_renew_orgs_with_the_issuers_of_those_that_sign(
 
 def test_an_org_cannot_renew_itself(keyrings: dict[str, FileKeyring], founded: Founded) -> None:
     proposal = propose_renewal(founded, ("acme",), NOW_MS + DAY_MS)
-    with pytest.raises(StateError, match="1 of 2 needed signatures of the root"):
+    with pytest.raises(StateError, match="1 of 2 required signatures from the root"):
         combined(founded, proposal, keyrings, "acme", at_ms=NOW_MS + DAY_MS)
 
 
@@ -171,7 +171,7 @@ def test_an_org_ends_with_the_root_that_signed_it_and_who_renews_it_is_told_in_t
     ended_ms = NOW_MS + ROOT_LIFE_MS
     (record, end_ms), *_ = ending(founded.state, founded.issuers[0].id, ended_ms - 5 * DAY_MS)
     assert (record.LABEL, end_ms) == (OrgRecord.LABEL, ended_ms)
-    with pytest.raises(StateError, match="own record ended"):
+    with pytest.raises(StateError, match="record has expired"):
         renewed_issuer(founded, keyrings["acme"], ended_ms + 1)
 
 
@@ -186,7 +186,7 @@ def test_under_a_root_that_ended_nothing_is_proposed_but_its_successor(
         lambda: propose_enrolment(dora, founded, at_ms),
         lambda: renewed_issuer(founded, keyrings["acme"], at_ms),
     ):
-        with pytest.raises(StateError, match=r"the root ended: R\(0\)") as caught:
+        with pytest.raises(StateError, match=r"the root has expired: R\(0\)") as caught:
             propose()
         assert "hive found succeed" in caught.value.hint
     assert succession(keyrings, founded, *NAMES, at_ms=at_ms)
@@ -201,7 +201,7 @@ def test_who_renews_under_an_old_file_is_told_to_take_the_newest(
     stale = propose_renewal(founded, NAMES, at_ms + DAY_MS)
     with pytest.raises(MalformedFrame, match="signer_superseded") as caught:
         combined(newest, stale, keyrings, *NAMES, at_ms=at_ms + DAY_MS)
-    assert "the newest root: `--federation`" in caught.value.hint
+    assert "the newest root to `--federation`" in caught.value.hint
 
 
 def test_who_stands_in_no_file_at_hand_is_renewed_by_its_card(
@@ -214,7 +214,7 @@ def test_who_stands_in_no_file_at_hand_is_renewed_by_its_card(
     at_ms = NOW_MS + 80 * DAY_MS
     with pytest.raises(StateError, match="no organisation is named 'dora'") as caught:
         propose_renewal(founded, ("dora",), at_ms)
-    assert "by its card" in caught.value.hint
+    assert "propose its card again" in caught.value.hint
     again = combined(
         founded, propose_enrolment(dora, founded, at_ms), keyrings, *NAMES, "dora", at_ms=at_ms
     )
@@ -226,10 +226,10 @@ def test_a_successor_needs_enough_holders(
     keyrings: dict[str, FileKeyring], founded: Founded
 ) -> None:
     at_ms = NOW_MS + DAY_MS
-    with pytest.raises(StateError, match="1 of 2 needed cards"):
+    with pytest.raises(StateError, match="1 of 2 required cards"):
         succession(keyrings, founded, "acme", at_ms=at_ms)
     proposal = succession(keyrings, founded, "acme", "bell", at_ms=at_ms)
-    with pytest.raises(StateError, match="1 of 2 needed signatures"):
+    with pytest.raises(StateError, match="1 of 2 required signatures"):
         combined(founded, proposal, keyrings, "acme", at_ms=at_ms)
 
 
@@ -267,7 +267,7 @@ def test_renewals_reach_a_node_directly_and_as_files(home: Path) -> None:
     done("org combine renewal renewal.sig --federation renewed.root -o next.root")
     assert "2 of 3 records were new" in done("org admit next.root --home acme-1").stdout
     succeeded = done("found succeed --dir acme-founder --federation next.root -o acme.next")
-    assert "a backup of it from before lacks" in succeeded.stderr
+    assert "earlier backups lack" in succeeded.stderr
     done("found renew acme.next --federation next.root -o successor")
     done("org sign successor --dir acme-founder -o successor.sig")
     done("org combine successor successor.sig --federation next.root -o last.root")
@@ -285,7 +285,7 @@ def test_two_of_three_keepers_sign_for_their_organisation(folder: Path) -> None:
     for name in ("ann", "bob", "cyd"):
         done(f"found sign proposal --dir {name} -o {name}.sig")
     alone = typed("found combine proposal cyd.sig -o alone.root")
-    assert (alone.exit_code, "1 of 2 needed signatures" in alone.stderr) == (1, True)
+    assert (alone.exit_code, "1 of 2 required signatures" in alone.stderr) == (1, True)
     done("found combine proposal ann.sig cyd.sig -o federation.root")
     place = "--name acme-1 --region eu-west --listen 127.0.0.1:7441"
     done(f"init --home acme-1 {place} --founder cyd --federation federation.root")
@@ -295,7 +295,7 @@ def test_two_of_three_keepers_sign_for_their_organisation(folder: Path) -> None:
     for name in ("ann", "bob"):
         done(f"org sign renewal --dir {name} -o {name}.renewal")
     short = typed("org combine renewal bob.renewal --federation federation.root -o no.root")
-    assert (short.exit_code, "1 of 2 needed signatures of the org" in short.stderr) == (1, True)
+    assert (short.exit_code, "1 of 2 required signatures from the org" in short.stderr) == (1, True)
     both = "ann.renewal bob.renewal"
     done(f"org combine renewal {both} --federation federation.root -o renewed.root")
     assert "1 of 3 records were new" in done("org admit renewed.root --home acme-1").stdout

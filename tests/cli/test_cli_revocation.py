@@ -58,12 +58,12 @@ def kept_by_three(folder: Path) -> Path:
 def test_two_of_three_keepers_end_an_agent_and_what_it_wrote_stays(kept_by_three: Path) -> None:
     done("org revoke scribe --home acme-1 --reason retired -o ends")
     again = done("org revoke scribe --home acme-1 --reason retired -o ends")
-    assert "there already" in again.stderr
+    assert "already exists" in again.stderr
     shown = done("org sign ends --dir ann -o ann.ends").stderr
     assert "the agent scribe of acme" in shown
     assert "2 of 3 of the org acme" in shown
     done("org sign ends --dir bob -o bob.ends")
-    refused("org combine ends ann.ends -o alone", "1 of 2 needed signatures of the org")
+    refused("org combine ends ann.ends -o alone", "1 of 2 required signatures from the org")
     done("org combine ends ann.ends bob.ends -o ends.revocation")
     assert "1 of 5 records were new" in done("org admit ends.revocation --home acme-1").stdout
     assert "0 of 5 records were new" in done("org admit ends.revocation --home acme-1").stdout
@@ -88,14 +88,14 @@ def test_a_bundle_that_lacks_a_revocation_is_judged_by_its_file(kept_by_three: P
     done(f"init --home other {PLACE}")
     done("remember seals --home other")
     done("export --home other --namespace home -o other.bundle")
-    refused("verify other.bundle --revocation ends.revocation", "is it of the same federation")
+    refused("verify other.bundle --revocation ends.revocation", "belongs to the same federation")
 
 
 def test_one_keeper_twice_is_one_keeper(kept_by_three: Path) -> None:
     done("org revoke scribe --home acme-1 -o ends")
     done("org sign ends --dir ann -o one")
     done("org sign ends --dir ann -o two")
-    refused("org combine ends one two -o twice", "1 of 2 needed signatures of the org")
+    refused("org combine ends one two -o twice", "1 of 2 required signatures from the org")
 
 
 def test_keepers_end_their_issuer_and_nothing_below_it_goes_on(kept_by_three: Path) -> None:
@@ -106,7 +106,9 @@ def test_keepers_end_their_issuer_and_nothing_below_it_goes_on(kept_by_three: Pa
     done("org admit ends.revocation --home acme-1")
     assert typed("remember more --home acme-1 --namespace acme").exit_code != 0
     assert "otters" in done("log --home acme-1 --namespace acme").stdout
-    refused("org revoke acme --kind issuer --home acme-1 -o again", "nobody called 'acme'")
+    refused(
+        "org revoke acme --kind issuer --home acme-1 -o again", "cannot revoke any identity 'acme'"
+    )
 
 
 def test_after_an_issuers_end_no_renewal_is_promised_and_doctor_says_what_is_left(
@@ -138,9 +140,9 @@ def test_what_several_sign_names_whom_it_ends_or_is_not_signed(kept_by_three: Pa
     org = evidence.orgs[0].record
     path = [org.to_bytes() for org in (evidence.root, *evidence.orgs)]
     Path("bare").write_bytes(propose_revocation(revocation, org.keys, path))
-    refused("org sign bare --dir ann -o bare.sig", "does not prove whom it ends")
+    refused("org sign bare --dir ann -o bare.sig", "does not prove which identity it revokes")
     Path("empty").write_bytes(propose_revocation(revocation, org.keys, ()))
-    refused("org sign empty --dir ann -o empty.sig", "does not prove whom it ends")
+    refused("org sign empty --dir ann -o empty.sig", "does not prove which identity it revokes")
 
 
 @pytest.fixture
@@ -159,12 +161,12 @@ def three_orgs(folder: Path) -> Path:
 
 
 def test_the_roots_holders_end_an_organisation_and_one_of_them_does_not(three_orgs: Path) -> None:
-    refused("org revoke corp --kind org --home acme-1 -o ends", "only what is theirs", code=3)
+    refused("org revoke corp --kind org --home acme-1 -o ends", "only within their own", code=3)
     refused("org revoke acme-1 --by holders --home acme-1 -o ends", "whole organisations", code=3)
     done("org revoke corp --kind org --by holders --home acme-1 -o ends")
     assert "the whole organisation corp" in done("org sign ends --dir acme -o a.ends").stderr
     done("org sign ends --dir bell -o b.ends")
-    refused("org combine ends a.ends -o alone", "1 of 2 needed signatures of the root")
+    refused("org combine ends a.ends -o alone", "1 of 2 required signatures from the root")
     done("org combine ends a.ends b.ends -o ends.revocation")
     done("org admit ends.revocation --home acme-1")
     founded, revocation = read_revocation(Path("ends.revocation").read_bytes(), now_ms())
@@ -181,8 +183,8 @@ def test_a_holder_is_left_out_by_the_roots_successor(three_orgs: Path) -> None:
         done(f"found succeed --dir {name} --federation federation.root -o {name}.next")
     renew = "found renew acme.next bell.next --federation federation.root"
     refused(f"{renew} --without dora -o s", "'dora' holds no root key")
-    refused(f"{renew} --without bell -o s", "cannot bring a card")
-    refused(f"{renew} --without corp --without acme -o s", "cannot bring a card")
+    refused(f"{renew} --without bell -o s", "is being removed")
+    refused(f"{renew} --without corp --without acme -o s", "is being removed")
     done(f"{renew} --without corp -o successor")
     for name in ("acme", "bell"):
         done(f"org sign successor --dir {name} -o {name}.s")
@@ -192,7 +194,7 @@ def test_a_holder_is_left_out_by_the_roots_successor(three_orgs: Path) -> None:
     assert (len(root.freshness_issuers), len(root.next_digests)) == (2, 2)
     done("org admit next.root --home acme-1")
     done("org propose --renew bell --federation next.root -o renewal")
-    refused("org sign renewal --dir corp -o corp.r", "no key of this keyring is asked")
+    refused("org sign renewal --dir corp -o corp.r", "has no key that can sign")
     shown = json.loads(done("found show next.root --json").stdout)
     assert shown["holders"] == ["acme", "bell"]
 
@@ -200,7 +202,7 @@ def test_a_holder_is_left_out_by_the_roots_successor(three_orgs: Path) -> None:
 def test_a_proposal_that_rests_on_a_federation_wants_its_file(three_orgs: Path) -> None:
     done("org propose --renew bell --federation federation.root -o renewal")
     done("org sign renewal --dir acme -o a.r")
-    refused("org combine renewal a.r -o f", "rests on a federation", code=2)
+    refused("org combine renewal a.r -o f", "an existing federation", code=2)
 
 
 def test_a_revocation_hides_among_no_other_records(three_orgs: Path) -> None:
@@ -216,4 +218,4 @@ def test_a_revocation_hides_among_no_other_records(three_orgs: Path) -> None:
         evidence=evidence.envelopes,
     )
     Path("hidden").write_bytes(armour(PROPOSAL, hidden.to_body()))
-    refused("org sign hidden --dir acme -o hidden.sig", "hidden among other records")
+    refused("org sign hidden --dir acme -o hidden.sig", "mixes a revocation")

@@ -68,7 +68,7 @@ def test_files_are_for_their_owner_only(ring: FileKeyring, directory: Path) -> N
 def test_wrong_passphrase_is_told_from_damage(ring: FileKeyring, directory: Path) -> None:
     with pytest.raises(WrongPassphrase) as caught:
         reopened(directory, "wrong")
-    assert "whole" in caught.value.hint
+    assert "intact" in caught.value.hint
 
 
 def test_a_lost_mark_is_made_anew_from_the_keys(ring: FileKeyring, directory: Path) -> None:
@@ -133,7 +133,7 @@ def test_renamed_key_file_does_not_answer_to_its_new_name(
     ring: FileKeyring, directory: Path
 ) -> None:
     (directory / "node.key").rename(directory / "agent.key")
-    with pytest.raises(CorruptKeyFile, match="another name"):
+    with pytest.raises(CorruptKeyFile, match="different name"):
         ring.signer("agent")
 
 
@@ -230,7 +230,7 @@ def test_a_key_that_was_rotated_elsewhere_is_brought_as_the_error_says(
     with pytest.raises(KeyExists) as caught:
         ring.recover(tmp_path / "newer", b"words")
     key = directory / "node.key"
-    assert f"move {key} away" in caught.value.hint
+    assert f"move {key} elsewhere" in caught.value.hint
     key.rename(tmp_path / "node.old")
     assert ring.recover(tmp_path / "newer", b"words") == ("node",)
     assert ring.signer("node").public == Ed25519Key(NEXT).public
@@ -280,8 +280,8 @@ def test_passphrase_that_cannot_be_is_refused() -> None:
         from_descriptor(descriptor_with(b"\n"))
     with pytest.raises(ConfigError, match="exceeds"):
         from_descriptor(descriptor_with(b"x" * 1_025))
-    with pytest.raises(ConfigError, match="gives no passphrase"):
+    with pytest.raises(ConfigError, match="cannot read a passphrase"):
         from_descriptor(9_999)
-    with pytest.raises(ConfigError, match="not a descriptor") as caught:
+    with pytest.raises(ConfigError, match="not a file descriptor") as caught:
         from_environment({"HIVE_PASSPHRASE_FD": "my secret"})
     assert "never" in caught.value.hint

@@ -286,8 +286,8 @@ def test_an_empty_bundle_proves_nothing() -> None:
         (lambda whole: whole[:-1], "truncated or damaged"),
         (lambda whole: whole + b"x", "truncated or damaged"),
         (lambda whole: whole[:20], "truncated or damaged"),
-        (lambda whole: b"", "not a hive bundle"),
-        (lambda whole: b"PK" + whole, "not a hive bundle"),
+        (lambda whole: b"", "not a version 1 hive bundle"),
+        (lambda whole: b"PK" + whole, "not a version 1 hive bundle"),
     ],
 )
 def test_damage_is_named(damage, message: str) -> None:  # type: ignore[no-untyped-def]
@@ -322,6 +322,6 @@ def test_what_no_reader_would_take_is_not_written() -> None:
     long = [n.to_bytes(4) * (ENVELOPE_BYTES_MAX // 4) for n in range(1, 1_000)]
     many = [n.to_bytes(4) for n in range(RECORD_COUNT_MAX + 1)]
     for records in (long[: FILE_BYTES_MAX // len(long[0]) + 1], many):
-        with pytest.raises(DeltaTooLarge, match="do not fit into one bundle") as refused:
+        with pytest.raises(DeltaTooLarge, match="do not fit in one bundle") as refused:
             write_bundle(records, ())
         assert "ids" in refused.value.hint

@@ -142,14 +142,14 @@ def test_uneven_columns_are_malformed(column: str) -> None:
     said = parts(run_of(3))
     columns = run_of(3).columns
     said[8] = columns._replace(**{column: getattr(columns, column)[:2]})
-    with pytest.raises(MalformedFrame, match="do not fit"):
+    with pytest.raises(MalformedFrame, match="inconsistent"):
         decode_run_typed(encode(tuple(said)))  # type: ignore[arg-type]
 
 
 def test_parents_are_said_only_where_there_are_any() -> None:
     said = parts(run_of(3))
     said[8] = run_of(3).columns._replace(parents=((), (), ()))
-    with pytest.raises(MalformedFrame, match="do not fit"):
+    with pytest.raises(MalformedFrame, match="inconsistent"):
         decode_run_typed(encode(tuple(said)))  # type: ignore[arg-type]
 
 
@@ -157,7 +157,7 @@ def test_parents_are_said_only_where_there_are_any() -> None:
 def test_signatures_are_one_or_one_each(count: int) -> None:
     said = parts(run_of(3))
     said[4] = (bytes(64),) * count
-    with pytest.raises(MalformedFrame, match="do not fit"):
+    with pytest.raises(MalformedFrame, match="inconsistent"):
         decode_run_typed(encode(tuple(said)))  # type: ignore[arg-type]
 
 
@@ -172,7 +172,7 @@ def test_one_delta_is_no_joined_run() -> None:
     run, columns = run_of(2), run_of(2).columns
     said = parts(run)
     said[8] = type(columns)(*(column[:1] for column in columns))
-    with pytest.raises(MalformedFrame, match="do not fit"):
+    with pytest.raises(MalformedFrame, match="inconsistent"):
         decode_run_typed(encode(tuple(said)))  # type: ignore[arg-type]
 
 

@@ -51,7 +51,7 @@ def test_a_node_that_heard_no_statement_says_so(tmp_path: Path) -> None:
 
     async def main() -> None:
         async with living(realm.member("acme"), is_online=False) as one:
-            with pytest.raises(Refused, match="no statement was heard"):
+            with pytest.raises(Refused, match="fewer issuers have sent statements"):
                 await one.call("remember", text="x", agent="me", namespace="commons/notes")
 
     run(main)

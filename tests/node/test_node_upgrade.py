@@ -143,10 +143,10 @@ def test_who_lies_below_the_floor_is_refused_and_both_sides_say_so(start: Start)
         eventually(lambda: logged(beyond, "versions_apart"), "the caller hears why")
         eventually(lambda: logged(first, "versions_apart"), "the called one says so too")
         (line, *_) = logged(beyond, "versions_apart")
-        said = f"this node version {BEYOND.newest}"
+        said = f"this node supports version {BEYOND.newest}"
         assert line["reason"] == "our call"
         assert line["detail"].endswith(
-            f"speaks protocol versions {NEW.floor} to {NEW.newest}, {said}"
+            f"supports protocol versions {NEW.floor} to {NEW.newest}, {said}"
         )
         assert "upgrade the older" in line["hint"]
         findings = {f["code"]: f for f in refused.call("doctor")["findings"]}

@@ -315,7 +315,7 @@ def test_broken_graph_is_made_again_from_its_columns(tmp_path: Path, damage: str
     index.snapshot(tmp_path, "s")
     hurt(next(path for path in tmp_path.iterdir() if path.suffix == ".graph"), damage)
     loaded, notices = load(tmp_path, GRAPHED)
-    assert "made again" in notices[0]
+    assert "graph rebuilt" in notices[0]
     query = vectors(1, seed=10)[0]
     assert loaded.nearest(query, ["a"], 5) == index.nearest(query, ["a"], 5)
     loaded.snapshot(tmp_path, "s")

@@ -43,15 +43,15 @@ def test_wrong_input_is_refused_with_a_hint(tiny: Path, tmp_path: Path) -> None:
     binary = tmp_path / "binary.json"
     binary.write_bytes(bytes(range(256)))
     refused = (
-        (("run", "no-such"), "no scenario called no-such"),
-        (("run", tiny, "--set", "speed=1"), "no setting is called speed"),
-        (("run", tiny, "--set", "loss=1,2"), "is no KEY=VALUE"),
+        (("run", "no-such"), "unknown scenario no-such"),
+        (("run", tiny, "--set", "speed=1"), "unknown setting speed"),
+        (("run", tiny, "--set", "loss=1,2"), "is not in the form KEY=VALUE"),
         (("sweep", tiny, "--seeds", "9"), "a range A:B"),
         (("measure", "engine", "--seeds", f"1:{2 + (1 << 64)}"), "of 64 bits"),
         (("fleet", "--seed", 1 << 64), "is not in the range 0<=x<="),
-        (("replay", case), "line 2: the case is of version 0"),
-        (("shrink", case), "line 2: the case is of version 0"),
-        (("replay", binary), "line 1: no case, but other bytes"),
+        (("replay", case), "line 2: the case has version 0"),
+        (("shrink", case), "line 2: the case has version 0"),
+        (("replay", binary), "line 1: not a case file"),
     )
     for arguments, said in refused:
         done = simulate(*arguments)
@@ -71,7 +71,7 @@ def test_a_sweep_sums_up_goes_on_and_runs_some_seeds_twice(tiny: Path, tmp_path:
     running = Sweep(tasks_of(str(tiny), SweepConfig(first=0, end=3)), rows)
     assert len(running.waiting) == 2
     rows.write_text("nothing\n" + lines[0] + "\n")
-    with pytest.raises(ConfigError, match="line 1: no row"):
+    with pytest.raises(ConfigError, match="line 1: not a sweep row"):
         Sweep([], rows)
 
 
@@ -84,7 +84,7 @@ def test_a_sweep_that_never_saw_what_its_scenario_is_for_fails_and_names_it(tmp_
     path.write_text('exercises = ["P1", "P5"]\n' + TINY)
     one = simulate("run", path)
     assert one.exit_code == 1
-    assert "P5: never seen, which this scenario means to" in one.stdout
+    assert "P5: required by this scenario but never seen" in one.stdout
     path.write_text('occurs = ["crash", "restarted"]\n' + TINY)
     assert simulate("sweep", path, "--seeds", "0:1", "--workers", 1).exit_code == 0
 

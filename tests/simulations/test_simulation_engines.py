@@ -103,11 +103,11 @@ def test_a_scheduler_that_is_not_there_or_would_try_again_is_refused() -> None:
     done = subprocess.run(
         [sys.executable, "-c", script], cwd=ROOT, capture_output=True, text=True, check=False
     )
-    assert "tries a task of a dead worker again, 3 times" in done.stderr
+    assert "retries a dead worker's task 3 times" in done.stderr
 
 
 def test_a_scheduler_belongs_to_dask_alone() -> None:
-    with pytest.raises(ConfigError, match="only the engine dask"):
+    with pytest.raises(ConfigError, match="requires the dask engine"):
         engine_of("pool", 1, "tcp://host:8786")
 
 

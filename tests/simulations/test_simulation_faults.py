@@ -87,7 +87,7 @@ def test_an_answer_from_a_flipped_body_would_be_found(monkeypatch: pytest.Monkey
     monkeypatch.setattr("hive.protocol.recall.commitment_of", _Anything)
     outcome = after(*flips(20 * SECOND_US))
     assert {each.promise for each in outcome.violations} == {"P1"}
-    assert "which its disk changed" in outcome.violations[0].text
+    assert "corrupted on its disk" in outcome.violations[0].text
 
 
 def test_what_a_disk_changed_keeps_no_log_back() -> None:

@@ -53,7 +53,7 @@ def test_what_was_written_just_before_the_end_is_not_missed() -> None:
     report = run_fleet(replace(TALKING, author_every=3), seed=1, seconds=25)
     assert report.missed_count > 0
     assert report.is_good
-    assert "deliveries were under way at the end" in report.text()
+    assert "deliveries were in flight at the end" in report.text()
     assert not replace(report, seconds=40, written_count=report.author_count).is_good
 
 
@@ -117,12 +117,12 @@ def test_another_build_does_not_go_on_from_a_checkpoint(
     manner = Manner(portion_peers=16, checkpoint=tmp_path / "fleet.jsonl")
     run_fleet(SMALL, 2, 1, manner)
     monkeypatch.setattr(runner, "build", lambda: "another")
-    with pytest.raises(ConfigError, match="no checkpoint of this run"):
+    with pytest.raises(ConfigError, match="not a checkpoint of this run"):
         run_fleet(SMALL, 2, 1, manner)
 
 
 def test_a_fleet_whose_cells_talk_has_no_checkpoint(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="no checkpoint"):
+    with pytest.raises(ConfigError, match="checkpoints are not supported"):
         Manner(checkpoint=tmp_path / "fleet.jsonl")
 
 
@@ -156,7 +156,7 @@ def test_a_checkpoint_of_another_run_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "fleet.jsonl"
     Checkpoint(path, {"seed": 1}).keep({"portion": 0})
     assert Checkpoint(path, {"seed": 1}).rows == [{"portion": 0}]
-    with pytest.raises(ConfigError, match="no checkpoint of this run"):
+    with pytest.raises(ConfigError, match="not a checkpoint of this run"):
         Checkpoint(path, {"seed": 2})
     path.write_bytes(b'{"se')
     assert Checkpoint(path, {"seed": 1}).rows == [], "a kill cut off the first line"

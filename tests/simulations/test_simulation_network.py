@@ -167,7 +167,7 @@ def test_a_measured_matrix_gives_one_way_latencies_between_drawn_sites() -> None
     text = "0 10.5 80\n10.1 0 x\n"
     with pytest.raises(ConfigError):
         matrix_of_round_trips(text, 2, b"s")
-    with pytest.raises(ConfigError, match="no round trip"):
+    with pytest.raises(ConfigError, match="not a round-trip time"):
         matrix_of_round_trips("0 x\n1 0", 2, b"s")
     with pytest.raises(ConfigError, match="2 sites for 3"):
         matrix_of_round_trips("0 1\n1 0", 3, b"s")

@@ -108,7 +108,7 @@ def test_a_revocation_that_all_have_lost_again_breaks_p4() -> None:
     for node in trial.world.nodes:
         batches = node.disk.history
         node.disk.put([tuple(w for w in b if not isinstance(w, PutRecord)) for b in batches])
-    assert "has not heard of every revocation" in trial.promises.unconverged()
+    assert "is missing a revocation" in trial.promises.unconverged()
 
 
 def test_an_answer_before_the_disk_breaks_p8_though_no_power_is_lost() -> None:
@@ -156,5 +156,5 @@ def test_what_the_machine_of_datagrams_remembers_counts_too() -> None:
     changed.datagrams.machine._renewals.extend([changed.id] * 5_000)
     trial.promises.conclude()
     assert [(each.promise, each.text) for each in trial.promises.violations] == [
-        ("P13", "remembers 5000 entries in _renewals")
+        ("P13", "holds 5000 entries in _renewals")
     ]

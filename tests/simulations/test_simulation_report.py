@@ -176,9 +176,9 @@ def test_a_wrong_row_is_refused_by_its_line_and_a_torn_last_one_was_not_done(
     file.write_text(file.read_text() + '{"experiment": "eng')
     assert len(read(folder).rows) == 2
     file.write_text("[]\n" + file.read_text())
-    with pytest.raises(ConfigError, match=r"rows.jsonl, line 1: no row"):
+    with pytest.raises(ConfigError, match=r"rows.jsonl, line 1: not a result row"):
         read(folder)
-    with pytest.raises(ConfigError, match="holds no rows"):
+    with pytest.raises(ConfigError, match="contains no rows"):
         read(tmp_path / "none")
 
 
@@ -241,8 +241,8 @@ def test_promises_are_checked_never_exercised_or_not_built_and_findings_are_repl
         {"scenario": "correctness", "settings": {"loss": "0"}, "seed": 7, "turn": 0, "died": -9},
     )
     text = report_of(read(folder)).markdown
-    assert "| P1 | nothing unproven is stored | checked 12 times | 0 |" in text
-    assert "| P10 | the past is fixed | not built yet | 0 |" in text
+    assert "| P1 | only verified data is stored | checked 12 times | 0 |" in text
+    assert "| P10 | history is immutable | not built yet | 0 |" in text
     assert "| P5 | forks are proven everywhere | never exercised | 0 |" in text
     assert "| P14 | same seed, same history | checked 1 times | 0 |" in text
     assert "`hive simulate run correctness --seed 2`" in text
@@ -312,12 +312,12 @@ def test_fleets_and_kernels_write_rows_that_the_plot_of_scaling_shows(tmp_path: 
     ]
     section = scaling(found)
     assert [line[0] for line in section.tables[0].rows] == [
-        "whole peers, real code",
-        "membership, compiled twin",
+        "full peers, real code",
+        "membership, compiled kernel",
     ]
     memory = section.plots[2]
-    assert "whole peers, real code" in memory
-    assert "membership, compiled twin" in memory
+    assert "full peers, real code" in memory
+    assert "membership, compiled kernel" in memory
 
 
 def test_runs_of_other_histories_are_rows_of_their_own(tmp_path: Path) -> None:
@@ -399,9 +399,9 @@ def test_measure_writes_rows_goes_on_and_the_report_shows_them(tmp_path: Path) -
 
 def test_unknown_experiments_and_settings_are_refused_with_a_hint(tmp_path: Path) -> None:
     for arguments, said in (
-        (("no-such",), "no experiment is called no-such"),
+        (("no-such",), "unknown experiment no-such"),
         (("engine", "--set", "speed=1"), "engine has no setting speed"),
-        (("engine", "--set", "entities=many"), "entities is a number"),
+        (("engine", "--set", "entities=many"), "entities must be a number"),
         (("engine", "--set", "entities=-4"), "entities must be at least 1"),
         (("detection", "--set", "members=0"), "members must be at least 2"),
         (("detection", "--set", "loss=5"), "loss must be at least 0 and below 1"),

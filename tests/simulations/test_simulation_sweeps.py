@@ -55,7 +55,7 @@ def test_a_file_that_holds_other_things_than_rows_is_refused_and_left_alone(tiny
         for command in (("sweep", tiny, "--seeds", "0:1"), ("fleet", "--peers", 2)):
             done = simulate(*command, "--rows", path)
             assert (done.exit_code, path.read_bytes()) == (2, before), done.output
-            assert "line 1: no row" in done.stderr
+            assert "line 1: not a sweep row" in done.stderr
 
 
 def test_a_sweep_makes_the_folder_of_its_rows(tiny: Path) -> None:
@@ -144,7 +144,7 @@ def test_what_a_sweep_found_is_told_also_where_it_cannot_be_shrunk(
     def interrupted(*_: Any, **__: Any) -> None:
         raise KeyboardInterrupt
 
-    for why in ("two histories (P14)", "interrupted"):
+    for why in ("not deterministic (P14)", "interrupted"):
         done = simulate(*arguments)
         assert (done.exit_code, len(json.loads(done.stdout)["findings"])) == (1, 1)
         assert "seed 2 was not shrunk: " in done.stderr
@@ -166,7 +166,7 @@ def test_findings_are_told_in_the_order_of_seeds_whoever_was_first(
     arguments = ("sweep", tiny, "--seeds", "0:12", "--twice-every", 0)
     told = json.loads(simulate(*arguments, "--json").stdout)
     assert [row["seed"] for row in told["findings"]] == list(range(12))
-    assert "and 2 more, which --json lists" in simulate(*arguments).stdout
+    assert "and 2 more (use --json to list them)" in simulate(*arguments).stdout
 
 
 class Here:

@@ -109,7 +109,7 @@ def test_the_command_says_both_histories_and_its_row_is_one_of_the_report(tmp_pa
     assert "(goal 0.1)" in done.stdout
     assert ": equal" in done.stdout
     made = report_of(read(tmp_path))
-    assert "The kernel of dissemination" not in [section.title for section in made.empty]
+    assert "Dissemination kernel" not in [section.title for section in made.empty]
     assert "| equal |" in made.markdown
 
 
@@ -173,28 +173,28 @@ def half(config: OverlayConfig = QUIET) -> tables.Tables:
 def test_a_full_queue_ends_the_run_of_trees() -> None:
     c = half()
     full = c._replace(heap=c.heap[: c.g[tables.G_HEAP]].copy())
-    with pytest.raises(Overflow, match="events that wait"):
+    with pytest.raises(Overflow, match="event queue"):
         run_trees(full, SECOND_US)
 
 
 def test_frames_that_were_written_over_end_the_run_of_trees() -> None:
     c = half()
     c.g[tables.G_ARENA] += 2 * len(c.arena)
-    with pytest.raises(Overflow, match="on their way"):
+    with pytest.raises(Overflow, match="in-flight"):
         run_trees(c, SECOND_US)
 
 
 def test_a_delta_from_too_far_ends_the_run_of_trees() -> None:
     c = half()
     c.arena[:, 1] = tables.HOPS_MAX + 1
-    with pytest.raises(Overflow, match="farther"):
+    with pytest.raises(Overflow, match="hop count"):
         run_trees(c, SECOND_US)
 
 
 def test_a_delta_that_comes_both_ways_at_once_ends_the_run_of_trees() -> None:
     c = half()
     c.runs[:, 0, tables.WAYS] = c.held[:, 0, tables.IS_ASIDE] = 1
-    with pytest.raises(Overflow, match="along it at once"):
+    with pytest.raises(Overflow, match="at the same time"):
         run_trees(c, SECOND_US)
 
 
@@ -207,7 +207,7 @@ def test_more_links_than_slots_end_the_run_of_trees() -> None:
 def test_more_events_than_numbers_end_the_run_of_trees() -> None:
     c = half()
     c.m[:, tables.POSTED] = 1 << POSTED_BITS
-    with pytest.raises(Overflow, match="numbers"):
+    with pytest.raises(Overflow, match="counter overflowed"):
         run_trees(c, SECOND_US)
 
 
@@ -215,7 +215,7 @@ def test_a_neighbour_that_would_lose_its_place_ends_both_runs() -> None:
     impatient = replace(SMALL, loss_ppm=300_000, tree=replace(RASH, failure_max=1))
     with pytest.raises(StateError):
         real(impatient)
-    with pytest.raises(Overflow, match="lose its place"):
+    with pytest.raises(Overflow, match="evicting a neighbour"):
         TreesTwin(impatient, b"twin").run()
 
 

@@ -202,7 +202,7 @@ def test_a_message_that_was_written_over_ends_the_run() -> None:
     tables = Twin(STORM, b"twin").settle(0)
     run_cell(tables.record, 5 * SECOND_US)
     tables.arena[:] = 0
-    with pytest.raises(Overflow, match="on their way"):
+    with pytest.raises(Overflow, match="in-flight"):
         run_cell(tables.record, 60 * SECOND_US)
 
 

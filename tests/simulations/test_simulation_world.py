@@ -127,30 +127,42 @@ def test_the_scenarios_that_come_with_hive_load_and_travel() -> None:
         ("[wurld]\n", "line 1: unknown key wurld"),
         ("[faults]\ncrash = -0.1\n", "line 2: crash must be between 0 and 1"),
         ("[world]\nloss = -0.5\n", "line 2: loss must be"),
-        ("[users]\nrecalls = 1\nwrites = -1\n", "line 3: writes cannot be below 0"),
-        ("[users]\nwrite_count = -1\n", "line 2: writes cannot be below 0"),
+        ("[users]\nrecalls = 1\nwrites = -1\n", "line 3: writes must not be negative"),
+        ("[users]\nwrite_count = -1\n", "line 2: writes must not be negative"),
         ("[users]\nbatch_count_max = 0\n", "line 2: batch_count_max must be at least 1"),
         ("[phases]\nwarm_s = 4\ninject_s = 0\n", "line 3: inject_s must be at least 1"),
-        ("[liars]\ncount = -1\n", "line 2: count cannot be below 0"),
-        ('[world]\norgs = ["acme", "acme"]\n', "line 2: orgs: two have one name"),
+        ("[liars]\ncount = -1\n", "line 2: count must not be negative"),
+        ('[world]\norgs = ["acme", "acme"]\n', "line 2: orgs: duplicate name"),
         ("world = { nodes = 5, speed = 3 }\n", "line 1: unknown key speed"),
         ("about = ''\nworld.speed = 3\n", "line 2: unknown key speed"),
         ("about = ''\nworld = 3\n", "line 2: world must be a table"),
-        ("about = 3\n", "line 1: about must be a text"),
+        ("about = 3\n", "line 1: about must be a string"),
         ("[faults]\ncrash = true\n", "line 2: crash must be between 0 and 1"),
         ("[faults]\nloss = nan\n", "line 2: loss must be between 0 and 1"),
         ('exercises = "P1"\n', "line 1: exercises must be a list"),
         ("exercises = [[1]]\n", "line 1: exercises names"),
         ("residency = 3\n", "line 1: residency must be a table"),
-        ("[residency]\n'commons/b' = [[1]]\n", "line 2: commons/b must be bound"),
-        ('[world]\nnodes = "many"\n', "line 2: nodes must be a whole number"),
-        ("[world]\nnodes = 3\n[liars]\ncount = 3\n", "line 4: count: more liars than peers"),
-        ('[liars]\ncount = 1\nkinds = ["rude"]\n', "line 3: kinds names rude, which is no lie"),
+        ("[residency]\n'commons/b' = [[1]]\n", "line 2: commons/b must be restricted"),
+        ('[world]\nnodes = "many"\n', "line 2: nodes must be an integer"),
+        (
+            "[world]\nnodes = 3\n[liars]\ncount = 3\n",
+            "line 4: count: more Byzantine nodes than eligible peers",
+        ),
+        (
+            '[liars]\ncount = 1\nkinds = ["rude"]\n',
+            "line 3: kinds: unknown Byzantine behaviour rude",
+        ),
         ('[world]\nmatrix = "gone.tsv"\n', "line 2: no matrix file gone.tsv"),
         ("[world\n", "Expected"),
-        ('[residency]\nx = 1\n"commons/b" = ["mars"]\n', "line 2: x must be bound to some of"),
-        ('[residency]\n"commons/b" = ["mars"]\n', "line 2: commons/b must be bound to some of"),
-        ('[residency]\n"Commons//b" = ["eu"]\n', "line 2: Commons//b is no namespace"),
+        (
+            '[residency]\nx = 1\n"commons/b" = ["mars"]\n',
+            "line 2: x must be restricted to one or more of",
+        ),
+        (
+            '[residency]\n"commons/b" = ["mars"]\n',
+            "line 2: commons/b must be restricted to one or more of",
+        ),
+        ('[residency]\n"Commons//b" = ["eu"]\n', "line 2: Commons//b is not a valid namespace"),
         ('exercises = ["P99"]\n', "line 1: exercises names P99"),
         ('about = ""\noccurs = ["bad luck"]\n', "line 2: occurs names bad luck"),
     ],
@@ -163,7 +175,7 @@ def test_a_wrong_scenario_is_refused_with_its_line(text: str, said: str, tmp_pat
 def test_a_matrix_that_is_none_is_refused_with_the_line_that_names_it(tmp_path: Path) -> None:
     (tmp_path / "round.tsv").write_text("0 1\n1 zero\n", encoding="utf-8")
     with pytest.raises(
-        ConfigError, match=r"line 2: round\.tsv: no round trip in milliseconds: zero"
+        ConfigError, match=r"line 2: round\.tsv: not a round-trip time in milliseconds: zero"
     ):
         parse('[world]\nmatrix = "round.tsv"\n', "wrong", tmp_path)
     (tmp_path / "round.tsv").write_text("0 1\n1 0\n", encoding="utf-8")
@@ -173,11 +185,11 @@ def test_a_matrix_that_is_none_is_refused_with_the_line_that_names_it(tmp_path: 
 
 def test_a_case_of_another_version_is_refused_with_its_line() -> None:
     text = small(1).to_json().replace('"version": 1', '"version": 9')
-    with pytest.raises(ConfigError, match="line 2: the case is of version 9"):
+    with pytest.raises(ConfigError, match="line 2: the case has version 9"):
         parse_case(text)
-    with pytest.raises(ConfigError, match="no case"):
+    with pytest.raises(ConfigError, match="not a valid case"):
         parse_case("{")
-    with pytest.raises(ConfigError, match="lacks or garbles"):
+    with pytest.raises(ConfigError, match="missing or invalid field"):
         parse_case('{"version": 1}')
 
 
@@ -186,8 +198,8 @@ def test_a_case_of_another_version_is_refused_with_its_line() -> None:
     [
         ('"nodes": 4', '"knots": 4', "small, line {}: unknown key knots"),
         ('"nodes": 4', '"nodes": 1', "small, line {}: nodes must be between"),
-        ('"kind": "Remember"', '"kind": "Dream"', "line {}: deeds: no deed is called Dream"),
-        ('"kind": "Crash"', '"kind": "Comet"', "line {}: faults: no fault is called Comet"),
+        ('"kind": "Remember"', '"kind": "Dream"', "line {}: deeds: unknown action Dream"),
+        ('"kind": "Crash"', '"kind": "Comet"', "line {}: faults: unknown fault Comet"),
     ],
 )
 def test_a_damaged_case_is_refused_with_its_line(old: str, new: str, said: str) -> None:
@@ -205,34 +217,38 @@ def test_a_damaged_case_is_refused_with_its_line(old: str, new: str, said: str) 
 @pytest.mark.parametrize(
     ("section", "changed", "said"),
     [
-        ("faults", {"node": 9}, "there are 4 nodes, counted from 0"),
+        ("faults", {"node": 9}, "4 nodes, numbered from 0"),
         ("faults", {"node": "x"}, "node of Crash cannot be 'x'"),
         ("faults", {"survivors": "x"}, "survivors of Crash cannot be 'x'"),
-        ("faults", {"survivors": -1}, "survivors of Crash cannot be below 0"),
+        ("faults", {"survivors": -1}, "survivors of Crash must not be negative"),
         ("faults", {"survivors": True}, "survivors of Crash cannot be True"),
         ("faults", {"mood": 1}, "Crash has no mood"),
         ("faults", {}, "Crash lacks something"),
-        ("faults", {"node": 1, "at_us": 10**15}, "all that goes wrong or is done has"),
-        ("faults", {"node": 1, "for_us": 10**15}, "all that goes wrong or is done has"),
-        ("faults", {"kind": "ClockFault", "node": 1, "drift_ppm": -(10**6)}, "no clock drifts"),
-        ("faults", {"kind": "OtherBuild", "node": 1, "floor": 3, "newest": 2}, "from floor to"),
+        ("faults", {"node": 1, "at_us": 10**15}, "faults and actions must occur within"),
+        ("faults", {"node": 1, "for_us": 10**15}, "faults and actions must occur within"),
+        (
+            "faults",
+            {"kind": "ClockFault", "node": 1, "drift_ppm": -(10**6)},
+            "clock drift must not",
+        ),
+        ("faults", {"kind": "OtherBuild", "node": 1, "floor": 3, "newest": 2}, "floor <= newest"),
         ("faults", {"kind": "Weather", "disturbance": {"kind": "Loss"}}, "Loss lacks something"),
         ("faults", {"kind": "Weather", "disturbance": 3}, "disturbance of Weather cannot be 3"),
         (
             "faults",
             {"kind": "Weather", "disturbance": {"kind": "Cut", "sources": [4]}},
-            "there are 4 nodes",
+            "4 nodes, numbered",
         ),
         (
             "faults",
             {"kind": "Weather", "disturbance": {"kind": "Throttle", "bytes_per_second": 0}},
             "bytes_per_second must be at least 1",
         ),
-        ("deeds", {"kind": "RecallText", "node": 4, "number": 1}, "there are 4 nodes"),
+        ("deeds", {"kind": "RecallText", "node": 4, "number": 1}, "4 nodes, numbered"),
         ("deeds", {"kind": "RecallText", "node": 1, "number": "x"}, "number of RecallText cannot"),
-        ("seed", -1, "-1 is no seed"),
-        ("seed", 1 << 64, "is no seed"),
-        ("matrix", "0 x", "no round trip in milliseconds"),
+        ("seed", -1, "-1 is not a valid seed"),
+        ("seed", 1 << 64, "is not a valid seed"),
+        ("matrix", "0 x", "not a round-trip time in milliseconds"),
     ],
 )
 def test_a_case_that_cannot_be_run_is_refused_with_its_line(
@@ -271,11 +287,11 @@ def test_settings_replace_single_values_and_unknown_ones_are_refused() -> None:
 def test_names_that_make_no_world_are_refused() -> None:
     """An agent of "A B" may write nowhere: half of the promises would hold for want of writes."""
     for wrong in ('["A B"]', '["commons"]', '["acme/lab"]'):
-        with pytest.raises(ConfigError, match="names no organisation"):
+        with pytest.raises(ConfigError, match="not a valid organisation name"):
             with_settings(load("laptop"), {"orgs": wrong})
-    with pytest.raises(ConfigError, match="orgs must be a list of texts"):
+    with pytest.raises(ConfigError, match="orgs must be a list of strings"):
         with_settings(load("laptop"), {"orgs": "[7]"})
-    with pytest.raises(ConfigError, match="regions: two have one name"):
+    with pytest.raises(ConfigError, match="regions: duplicate name"):
         with_settings(load("two-orgs"), {"regions": '["eu", "eu"]'})
 
 

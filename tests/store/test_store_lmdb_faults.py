@@ -245,7 +245,7 @@ def test_a_store_whose_data_is_gone_is_not_taken_for_a_new_one(
     (tmp_path / "data.mdb").unlink()
     if is_empty:
         (tmp_path / "data.mdb").touch()
-    assert "gone or empty" in str(refusal_of(tmp_path))
+    assert "missing or empty" in str(refusal_of(tmp_path))
 
 
 def test_a_file_that_is_not_lmdbs_is_refused(tmp_path: Path) -> None:

@@ -124,7 +124,7 @@ def test_a_stream_cut_inside_a_frame_is_malformed(make: Make) -> None:
 
 def test_another_node_than_expected_is_refused(make: Make) -> None:
     async def scene(pair: Pair, address: tuple[str, int]) -> None:
-        with pytest.raises(TransportError, match="another node"):
+        with pytest.raises(TransportError, match="not the expected node"):
             await pair.client.dial(address, Inception(bytes(32)))
 
     run(make, scene)

@@ -50,7 +50,7 @@ def test_next_root_needs_old_and_committed_keys() -> None:
     old = [sign_proposal(proposal, signer) for signer in root_signers()]
     new = [sign_proposal(proposal, signer) for signer in next_root_signers()]
     for partials in (old, new, old + new[:1]):
-        with pytest.raises(StateError, match="needed signatures") as caught:
+        with pytest.raises(StateError, match="required signatures") as caught:
             combine(proposal, partials, state.signed)
         assert "still to sign" in caught.value.hint
     admitted(state, combine(proposal, old + new, state.signed))
@@ -81,25 +81,25 @@ def test_combining_names_the_bad_signature_and_why() -> None:
     for partials, said in (
         ([good], "1 of 2"),
         ([good, good], "1 of 2"),
-        ([good, other], "signature file 2 signs another proposal"),
-        ([good, stranger], "signature file 2 is by key"),
+        ([good, other], "signature file 2 is for a different proposal"),
+        ([good, stranger], "signature file 2 was signed by key"),
     ):
         with pytest.raises(StateError, match=said) as caught:
             combine(proposal, partials)
         assert caught.value.hint
-    with pytest.raises(MalformedFrame, match="signature file 2: it is cut off"):
+    with pytest.raises(MalformedFrame, match="signature file 2: the file is truncated"):
         combine(proposal, [good, good[:100]])
 
 
 def test_combining_beside_an_unknown_root_says_so() -> None:
     proposal = propose(make_test_org(FED.root))
-    with pytest.raises(StateError, match="not known here"):
+    with pytest.raises(StateError, match="unknown record"):
         combine(proposal, [])
 
 
 def test_only_roots_and_orgs_are_proposed() -> None:
     sneaky = armour("HIVE PROPOSAL", Proposal(body=FED.agent.body).to_body())
-    with pytest.raises(MalformedFrame, match="agent is not signed in a ceremony"):
+    with pytest.raises(MalformedFrame, match="agent record cannot be signed in a ceremony"):
         sign_proposal(sneaky, key("root-acme"))
 
 
@@ -116,14 +116,14 @@ def test_truncation_is_told_from_corruption(cut: int) -> None:
     text = armour("HIVE TEST", bytes(200))
     if cut >= len(text.rstrip()):
         return
-    with pytest.raises(MalformedFrame, match=r"cut off|no line says|empty") as caught:
+    with pytest.raises(MalformedFrame, match=r"truncated|is missing|no content") as caught:
         unarmour("HIVE TEST", text[:cut])
     assert caught.value.hint
 
 
 def test_lost_line_and_changed_letter_are_told_apart() -> None:
     lines = armour("HIVE TEST", bytes(200)).splitlines()
-    with pytest.raises(MalformedFrame, match="cut off"):
+    with pytest.raises(MalformedFrame, match="truncated"):
         unarmour("HIVE TEST", b"\n".join(lines[:3] + lines[4:]))
     with pytest.raises(MalformedFrame, match="altered"):
         unarmour("HIVE TEST", b"\n".join(lines).replace(b"AAAA", b"AAAB", 1))

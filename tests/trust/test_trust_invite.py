@@ -77,7 +77,7 @@ def sealed(name: str = "second", nonce: bytes = b"n" * 24) -> bytes:
 def test_invite_survives_a_file_and_ends_after_its_day() -> None:
     text = write_invite(invite())
     assert read_invite(text, NOW_MS) == invite()
-    with pytest.raises(StateError, match="ended"):
+    with pytest.raises(StateError, match="expired"):
         read_invite(text, NOW_MS + DAY_MS + 120_000)
 
 

@@ -58,8 +58,9 @@ def _require_capability(plain: Mapping[str, Any]) -> None:
         is_list = isinstance(value, list | tuple) and all(isinstance(v, str) for v in value)
         if not (is_list if name in lists else name == "prefix" and isinstance(value, str)):
             raise ConfigError(
-                f"{name!r} does not fit a capability",
-                hint="prefix (a text), actions, regions and assertions (lists of texts)",
+                f"invalid capability field {name!r}",
+                hint="expected prefix (a string) and actions, regions and assertions (lists of "
+                "strings)",
             )
     if prefix := plain.get("prefix", ""):
         require_namespace(prefix)  # what covers nothing would hold the agent's name for ever
@@ -122,16 +123,17 @@ async def issue_agent(
     that its first rotation will reveal.
     """
     if not 1 <= hours <= 24:
-        raise ConfigError(f"{hours} hours", hint="an agent's record lives 1 to 24 hours")
+        raise ConfigError(f"{hours} hours", hint="an agent record's lifetime must be 1 to 24 hours")
     if len(ssh_keys) not in (0, 2):
         raise ConfigError(
-            f"{len(ssh_keys)} ssh keys", hint="name two: the agent's key and its successor"
+            f"expected 2 ssh keys, got {len(ssh_keys)}",
+            hint="specify the agent's key and its successor",
         )
     require_names(name)
     wanted = _wanted(node, capabilities)
     node.desk.require_agent_parent()
     if name in node.upkeep.agents():
-        raise StateError(f"an agent {name!r} exists here", hint="choose another name")
+        raise StateError(f"agent {name!r} already exists on this node", hint="choose another name")
     key, following = await _keys(node, AGENT_PREFIX + name, ssh_keys)
     made = node.desk.agent(
         name=name,
@@ -169,9 +171,11 @@ async def _keys(node: Node, key_name: str, ssh_keys: Sequence[str]) -> tuple[Pub
             lambda: [node.signers.outside.find(said).public for said in ssh_keys]
         )
         if first == second:
-            raise ConfigError("one key cannot succeed itself", hint="make another: `ssh-keygen`")
+            raise ConfigError(
+                "a key cannot be its own successor", hint="create a second key with `ssh-keygen`"
+            )
         if key_name in node.keyring.names():
-            raise StateError(f"{key_name!r} is in the keyring", hint="choose another name")
+            raise StateError(f"{key_name!r} is already in the keyring", hint="choose another name")
         node.signers.outside.keep(key_name, first, second)
         return first, second.digest
     if key_name not in node.keyring.names():
@@ -215,7 +219,7 @@ def own_agent(node: Node, name: str) -> Signed[AgentRecord]:
     """An agent of this node by name; raises `StateError`."""
     signed = node.upkeep.agents().get(name)
     if signed is None:
-        raise StateError(f"no agent {name!r} here", hint="see `hive agent list`")
+        raise StateError(f"no agent {name!r} on this node", hint="see `hive agent list`")
     return signed
 
 
@@ -249,7 +253,8 @@ def _require_fitting(node: Node, invite: Invite) -> None:
     require_names(invite.name)
     if invite.name in node.upkeep.agents():
         raise StateError(
-            f"an agent {invite.name!r} exists here", hint="ask for an invite under another name"
+            f"agent {invite.name!r} already exists on this node",
+            hint="ask for an invite under another name",
         )
 
 

@@ -46,7 +46,9 @@ async def invite(
     if kind not in ("node", "agent"):
         raise ConfigError(f"{kind!r} cannot be invited", hint="node or agent")
     if not node.whereabouts.doors:
-        raise StateError("this node listens nowhere", hint="start it first: `hive up`")
+        raise StateError(
+            "this node is not listening on any address", hint="start it first: `hive up`"
+        )
     region = region or node.peer.core.own.region
     require_place(NodePlace(region, zone or ZONE, cell or CELL))
     wanted = capabilities_of(capabilities)
@@ -72,7 +74,9 @@ async def rotate(node: Node, name: str, ssh_key: str = "") -> View:
     key_name = NODE if name == NODE else AGENT_PREFIX + name
     old = member(node, key_name)
     if old is None:
-        raise StateError(f"no key {name!r} here", hint="`node`, or an agent of `hive agent list`")
+        raise StateError(
+            f"no key {name!r} on this node", hint="use `node`, or an agent from `hive agent list`"
+        )
     _require_rotatable(node, name, old)
     heads = heads_signed_by(node.store, old.record)
     seal_of(node.store, heads)  # raises where the old key could never end
@@ -111,10 +115,10 @@ def _require_rotatable(node: Node, name: str, old: Signed[Member]) -> None:
     ended = node.peer.core.trust.ended_by(chain) if chain else None
     if ended is not None and ended.reason == RETIRED:
         raise NotPermitted(
-            f"{name!r} was retired, for ever", hint="choose a new name: it begins anew"
+            f"{name!r} was permanently retired", hint="create a new identity under another name"
         )
     if ended is not None and ended.reason == ROTATED:
-        raise NotPermitted(f"this key of {name!r} was rotated away", hint=ROTATED_AWAY)
+        raise NotPermitted(f"this key of {name!r} was replaced by a rotation", hint=ROTATED_AWAY)
     if chain is not None and chain.issuer in revoked_issuers(node.peer.core.trust):
         raise NotPermitted(f"the issuer of {name!r} was revoked", hint=ENROL_ANEW)
 
@@ -124,13 +128,14 @@ async def _following(node: Node, name: str, key_name: str, ssh_key: str) -> Publ
     outside = node.signers.outside
     if key_name not in outside.names():
         if ssh_key:
-            raise ConfigError(f"the key {name!r} lies in no ssh-agent", hint="leave --ssh-key out")
+            raise ConfigError(f"the key {name!r} is not in an ssh-agent", hint="omit --ssh-key")
         return node.keyring.stage(key_name, clocks.entropy(SEED_BYTES))
     if not ssh_key:
         raise ConfigError(
-            f"the keys of {name!r} lie in an ssh-agent", hint="name the one after next: --ssh-key"
+            f"the keys of {name!r} are in an ssh-agent",
+            hint="specify the next key's successor with --ssh-key",
         )
     following = (await trio.to_thread.run_sync(outside.find, ssh_key)).public
     if following in (outside.entry(key_name).public, outside.entry(key_name).following):
-        raise ConfigError(f"{ssh_key!r} was committed to before", hint="make another key")
+        raise ConfigError(f"{ssh_key!r} has already been committed to", hint="create a new key")
     return following

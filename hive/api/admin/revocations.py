@@ -81,12 +81,14 @@ async def revoke(node: Node, name: str, reason: str, *, is_dry_run: bool) -> Vie
 def _what_stops_here(node: Node, subject: AgentRecord | NodeRecord) -> list[str]:
     """What this home needs the subject for."""
     if subject.inception == node.peer.core.own.inception:
-        stops = ["writing at this node, whoever the agent"]
+        stops = ["writes on this node, by any agent"]
         if node.desk.is_open:
-            stops.append("issuing and renewing for the organisation's other nodes, at this one")
+            stops.append(
+                "issuing and renewing records on this node for the organisation's other nodes"
+            )
         return stops
     is_own = node.settings.agent in (subject.name, subject.inception.hex())
-    return ["writing and recalling at this node, unless another agent is named"] if is_own else []
+    return ["writes and recall on this node, unless another agent is specified"] if is_own else []
 
 
 def signer_for(
@@ -97,15 +99,15 @@ def signer_for(
     if found is None:
         raise node.desk.closed or NotPermitted(
             "this node holds no valid issuer key",
-            hint="do this on the node where your organisation's issuer key lives; without one "
-            "its keepers revoke together: `hive org revoke`",
+            hint="run this on the node that holds your organisation's issuer key; if there is "
+            "none, the keepers can revoke jointly with `hive org revoke`",
         )
     return found
 
 
 def _require_reason(reason: str) -> None:
     if reason not in REASONS:
-        raise ConfigError(f"{reason!r} is no reason", hint=f"one of {', '.join(REASONS)}")
+        raise ConfigError(f"{reason!r} is not a valid reason", hint=f"one of {', '.join(REASONS)}")
 
 
 def _revocation(
@@ -150,7 +152,7 @@ def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_noth
     _require_reason(reason)
     if kind not in KINDS or by not in SIGNERS:
         raise ConfigError(
-            f"{kind!r} by {by!r} cannot be revoked",
+            f"{kind!r} cannot be revoked by {by!r}",
             hint=f"{', '.join(KINDS)}; by {' or '.join(SIGNERS)}",
         )
     subject = _FINDERS[kind](node, name)
@@ -178,7 +180,7 @@ def _member(node: Node, name: str) -> AgentRecord | NodeRecord:
             before = found.get(record.inception)
             if before is None or record.generation >= before.generation:
                 found[record.inception] = record
-    hint = "see `hive agent list` and `hive peers` for names; inceptions are hexadecimal"
+    hint = "see `hive agent list` and `hive peers` for names, or use a hexadecimal inception id"
     return cast("AgentRecord | NodeRecord", _only(list(found.values()), name, hint))
 
 
@@ -193,7 +195,7 @@ def _issuer_named(node: Node, name: str) -> IssuerRecord:
             standing.append(issuer.record)
     if name not in names:
         standing = [record for record in standing if record.inception.hex() == name]
-    hint = f"an issuer goes by its organisation's name, {', '.join(names)}, unless it was revoked"
+    hint = f"identify an unrevoked issuer by its organisation's name: {', '.join(names)}"
     return cast("IssuerRecord", _only(standing, name, hint))
 
 
@@ -218,9 +220,10 @@ def _only(found: Sequence[Ended], name: str, hint: str) -> Ended:
     if found:
         known = ", ".join(record.inception.hex() for record in found)
         raise StateError(
-            f"{len(found)} identities called {name!r}", hint=f"name one by its inception: {known}"
+            f"{len(found)} identities are named {name!r}",
+            hint=f"select one by its inception id: {known}",
         )
-    raise StateError(f"nobody called {name!r} can be revoked here", hint=hint)
+    raise StateError(f"this node cannot revoke any identity named {name!r}", hint=hint)
 
 
 def _record_of(node: Node, subject: Ended) -> RecordId:
@@ -235,8 +238,8 @@ def _voice(node: Node, subject: Ended, by: str) -> _Voice:
     trust, own = node.peer.core.trust, node.peer.core.own.org
     if own not in (subject.inception, getattr(subject, "org", b"")):
         raise NotPermitted(
-            "your organisation's keepers end only what is theirs",
-            hint="another organisation is ended by the root's holders: `--by holders`",
+            "keepers can revoke only within their own organisation",
+            hint="only the root holders can revoke another organisation: `--by holders`",
         )
     org = next(org for org in newest(orgs_of(trust)) if org.record.inception == own)
     _require_living(org)
@@ -247,8 +250,8 @@ def _holders(node: Node, subject: Ended) -> _Voice:
     root = node.peer.core.trust.root
     if root is None or not isinstance(subject, OrgRecord):
         raise NotPermitted(
-            "the root's holders end whole organisations only",
-            hint="an organisation's keepers end what is theirs: `--by keepers`",
+            "the root holders can revoke only whole organisations",
+            hint="an organisation's keepers revoke its members and issuers: `--by keepers`",
         )
     _require_living(root)
     keys = tuple(entry.key for entry in root.record.keys)
@@ -259,6 +262,6 @@ def _require_living(signer: Signed[OrgRecord] | Signed[RootRecord]) -> None:
     """A revocation is dated within the life of the record whose keys sign it."""
     if clocks.read().wall_us // 1_000 > signer.record.not_after_ms:
         raise StateError(
-            f"the {signer.record.LABEL} record of {signer.record.name} ended",
+            f"the {signer.record.LABEL} record of {signer.record.name} has expired",
             hint="renew it first: `hive org propose --renew`, or `hive found renew` for a root",
         )

@@ -46,7 +46,9 @@ class NodeCertificate:
                 return der
             if der:
                 self._log.write(
-                    "warning", "leaf_unusable", reason=f"{self._path} is not our record's"
+                    "warning",
+                    "leaf_unusable",
+                    reason=f"{self._path} does not match this node's record",
                 )
             made = self._desk.leaf_for(self._core.own.record)
             if made:

@@ -60,7 +60,7 @@ def next_boot(reader: StoreReader) -> tuple[int, PutMeta]:
 def _parse_boot(note: bytes) -> int:
     boot = int.from_bytes(note, "big")
     if boot >= BOOT_MAX:
-        raise ValueError(f"{boot} is no count of starts")
+        raise ValueError(f"{boot} is not a valid boot counter")
     return boot
 
 
@@ -100,8 +100,10 @@ def federation_of(named: str, reader: StoreReader) -> FederationId:
         if first.hex() == named:
             return FederationId(first)
     raise ConfigError(
-        f"the settings name the federation {named!r}, and the store is of another",
-        hint="\n".join(f'put back in config.toml: federation = "{each.hex()}"' for each in firsts),
+        f"the settings specify federation {named!r}, but the store belongs to another",
+        hint="\n".join(
+            f'restore this line in config.toml: federation = "{each.hex()}"' for each in firsts
+        ),
     )
 
 
@@ -178,7 +180,7 @@ def compact(home: Home) -> tuple[int, int]:
         if is_copied(home, store):
             raise StateError(
                 "this store was restored or copied and has no identity of its own yet",
-                hint="start it once, then compact it",
+                hint="start the node once, then compact the store",
             )
         sizes = compact_store(store, lambda data: [PutMeta(PLACE_META, home.place(data))])
     shutil.rmtree(home.recall, ignore_errors=True)

@@ -49,7 +49,7 @@ async def be_reborn(node: Copy, *, is_online: bool) -> bool:
     await node.admit(reply.records)
     made = parse_untrusted(reply.records[-1])
     if getattr(made.record, "key", None) != fresh.node.public:
-        node.log.write("warning", "rebirth_refused", reason="the answer is for another key")
+        node.log.write("warning", "rebirth_refused", reason="the response is for a different key")
         return False
     if node.peer.core.trust.signed(made.id) is None:
         node.log.write("warning", "rebirth_refused", reason="the new record does not verify")
@@ -89,7 +89,7 @@ async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
 
 async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> RenewalReply | None:
     """What the own desk or one of the organisation's nodes says; None where nobody grants."""
-    heard = ["this process does not go online; run `hive up`"]
+    heard = ["this process is offline; run `hive up`"]
     if node.desk.is_open:
         reply, _ = node.desk.renew(letter)
         if not reply.refusal:

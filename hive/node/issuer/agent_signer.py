@@ -31,7 +31,7 @@ def require_same_parent(
     above = signed.record if signed else None
     if not isinstance(above, NodeRecord):
         if isinstance(parent, NodeRecord):
-            raise NotPermitted("its issuer renews it, and no node")
+            raise NotPermitted("only its issuer can renew it")
         return  # any issuer's word reaches all of its organisation
     node = (
         None
@@ -39,7 +39,9 @@ def require_same_parent(
         else trust.node_chain(Inception(above.inception))
     )
     if node is not None and node.is_valid_at(now_ms + LEAVING_MS) and not trust.is_revoked(node):
-        raise NotPermitted(f"the node {node.name} issued it, and renews it while it stands")
+        raise NotPermitted(
+            f"node {node.name} issued it and renews it for as long as that node is valid"
+        )
 
 
 def ended_issuer(trust: TrustState, signers: Signers) -> NotPermitted | None:
@@ -47,6 +49,6 @@ def ended_issuer(trust: TrustState, signers: Signers) -> NotPermitted | None:
     if not any(signers.holds(issuer.record.key.digest) for issuer in issuers_of(trust)):
         return None
     return NotPermitted(
-        "the record of the issuer whose key lies here does not count now",
-        hint="on the node that holds it `hive doctor` says why, and what to do",
+        "this node's issuer record is not currently valid",
+        hint="run `hive doctor` on the issuer's node for the cause and remedy",
     )

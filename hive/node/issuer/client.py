@@ -47,11 +47,11 @@ async def exchange(address: str, payload: bytes, deadline_s: float = DEADLINE_S)
                 with trio.CancelScope(shield=True):
                     await stream.abort()
     except trio.TooSlowError:
-        raise TransportError(f"{address}: no answer in time") from None
+        raise TransportError(f"{address}: timed out") from None
     except HiveError as error:
         raise TransportError(f"{address}: {error}") from None
     if not untrusted:
-        raise TransportError(f"{address}: closed without an answer")
+        raise TransportError(f"{address}: connection closed without a response")
     return untrusted
 
 
@@ -85,7 +85,7 @@ def ungranted(what: str, heard: Sequence[HiveError]) -> HiveError:
     said = f"{what}: {'; '.join(map(str, heard)) or 'no node that could is known'}"
     refusals = [each for each in heard if isinstance(each, NotPermitted)]
     if refusals:
-        hint = refusals[0].hint or "who runs your organisation's issuer decides"
+        hint = refusals[0].hint or "contact the operator of your organisation's issuer"
         return NotPermitted(said, hint=hint)
     return TransportError(
         said, hint="the node with your organisation's issuer key must be up and reachable"

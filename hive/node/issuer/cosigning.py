@@ -72,9 +72,13 @@ def _next_generation(desk: IssuerService, letter: RotationLetter) -> tuple[Renew
     _require_successor(letter, record, old)
     now_ms = clocks.read().wall_us // 1_000
     if record.not_before_ms < now_ms - LATE_MS_MAX:
-        raise NotPermitted("it begins in the past", hint="compare the clocks of both nodes")
+        raise NotPermitted(
+            "the record's start time is in the past", hint="compare the clocks of both nodes"
+        )
     if not has_begun(record, now_ms):  # nobody would hold it, and no revocation would name it
-        raise NotPermitted("it begins in the future", hint="compare the clocks of both nodes")
+        raise NotPermitted(
+            "the record's start time is in the future", hint="compare the clocks of both nodes"
+        )
     desk.allowance.require(record, now_ms, is_rebirth=False)
     issuer, held = _issuer_of(desk, record)
     revealed = Signature(letter.key.digest, letter.signature)
@@ -90,11 +94,11 @@ def _standing(desk: IssuerService, record: RecordId) -> Signed[Record]:
     """A record of this organisation that nobody revoked."""
     signed, chain = desk.trust.signed(record), desk.trust.chain_of(record)
     if signed is None or chain is None:
-        raise StateError("the record before it is not known here")
+        raise StateError("the previous record is unknown to this node")
     if chain.org != desk.org:
-        raise NotPermitted("the record is another organisation's")
+        raise NotPermitted("the record belongs to another organisation")
     if desk.trust.is_revoked(chain):
-        raise NotPermitted("it was revoked", hint=REVIVAL_HINT)
+        raise NotPermitted("the record was revoked", hint=REVIVAL_HINT)
     return signed
 
 
@@ -110,7 +114,7 @@ def _require_successor(
         now_ms=record.not_before_ms,
         datagram_key=getattr(record, "datagram_key", b""),
     ):
-        raise NotPermitted("a rotation changes keys and dates, and nothing else")
+        raise NotPermitted("a rotation may change only keys and dates")
 
 
 def _end_of_former(desk: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
@@ -126,7 +130,7 @@ def _end_of_former(desk: IssuerService, letter: RotationLetter) -> tuple[Renewal
     record = RevocationRecord.from_body_untrusted(letter.body)
     signer = RecordId(record.signer_record)
     if record != end_of_former(signer, new.record, record.seal, record.at_ms):
-        raise NotPermitted("a rotation ends the generation before, and nothing else")
+        raise NotPermitted("a rotation may revoke only the previous generation")
     _, held = _issuer_of(desk, record)
     seal = _with_what_is_held(desk, new.record, record.seal)
     made = sign_record(end_of_former(signer, new.record, seal, record.at_ms), held).to_bytes()
@@ -142,7 +146,7 @@ def _with_what_is_held(
         if entry.chain not in found or found[entry.chain].last_sequence < entry.last_sequence:
             found[entry.chain] = entry
     if len(found) > SEAL_ENTRY_COUNT_MAX:
-        raise StateError(f"{len(found)} logs would stay good, more than a seal lists")
+        raise StateError(f"{len(found)} logs would remain valid, more than a seal can list")
     return list(found.values())
 
 
@@ -157,5 +161,5 @@ def _issuer_of(
     """The issuer that a record names, where it lives and its key is here."""
     found = desk.issuer(signer_id_of(record) or b"")
     if found is None:
-        raise NotPermitted("this node does not hold the key of the issuer that it names")
+        raise NotPermitted("this node does not hold the requested issuer's key")
     return found

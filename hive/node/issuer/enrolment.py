@@ -112,8 +112,8 @@ def _require_fitting(invite: Invite, zone: str, cell: str) -> None:
     for what, wanted, bound in (("zone", zone, invite.zone), ("cell", cell, invite.cell)):
         if wanted and bound and wanted != bound:
             raise ConfigError(
-                f"the invite binds the {what} to {bound}, not {wanted}",
-                hint=f"leave --{what} out, or ask for another invite",
+                f"the invite requires the {what} {bound}, not {wanted}",
+                hint=f"omit --{what}, or ask for another invite",
             )
 
 
@@ -182,20 +182,22 @@ async def _say(invite: Invite, sealed: bytes) -> EnrolmentReply:
         except (TransportError, MalformedFrame) as error:
             failures.append(str(error))
     raise TransportError(
-        f"no address of the invite answered ({'; '.join(failures)})",
-        hint="is the inviting node up (`hive up`), and reachable from here?",
+        f"none of the invite's addresses responded ({'; '.join(failures)})",
+        hint="check that the inviting node is running (`hive up`) and reachable from this machine",
     )
 
 
 def _opened(invite: Invite, reply: EnrolmentReply) -> EnrolmentAnswer:
     if not reply.sealed:
         raise NotPermitted(
-            "the inviting node refused: the invite is unknown there, spent or expired",
-            hint="ask for a new invite; each serves once, within its hours",
+            "the inviting node refused: the invite is unknown, already used or expired",
+            hint="ask for a new invite; each can be used once, before it expires",
         )
     answer = open_answer(invite.secret, reply.sealed)
     if answer.refusal:
-        raise NotPermitted(f"the inviting node refused: {answer.refusal}", hint="ask its operator")
+        raise NotPermitted(
+            f"the inviting node refused: {answer.refusal}", hint="contact that node's operator"
+        )
     return answer
 
 
@@ -208,13 +210,19 @@ def _verified(invite: Invite, answer: EnrolmentAnswer) -> tuple[tuple[bytes, ...
         verdict = trust.admit(envelope, now_ms)
         if isinstance(verdict, TrustRefusal):
             why = f"{verdict.reason}: {verdict.detail}"
-            hint = remedy_of(why, "trust no such node")
-            raise NotPermitted(f"the answer does not verify: {why}", hint=hint)
+            hint = remedy_of(why, "do not trust this node")
+            raise NotPermitted(f"the response does not verify: {why}", hint=hint)
         if not isinstance(verdict, Admitted):
-            raise NotPermitted("the answer lacks what it rests on", hint="trust no such node")
+            raise NotPermitted(
+                "the response has an incomplete trust chain", hint="do not trust this node"
+            )
     if not trust.reign_ends_ms(RecordId(invite.root)):  # it may have a successor since
-        raise NotPermitted("the answer's root is not the invite's", hint="trust no such node")
+        raise NotPermitted(
+            "the root in the response does not match the invite", hint="do not trust this node"
+        )
     last = parse_untrusted(answer.records[-1]).record
     if not isinstance(last, NodeRecord | AgentRecord):
-        raise NotPermitted("the answer holds no record for us", hint="ask for a new invite")
+        raise NotPermitted(
+            "the response contains no record for this key", hint="ask for a new invite"
+        )
     return answer.records, federation

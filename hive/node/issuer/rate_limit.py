@@ -29,7 +29,7 @@ class IssuanceLimitConfig:
 
     def __post_init__(self) -> None:
         if min(self.identity_count_max, self.rebirth_count_max, self.org_count_max) < 1:
-            raise ConfigError("an allowance must be positive", hint="raise it")
+            raise ConfigError("an issuance limit must be positive", hint="increase the limit")
 
 
 class IssuanceLimit:
@@ -44,8 +44,9 @@ class IssuanceLimit:
         recent = self._recent(old.org, now_ms)
         if len(recent) >= self._config.org_count_max:
             raise NotPermitted(
-                f"the organisation was given {len(recent)} records within a day",
-                hint="revoke the agents whose keys were stolen; renewal goes on as the day passes",
+                f"the organisation was issued {len(recent)} records within a day",
+                hint="revoke any agents whose keys were stolen; renewals resume as the 24-hour "
+                "window advances",
             )
         if is_rebirth:
             self._require_few_copies(old, recent)
@@ -54,7 +55,7 @@ class IssuanceLimit:
         if count >= self._config.identity_count_max:
             raise NotPermitted(
                 f"{old.name} was renewed {count} times within a day",
-                hint=f"wait; where its key was stolen: `hive revoke {old.name}`",
+                hint=f"try again later; if its key was stolen, run `hive revoke {old.name}`",
             )
 
     def _require_few_copies(
@@ -66,8 +67,9 @@ class IssuanceLimit:
         count = len(dict.fromkeys(same))
         if count > self._config.rebirth_count_max:
             raise NotPermitted(
-                f"{old.name} was given {count} identities within a day",
-                hint=f"wait; where its key was stolen: `hive revoke {old.inception.hex()}`",
+                f"{old.name} was issued {count} identities within a day",
+                hint="try again later; if its key was stolen, run `hive revoke "
+                f"{old.inception.hex()}`",
             )
 
     def _recent(self, org: bytes, now_ms: int) -> list[NodeRecord | AgentRecord]:

@@ -26,8 +26,9 @@ def seal_of(reader: StoreReader, heads: Sequence[Head]) -> list[SealEntry]:
     """
     if len(heads) > SEAL_ENTRY_COUNT_MAX:
         raise StateError(
-            f"{len(heads)} logs would stay good, and a seal lists {SEAL_ENTRY_COUNT_MAX} at most",
-            hint="end the agents with the most logs first, or let nothing stay: "
+            f"{len(heads)} logs would remain valid, but a seal can list at most "
+            f"{SEAL_ENTRY_COUNT_MAX}",
+            hint="revoke the agents with the most logs first, or invalidate all of the logs: "
             "`hive org revoke NAME --keep-nothing`",
         )
     bound = noted_regions(reader)

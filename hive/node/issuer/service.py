@@ -59,7 +59,8 @@ LEDGER_BYTES_MAX: Final = 16 * 1024 * 1024
 INVITE_HOURS_MAX: Final = 24
 HOUR_MS: Final = 3_600_000
 REVIVAL_HINT: Final = (
-    "`hive keys rotate` where the issuer's key lies too, else be invited under another name"
+    "run `hive keys rotate` if this node also holds the issuer key; otherwise ask for an invite "
+    "under another name"
 )
 REFUSAL_COUNT_MAX: Final = 64
 """Refusals that wait to be logged; strangers cause them."""
@@ -133,7 +134,7 @@ class IssuerService:
         if found is None:
             raise self.closed or NotPermitted(
                 "this node holds no valid issuer key",
-                hint="ask on the node where your organisation's issuer key lives",
+                hint="run this on the node that holds your organisation's issuer key",
             )
         return found
 
@@ -167,9 +168,9 @@ class IssuerService:
         found = self.agent_parent()
         if found is None:
             raise self.closed or NotPermitted(
-                "this node holds no valid issuer key, and no `issue_agent` of its own",
-                hint="ask on the node where your organisation's issuer key lives, or be invited "
-                "there with `hive invite NODE --allow NAMESPACE=issue_agent,…`",
+                "this node holds no valid issuer key and lacks the `issue_agent` capability",
+                hint="run this on the node that holds your organisation's issuer key, or get an "
+                "invite from it: `hive invite NODE --allow NAMESPACE=issue_agent,…`",
             )
         return found
 
@@ -222,13 +223,15 @@ class IssuerService:
         """A new invite as text, and the ledger to keep before it is given away."""
         if not 1 <= hours <= INVITE_HOURS_MAX:
             raise StateError(
-                f"{hours} hours", hint=f"an invite lives 1 to {INVITE_HOURS_MAX} hours"
+                f"{hours} hours", hint=f"an invite's lifetime must be 1 to {INVITE_HOURS_MAX} hours"
             )
         signed, _ = self._require_issuer()
         now_ms = clocks.read().wall_us // 1_000
         root, org = self.trust.root, self.trust.chain_of(signed.id)
         if root is None or org is None:
-            raise StateError("the issuer's chain is not known here", hint="restore its records")
+            raise StateError(
+                "the issuer's chain is unknown to this node", hint="restore its records"
+            )
         invite = Invite(
             federation=self.trust.federation,
             root=root.id,
@@ -295,9 +298,9 @@ class IssuerService:
         if found is not None:
             chain = self.trust.chain_of(found)
             if chain is None or self.trust.is_revoked(chain):
-                raise NotPermitted("what this invite gave was revoked")
+                raise NotPermitted("the identity issued for this invite was revoked")
         elif clocks.read().wall_us // 1_000 > judged.invite.not_after_ms:
-            raise NotPermitted("the invite has ended")
+            raise NotPermitted("the invite has expired")
         return found
 
     def newest_of(self, key: PublicKey, org: bytes) -> RecordId | None:
@@ -423,15 +426,15 @@ class IssuerService:
         old = self.trust.recalled(RecordId(letter.record_id))
         chain = self.trust.chain_of(RecordId(letter.record_id))
         if old is None or chain is None:
-            raise StateError("the record is not known here")
+            raise StateError("the record is unknown to this node")
         if chain.org != parent.record.org:
-            raise NotPermitted("the record is another organisation's")
+            raise NotPermitted("the record belongs to another organisation")
         if self.trust.is_revoked(chain):
             raise NotPermitted("the record was revoked", hint=REVIVAL_HINT)
         if not verify(chain.key, "renewal", letter.subject(), letter.signature):
             raise NotPermitted("the request is not signed by the record's key")
         if not is_sound(letter.key):
-            raise NotPermitted("the new key is no sound key")
+            raise NotPermitted("the new key is not a valid public key")
         newest = self.newest_of(letter.key if letter.kind == REBIRTH else chain.key, chain.org)
         if newest is not None and newest != old.id:
             return RenewalReply(self.path_to(newest), self.leaf_for(newest), ""), b""
@@ -451,7 +454,7 @@ class IssuerService:
     def _found(self, letter: RenewalLetter) -> RenewalReply:
         """The newest record of an agent, for who shows that it holds its key."""
         if not is_sound(letter.key):
-            raise NotPermitted("the key is no sound key")
+            raise NotPermitted("the key is not a valid public key")
         if not verify(letter.key, "renewal", letter.subject(), letter.signature):
             raise NotPermitted("the request is not signed by the key")
         found = self.newest_of(letter.key, self._own.org)
@@ -489,4 +492,4 @@ class IssuerService:
                 capabilities=record.capabilities,
                 not_before_ms=now_ms,
             )
-        raise StateError(f"{letter.kind!r} does not fit the record")
+        raise StateError(f"a {letter.kind!r} request does not apply to this record")

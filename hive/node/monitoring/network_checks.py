@@ -36,9 +36,12 @@ def _alone(node: Node) -> list[View]:
             "code": "alone",
             "step": 0,
             "severity": "warning",
-            "cause": "This node reaches no other: what is written here stays here meanwhile.",
-            "remedy": "Check the network and its firewalls, and whether the others run. Where they "
-            "moved, name one: `bootstrap` in config.toml, or `hive up --bootstrap HOST:PORT`.",
+            "cause": "This node cannot reach any peer, so its writes are not being replicated.",
+            "remedy": (
+                "Check the network and firewalls, and that the other nodes are running. If their "
+                "addresses changed, set `bootstrap` in config.toml or run `hive up --bootstrap "
+                "HOST:PORT`."
+            ),
             "detail": f"greeted: {', '.join(greeted[:ADDRESSES_SHOWN_MAX]) or 'nobody is named'}",
         }
     ]
@@ -60,7 +63,9 @@ def _apart(node: Node) -> list[View]:
             "code": "versions_apart",
             "step": 0,
             "severity": "info",
-            "cause": "A node speaks no protocol version that this one does, and was refused.",
+            "cause": (
+                "A peer was refused because it has no protocol version in common with this node."
+            ),
             "remedy": f"{UPGRADE_HINT[0].upper()}{UPGRADE_HINT[1:]}.",
             "detail": described(apart),
         }
@@ -76,8 +81,10 @@ def _crowded(node: Node) -> list[View]:
             "code": "cell_full",
             "step": 0,
             "severity": "warning",
-            "cause": "The cell of this node is full: whoever else joins it is watched by nobody.",
-            "remedy": "Give further nodes another cell: `hive join --cell CLUSTER/CELL`.",
+            "cause": (
+                "This node's cell is full: failure detection will not cover additional members."
+            ),
+            "remedy": "Put new nodes in another cell: `hive join --cell CLUSTER/CELL`.",
             "detail": f"{len(cell.view)} members, {cell.view.live_count} of them live",
         }
     ]
@@ -96,10 +103,14 @@ def _exposed(node: Node) -> list[View]:
             "code": "lan_in_public",
             "step": 0,
             "severity": "warning",
-            "cause": "This node has peers at public addresses but the settings of one site: a "
-            "single subnet may fill its tables and streams, and its timeouts expect short ways.",
-            "remedy": 'Unless they all stand on one site, set `network = "internet"` in '
-            "config.toml of every node of this cell, and restart them.",
+            "cause": (
+                "This node has peers at public addresses but uses LAN settings: a single subnet "
+                "can fill its tables and streams, and its timeouts assume low latency."
+            ),
+            "remedy": (
+                'Unless all peers are at one site, set `network = "internet"` in config.toml on '
+                "every node in this cell, and restart them."
+            ),
             "detail": f"{len(public)} public: {', '.join(public[:ADDRESSES_SHOWN_MAX])}",
         }
     ]

@@ -94,7 +94,7 @@ def _ingress(node: Node) -> Iterator[MetricFamily]:
     yield MetricFamily(
         "hive_ingress_refused_total",
         "counter",
-        "What ingress refused, by step and reason.",
+        "Ingress refusals, by step and reason.",
         refused,
     )
     admitted = {name: metrics.counts[f"deltas_admitted_{name}"] for name in ("own", "peers")}
@@ -102,18 +102,23 @@ def _ingress(node: Node) -> Iterator[MetricFamily]:
         "hive_ingress_admitted_total", "counter", "Deltas admitted, by origin.", "origin", admitted
     )
     forks = len(node.peer.core.quarantine.proofs())
-    yield one("hive_ingress_forks", "gauge", "Proven forks kept.", forks)
+    yield one("hive_ingress_forks", "gauge", "Fork proofs stored.", forks)
 
 
 def _waiting(node: Node) -> Iterator[MetricFamily]:
     waiting = len(node.peer.intake.waiting)
-    yield one("hive_waiting_arrivals", "gauge", "Arrivals that wait for a missing piece.", waiting)
+    yield one(
+        "hive_waiting_arrivals",
+        "gauge",
+        "Received deltas waiting for a missing dependency.",
+        waiting,
+    )
     orphans = node.peer.recordkeeping.orphan_count
     yield one(
-        "hive_recordkeeping_orphans", "gauge", "Records that wait for the one above them.", orphans
+        "hive_recordkeeping_orphans", "gauge", "Records waiting for their parent record.", orphans
     )
     drafts = node.peer.authorship.queued_count
-    yield one("hive_authorship_drafts", "gauge", "Own drafts that wait for their flight.", drafts)
+    yield one("hive_authorship_drafts", "gauge", "Local writes queued for ingress.", drafts)
 
 
 def _costs(node: Node) -> Iterator[MetricFamily]:
@@ -122,18 +127,18 @@ def _costs(node: Node) -> Iterator[MetricFamily]:
     yield by(
         "hive_budget_accounts",
         "gauge",
-        "Accounts of peers, organisations and subnets.",
+        "Rate-limit accounts for peers, organisations and subnets.",
         "of",
         core.budgets.account_counts,
     )
     shunned = sum(core.budgets.is_shunned(peer, now_us) for peer in known)
-    yield one("hive_budget_shunned", "gauge", "Contacts that are not served for a while.", shunned)
+    yield one("hive_budget_shunned", "gauge", "Contacts that are temporarily blocked.", shunned)
     left = min((core.budgets.left_permille(peer, now_us) for peer in known), default=1_000)
-    yield one("hive_budget_left_permille", "gauge", "What the neediest contact has left.", left)
+    yield one("hive_budget_left_permille", "gauge", "Lowest remaining budget of any contact.", left)
     totals = [count.bytes_count for _, count in core.shares.totals()]
     shares = {"guaranteed": core.shares.guaranteed_bytes, "largest": max(totals, default=0)}
-    yield by("hive_quota_bytes", "gauge", "Shares of the store, by organisation.", "share", shares)
-    yield one("hive_quota_orgs", "gauge", "Organisations that take part of the store.", len(totals))
+    yield by("hive_quota_bytes", "gauge", "Store usage, by organisation.", "share", shares)
+    yield one("hive_quota_orgs", "gauge", "Organisations with data in the store.", len(totals))
 
 
 def _membership(node: Node) -> Iterator[MetricFamily]:
@@ -149,24 +154,28 @@ def _membership(node: Node) -> Iterator[MetricFamily]:
     told = {
         name: news[f"members_{name}"] for name in ("alive", "suspect", "dead", "left", "reaped")
     }
-    yield by("hive_membership_news_total", "counter", "Changes of state.", "state", told)
+    yield by("hive_membership_news_total", "counter", "Member state changes.", "state", told)
     yield by_both(
         "hive_membership_dropped_total",
         "counter",
-        "What membership dropped, by reason; a ring begins anew when it is entered.",
+        "Membership messages dropped, by reason; a ring's counts reset when this node joins it.",
         ("level", "reason"),
         {name: (swim.tally if swim else Tally()).as_dict() for name, swim in swims.items()},
     )
     health = {name: swim.health_score if swim else 0 for name, swim in swims.items()}
-    yield by("hive_membership_health", "gauge", "Local health; 0 is well.", "level", health)
+    yield by(
+        "hive_membership_health", "gauge", "Local health score; 0 is healthy.", "level", health
+    )
 
 
 def _hierarchy(node: Node) -> Iterator[MetricFamily]:
     hierarchy = node.peer.hierarchy
     speaks = {"cell": int(hierarchy.is_super_peer), "cluster": int(hierarchy.is_region_peer)}
-    yield by("hive_hierarchy_speaks", "gauge", "1 where this node speaks for it.", "for", speaks)
+    yield by(
+        "hive_hierarchy_speaks", "gauge", "1 if this node represents the group.", "for", speaks
+    )
     rings = {level.name.lower(): int(hierarchy.is_in_ring(level)) for level in _GROUPS[1:]}
-    yield by("hive_hierarchy_rings", "gauge", "1 where this node is in the ring.", "level", rings)
+    yield by("hive_hierarchy_rings", "gauge", "1 if this node is in the ring.", "level", rings)
 
 
 def _introduction(node: Node) -> Iterator[MetricFamily]:
@@ -176,16 +185,18 @@ def _introduction(node: Node) -> Iterator[MetricFamily]:
         "reached": sum(each.is_reached and not each.is_dead for each in known),
         "complete": sum(each.record is not None for each in known),
     }
-    yield by("hive_introduction_contacts", "gauge", "Contacts, by what is known.", "state", states)
+    yield by("hive_introduction_contacts", "gauge", "Contacts, by state.", "state", states)
 
 
 def _discovery(node: Node) -> Iterator[MetricFamily]:
     discovery = node.peer.discovery
-    yield one("hive_discovery_contacts", "gauge", "Contacts in the table.", len(discovery.table))
+    yield one(
+        "hive_discovery_contacts", "gauge", "Contacts in the routing table.", len(discovery.table)
+    )
     yield by(
         "hive_discovery_directory_contacts",
         "gauge",
-        "Contacts in the DHT of each admissible set that this node lies in.",
+        "Contacts in the DHT of each residency region set that includes this node.",
         "regions",
         {
             "+".join(each.scope.regions) or "*": len(each.discovery.table)
@@ -194,12 +205,12 @@ def _discovery(node: Node) -> Iterator[MetricFamily]:
     )
     finished = discovery.finished_count
     yield one(
-        "hive_discovery_errands_total", "counter", "Lookups, reads and writes ended.", finished
+        "hive_discovery_errands_total", "counter", "Completed lookups, reads and writes.", finished
     )
     yield by(
         "hive_discovery_events_total",
         "counter",
-        "What went wrong or was repeated.",
+        "Discovery failures and retries.",
         "event",
         asdict(discovery.counts),
     )
@@ -210,7 +221,7 @@ def _providers(node: Node) -> Iterator[MetricFamily]:
     for each in node.peer.neighbours.providers:
         names.update(provided=len(each.provided), sought=len(each.sought))
         counts.update(asdict(each.counts))
-    yield by("hive_providers_names", "gauge", "Names served, and names sought.", "what", names)
+    yield by("hive_providers_names", "gauge", "Names provided and names looked up.", "what", names)
     yield by(
         "hive_providers_events_total",
         "counter",
@@ -241,29 +252,34 @@ def _replication(node: Node) -> Iterator[MetricFamily]:
     yield by(
         "hive_dissemination_events_total",
         "counter",
-        "What trees carried, pruned, grafted and dropped.",
+        "Broadcast tree deliveries, prunes, grafts and drops.",
         "event",
         replication.push_counts,
     )
     yield by(
         "hive_reconciliation_events_total",
         "counter",
-        "What was refused, dropped or timed out.",
+        "Refusals, drops and timeouts.",
         "event",
         replication.reconciler.counters,
     )
     received = node.metrics.counts["deltas_reconciled"]
     yield one(
-        "hive_reconciliation_received_total", "counter", "Deltas that comparing brought.", received
+        "hive_reconciliation_received_total",
+        "counter",
+        "Deltas received through reconciliation.",
+        received,
     )
 
 
 def _trust(node: Node) -> Iterator[MetricFamily]:
     core, counts = node.peer.core, node.metrics.counts
     outcomes = {name: counts[f"records_{name}"] for name in ("admitted", "refused")}
-    yield by("hive_trust_records_total", "counter", "Trust records heard.", "outcome", outcomes)
+    yield by("hive_trust_records_total", "counter", "Trust records received.", "outcome", outcomes)
     asked = {name: counts[f"renewals_{name}"] for name in ("granted", "refused")}
-    yield by("hive_trust_renewals_total", "counter", "Letters to the desk.", "outcome", asked)
+    yield by(
+        "hive_trust_renewals_total", "counter", "Requests to the issuer service.", "outcome", asked
+    )
     known = core.trust.revocation_index
     yield one("hive_trust_revocations", "gauge", "Revocations known.", known)
     now = clocks.read()
@@ -271,19 +287,23 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
         record.LABEL: (end_ms * 1_000 - now.wall_us) // 1_000_000
         for record, end_ms in ends_of(core.trust, core.own.record, now.wall_us // 1_000)
     }
-    yield by("hive_trust_left_seconds", "gauge", "Until what this rests on ends.", "record", left)
+    yield by(
+        "hive_trust_left_seconds", "gauge", "Time until the trust record expires.", "record", left
+    )
     age_us = core.freshness.age_us(now)
     age_s = -1.0 if age_us >= NEVER_US else age_us / 1e6
-    yield one("hive_freshness_age_seconds", "gauge", "Age of what is known of revocations.", age_s)
+    yield one(
+        "hive_freshness_age_seconds", "gauge", "Age of this node's revocation information.", age_s
+    )
 
 
 def _inbox(node: Node) -> Iterator[MetricFamily]:
     inbox = node.driver.inbox
-    yield one("hive_transport_inbox_events", "gauge", "Events that wait for the peer.", len(inbox))
+    yield one("hive_transport_inbox_events", "gauge", "Events queued for the peer.", len(inbox))
     yield one(
         "hive_transport_inbox_drops_total",
         "counter",
-        "Datagrams dropped unread because this node was behind.",
+        "Datagrams dropped unread because this node was overloaded.",
         inbox.dropped_count,
     )
 
@@ -309,7 +329,7 @@ def _transport(node: Node) -> Iterator[MetricFamily]:
         yield by(
             "hive_transport_said_bytes_total",
             "counter",
-            "Payloads sent in datagrams, by what they are about.",
+            "Datagram payloads sent, by topic.",
             "kind",
             {name: datagrams.said_bytes[kind] for kind, name in _KINDS.items()},
         )
@@ -326,14 +346,14 @@ def _transport(node: Node) -> Iterator[MetricFamily]:
         yield by(
             "hive_transport_links",
             "gauge",
-            "Links to peers, over a stream or not.",
+            "Peer links, with or without a stream.",
             "state",
             states,
         )
         yield by(
             "hive_transport_stream_drops_total",
             "counter",
-            "Frames and streams given up, by reason.",
+            "Frames and streams dropped, by reason.",
             "reason",
             links.drops,
         )
@@ -349,10 +369,10 @@ def _transport(node: Node) -> Iterator[MetricFamily]:
 def _store(node: Node) -> Iterator[MetricFamily]:
     usage = node.store.usage()
     bytes_by = {"used": usage.bytes_used, "max": usage.bytes_max}
-    yield by("hive_store_bytes", "gauge", "The store's file and its cap.", "what", bytes_by)
+    yield by("hive_store_bytes", "gauge", "Store file size and limit.", "what", bytes_by)
     ended = node.peer.stores.expiry.dropped_count
-    yield one("hive_expiry_bodies_total", "counter", "Bodies that came to their end.", ended)
-    yield one("hive_store_rows_total", "counter", "Rows ever written.", node.store.last_row())
+    yield one("hive_expiry_bodies_total", "counter", "Memory bodies that expired.", ended)
+    yield one("hive_store_rows_total", "counter", "Total rows written.", node.store.last_row())
     spaces: Iterable[str] = node.store.namespaces()
     yield one("hive_store_namespaces", "gauge", "Namespaces held.", len(tuple(spaces)))
 

@@ -32,7 +32,7 @@ from hive.wire.ids import Digest, PeerId, RecordId
 DAY_MS: Final = 86_400_000
 SHARES_SHOWN_MAX: Final = 64
 TRIAL_META: Final = "trial"
-NO_AGENT: Final = "This node has no agent, so nobody can write or recall here."
+NO_AGENT: Final = "This node has no agent, so it cannot write or recall memories."
 _SEVERITIES: Final = ("error", "warning", "info")
 
 
@@ -79,7 +79,9 @@ def status(node: Node, held: Digest) -> View:
         },
         "implementations": {
             "step 7 (epochs and lease)": node.peer.view.epochs.name,
-            "step 8 (freshness)": "statements of the issuers that the root names, no rail",
+            "step 8 (freshness)": (
+                "statements from the issuers listed in the root, no governance log"
+            ),
             "step 12 (law)": node.peer.view.law.name,
             "step 13 (durability)": node.peer.view.durability.name,
             "time": "attested by admitting node",
@@ -258,8 +260,10 @@ def _write_findings(node: Node) -> list[View]:
                 "code": "copied_store",
                 "step": 11,
                 "severity": "error",
-                "cause": "This store was restored or copied; the original may have signed more.",
-                "remedy": "Run `hive up` where your organisation's issuer is reachable.",
+                "cause": (
+                    "This store was restored or copied; the original may have signed later entries."
+                ),
+                "remedy": "Run `hive up` while your organisation's issuer is reachable.",
                 "detail": "",
             }
         )
@@ -277,10 +281,12 @@ def _clock_findings(core: Core, now_ms: int) -> list[View]:
             "code": "clock_behind",
             "step": 6,
             "severity": "error",
-            "cause": "By this machine's clock this node's records have not begun: the clock is "
-            "behind, or was ahead when they were signed.",
-            "remedy": "Synchronise this machine's clock (NTP); nothing else needs mending.",
-            "detail": f"they begin in {ahead_ms // 60_000} minutes",
+            "cause": (
+                "This node's records are not valid yet: this machine's clock is behind, or was "
+                "ahead when they were signed."
+            ),
+            "remedy": "Synchronise this machine's clock (NTP); no other fix is needed.",
+            "detail": f"they become valid in {ahead_ms // 60_000} minutes",
         }
     ]
 
@@ -296,8 +302,8 @@ def _agent_findings(node: Node) -> list[View]:
     remedy = agent_remedy(node)
     cause = NO_AGENT
     if wanted:
-        cause = f"The settings name the agent {wanted!r}, which is not here."
-        remedy = f"set `agent` in config.toml to one of `hive agent list`, or {remedy}"
+        cause = f"The configured agent {wanted!r} does not exist on this node."
+        remedy = f"set `agent` in config.toml to a name from `hive agent list`, or {remedy}"
     return [
         {
             "code": "no_agent",
@@ -315,8 +321,9 @@ def agent_remedy(node: Node) -> str:
     if node.desk.agent_parent() is not None:
         return "issue one: `hive agent issue NAME`"
     return (
-        "have one invited, `hive invite NAME --kind agent --allow PREFIX=remember,recall -o FILE` "
-        "at the node that holds your organisation's issuer key, then `hive agent join FILE` here"
+        "invite one: run `hive invite NAME --kind agent --allow PREFIX=remember,recall -o FILE` on "
+        "the node that holds your organisation's issuer key, then `hive agent join FILE` on this "
+        "node"
     )
 
 
@@ -335,13 +342,18 @@ def _ended_by(core: Core, record: RecordId, otherwise: Reason) -> Reason:
 
 
 REMEDIES: Final[Mapping[str, str]] = {
-    RootRecord.LABEL: "Let its holders sign its successor; each begins with "
-    "`hive found succeed --dir DIR --federation FILE -o CARD`.",
-    OrgRecord.LABEL: "Let the root's holders renew it: "
-    "`hive org propose --renew NAME --federation FILE -o PROPOSAL`. Where they did, this node was "
-    "away: `hive org admit FILE`.",
-    IssuerRecord.LABEL: "Renew it with the founder's keys: `hive org renew --dir DIR`. "
-    "Where that was done, a node that was away hears of it once it runs: `hive up`.",
+    RootRecord.LABEL: (
+        "The root holders must sign a successor; each starts with `hive found succeed --dir DIR "
+        "--federation FILE -o CARD`."
+    ),
+    OrgRecord.LABEL: (
+        "Ask the root holders to renew it: `hive org propose --renew NAME --federation FILE -o "
+        "PROPOSAL`. If they renewed it while this node was offline, run `hive org admit FILE`."
+    ),
+    IssuerRecord.LABEL: (
+        "Renew it with the founder's keys: `hive org renew --dir DIR`. If it was renewed while "
+        "this node was offline, run `hive up` to receive the renewal."
+    ),
 }
 
 
@@ -357,9 +369,9 @@ def ending_findings(core: Core, now_ms: int) -> list[View]:
                 "code": f"{record.LABEL}_ending",
                 "step": 6,
                 "severity": "error" if has_ended else "warning",
-                "cause": "Everything below this record ends with it.",
+                "cause": "Everything issued under this record expires with it.",
                 "remedy": remedy,
-                "detail": "it ended" if has_ended else f"{days} days left",
+                "detail": "expired" if has_ended else f"{days} days left",
             }
         )
     return found
@@ -382,7 +394,7 @@ def _store_findings(node: Node) -> list[View]:
             "code": "inconsistent",
             "step": 13,
             "severity": "error",
-            "cause": f"The table {each.table} disagrees with the log.",
+            "cause": f"The table {each.table} is inconsistent with the log.",
             "remedy": "Stop the node and restore the store from a verified backup.",
             "detail": each.text,
         }
@@ -401,8 +413,8 @@ def _damage_findings(faults: Sequence[str]) -> list[View]:
             "code": "damaged_entries",
             "step": 13,
             "severity": "warning",
-            "cause": "The disk changed entries of the log. They are passed over.",
-            "remedy": "Look after the disk, and restore the store from a verified backup.",
+            "cause": "Some log entries are corrupted on disk and are being skipped.",
+            "remedy": "Check the disk, and restore the store from a verified backup.",
             "detail": f"{len(faults)} found, the first: {faults[0]}",
         }
     ]
@@ -419,8 +431,10 @@ def _residency_findings(node: Node) -> list[View]:
             "code": "held_outside_residency",
             "step": 5,
             "severity": "warning",
-            "cause": "What lies here may lie in other regions only; nobody recalls it.",
-            "remedy": "Let a new node with an empty store take this one's place.",
+            "cause": (
+                "This store holds data that is restricted to other regions; recall excludes it."
+            ),
+            "remedy": "Replace this node with a new one that has an empty store.",
             "detail": ", ".join(outside[:8]),
         }
     ]
@@ -436,8 +450,11 @@ def _aside_findings(node: Node) -> list[View]:
             "code": "replaced_stores",
             "step": 13,
             "severity": "warning",
-            "cause": "A restore left stores here, with all that was forgotten since.",
-            "remedy": "Remove these folders once nothing of them is missed.",
+            "cause": (
+                "A restore left old stores in this home; they still contain memories forgotten "
+                "since then."
+            ),
+            "remedy": "Remove these directories when you no longer need them.",
             "detail": ", ".join(map(str, replaced)),
         }
     ]
@@ -463,9 +480,12 @@ def _defect_findings(node: Node) -> list[View]:
             "code": "defect",
             "step": 0,
             "severity": "warning",
-            "cause": "Hive failed inside over what a peer sent or a user asked, and went on.",
-            "remedy": "Report the lines `event_failed` of the node's log, and restart it.",
-            "detail": f"{count} times since this process began",
+            "cause": (
+                "An internal error occurred while handling a peer message or a user request; the "
+                "node kept running."
+            ),
+            "remedy": "Report the `event_failed` lines in the node's log, and restart the node.",
+            "detail": f"{count} times since this process started",
         }
     ]
 
@@ -475,5 +495,5 @@ def _other_findings(node: Node) -> list[View]:
     for code, reason in refusals.REASONS.items():
         count = node.metrics.refused[code]
         if count and reason is not refusals.DUPLICATE:
-            found.append(_finding("info", reason, f"{count} times since this process began"))
+            found.append(_finding("info", reason, f"{count} times since this process started"))
     return found

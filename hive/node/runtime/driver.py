@@ -248,8 +248,8 @@ class Driver:
         if isinstance(event, ev.Asked):
             waiting = self._requests.pop(event.request, None)
             if waiting is not None:
-                said = f"hive failed inside: {type(defect).__name__}"
-                waiting.fail(HiveError(said, hint="see the node's log, and report this"))
+                said = f"internal error: {type(defect).__name__}"
+                waiting.fail(HiveError(said, hint="see the node's log, and report this as a bug"))
         elif not isinstance(event, ev.FrameReceived | ev.DatagramOpened | ev.Greeted):
             return False
         reason = f"{type(defect).__name__}: {defect}"[:200]

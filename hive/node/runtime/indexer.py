@@ -217,7 +217,9 @@ class Indexer:
                 await trio.to_thread.run_sync(self._forget_some, some)
         except (OSError, StoreError) as error:
             self.wake()
-            raise StoreError(f"the recall index could not forget: {error}") from error
+            raise StoreError(
+                f"cannot remove forgotten memories from the recall index: {error}"
+            ) from error
         done = dict.fromkeys(wanted)  # others may have forgotten some of them meanwhile
         self._unforgotten = [row for row in self._unforgotten if row not in done]
 

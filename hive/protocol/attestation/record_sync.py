@@ -78,7 +78,7 @@ class RecordSyncConfig:
 
     def __post_init__(self) -> None:
         if min(self.orphan_count_max, self.orphan_bytes_max, self.record_bytes_per_message) < 1:
-            raise ConfigError("recordkeeping needs positive bounds")
+            raise ConfigError("record sync limits must be positive")
         if self.record_bytes_per_message > FRAME_BYTES_MAX // 2:
             raise ConfigError("record_bytes_per_message must be at most half a frame")
 

@@ -87,7 +87,7 @@ class HandshakeConfig:
 
     def __post_init__(self) -> None:
         if min(self.contact_count_max, self.repeat_interval_us, self.redial_interval_us) < 1:
-            raise ConfigError("introductions need positive bounds and intervals")
+            raise ConfigError("handshake limits and intervals must be positive")
         if self.rest_interval_us < self.repeat_interval_us:
             raise ConfigError("rest_interval_us must not be below repeat_interval_us")
         longest = self.redial_interval_max_us, self.homing_interval_max_us

@@ -71,7 +71,10 @@ class ProviderConfig:
             if getattr(self, name) < 1:
                 raise ConfigError(f"{name} must be positive")
         if self.life_us < 4 * self.look_interval_us:
-            raise ConfigError("a provider record must outlive some looks", hint="raise life_us")
+            raise ConfigError(
+                "a provider record's lifetime must span several check intervals",
+                hint="raise life_us",
+            )
 
 
 @dataclass(slots=True)

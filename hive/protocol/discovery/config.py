@@ -145,29 +145,33 @@ class DiscoveryConfig:
     def __post_init__(self) -> None:
         widest = self.k * max(self.record_paths, self.refresh_paths)
         rules = (
-            (1 <= self.beta <= self.k, "beta must lie in 1..k"),
-            (1 <= self.alpha <= self.k, "alpha must lie in 1..k"),
-            (min(self.record_paths, self.refresh_paths) >= 1, "a lookup needs a path"),
+            (1 <= self.beta <= self.k, "beta must be between 1 and k"),
+            (1 <= self.alpha <= self.k, "alpha must be between 1 and k"),
+            (min(self.record_paths, self.refresh_paths) >= 1, "paths must be at least 1"),
             (self.siblings_max >= self.k, "siblings_max must be at least k"),
             (self.holders_max >= 2 * self.k, "holders_max must be at least 2 k"),
             (
                 960 <= self.answer_bytes_max <= DATAGRAM_BYTES_MAX - 32,
                 "answer_bytes_max must hold a record and leave room for kind and flags",
             ),
-            (2 * self.k <= self.named_max <= 255, "named_max must lie in 2 k..255"),
-            (self.fails_max >= 2, "fails_max must be at least 2: one loss never evicts"),
-            (1 <= self.tries_max <= 6, "tries_max must lie in 1..6"),
+            (2 * self.k <= self.named_max <= 255, "named_max must be between 2 k and 255"),
+            (
+                self.fails_max >= 2,
+                "fails_max must be at least 2, so that one lost packet cannot evict a contact",
+            ),
+            (1 <= self.tries_max <= 6, "tries_max must be between 1 and 6"),
             (
                 0 < self.rto_min_us <= self.rto_initial_us <= self.rto_max_us,
-                "the retransmission timeouts must rise: min, initial, max",
+                "the retransmission timeouts must be in ascending order: min, initial, max",
             ),
             (
                 self.exchanges_max >= self.lookups_max * max(widest, self.holders_max),
-                "exchanges_max must be at least lookups_max * paths * k, and * holders_max",
+                "exchanges_max must be at least lookups_max * paths * k and lookups_max * "
+                "holders_max",
             ),
             (
                 self.heard_grain_us <= self.probe_idle_us // 2,
-                "heard_grain_us must lie far below probe_idle_us",
+                "heard_grain_us must be much smaller than probe_idle_us",
             ),
             (self.hedge_us <= self.patience_us, "hedge_us must not exceed patience_us"),
             (self.candidates_max >= 2 * self.k, "candidates_max must be at least 2 k"),

@@ -326,5 +326,5 @@ class Discovery:
 
 def _checked_key(key: bytes) -> bytes:
     if len(key) != KEY_BYTES:
-        raise StateError(f"a target has {KEY_BYTES} bytes, not {len(key)}")
+        raise StateError(f"a target must be {KEY_BYTES} bytes, not {len(key)}")
     return key

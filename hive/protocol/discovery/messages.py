@@ -139,10 +139,10 @@ class _MessageShape:
 
     def check(self, value: object) -> None:
         if type(value) is not tuple or not value or type(value[0]) is not int:
-            raise MalformedFrame("a discovery message begins with its kind")
+            raise MalformedFrame("a discovery message must begin with its kind")
         message = _MESSAGES.get(value[0])
         if message is None:
-            raise MalformedFrame(f"no discovery message has kind {value[0]}")
+            raise MalformedFrame(f"unknown discovery message kind {value[0]}")
         message.SHAPE.check(value[1:])
 
 

@@ -120,7 +120,7 @@ def open_untrusted(signed: SignedRecord) -> Opened:
     try:
         found = PeerRecord.from_body_untrusted(signed.body)
         if not found.addresses:
-            raise MalformedFrame("a peer record names no address")
+            raise MalformedFrame("a peer record has no address")
     except MalformedFrame:
         found = ProviderRecord.from_body_untrusted(signed.body)
     return Opened(signed, found, found.id_of(signed.body), record_key(found))

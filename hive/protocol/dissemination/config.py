@@ -57,7 +57,7 @@ class ViewConfig:
         if self.fill_rest_us < self.fill_interval_us:
             raise ConfigError("fill_rest_us must not be below fill_interval_us")
         if self.own_choice_min >= self.active_max:
-            raise ConfigError("own_choice_min must leave an active place to others")
+            raise ConfigError("own_choice_min must leave an active view slot for other peers")
         if self.passive_walk_hops > self.join_walk_hops:
             raise ConfigError("passive_walk_hops must not exceed join_walk_hops")
 
@@ -128,7 +128,7 @@ class TreeConfig:
         if self.graft_longest_us < max(self.graft_first_us, self.mesh_graft_us):
             raise ConfigError("graft_longest_us must be at least the first wait")
         if self.graft_far_us < self.graft_next_us:
-            raise ConfigError("another region answers no sooner: graft_far_us >= graft_next_us")
+            raise ConfigError("graft_far_us must be at least graft_next_us")
         if self.link_burst_bytes < self.message_bytes_max:
             raise ConfigError("link_burst_bytes must cover one message")
 

@@ -402,7 +402,9 @@ class PlumTree:
         if self._may(self._own, namespace, ()):
             return True
         self.counts.blamed += 1
-        self._out.append(Blamed(sender, "a namespace that this node may not hold was named"))
+        self._out.append(
+            Blamed(sender, "the message refers to a namespace that this node may not hold")
+        )
         return False
 
     def announced(self, sender: PeerId, digest: IHave, now: Now) -> None:

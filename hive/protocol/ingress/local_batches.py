@@ -195,7 +195,7 @@ class LocalBatches:
         admitted: dict[Token, tuple[Run, ...]] = {}
         for party in flight.parties:
             if not flight.signature:
-                refusal = Refusal(refusals.RECEIPT_MISSING, "the node's key did not sign")
+                refusal = Refusal(refusals.RECEIPT_MISSING, "signing with the node's key failed")
                 party.refused.append(refusal)
             proofs = list(islice(receipts, len(party.passed)))
             outputs += self._admit_party(party, proofs, writes, admitted, now)

@@ -80,7 +80,7 @@ class IngressPipeline:
     def arrive(self, arrivals: Sequence[Arrival], now: Now) -> list[Output]:
         """Deltas from peers: steps 0–9, then a flight."""
         if self._verifying_bytes > self.waiting.config.verifying_bytes_max:
-            refusal = Refusal(refusals.CROWDED, "too much waits to be verified")
+            refusal = Refusal(refusals.CROWDED, "the verification queue is full")
             crowded = [DeltaRefused(refusal, arrivals[0].sender, b"")] if arrivals else []
             return [*crowded, *map(_not_taken, arrivals)]
         fresh, known_count = self._ingress.sift(arrivals, now) if arrivals else (arrivals, 0)

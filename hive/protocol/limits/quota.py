@@ -68,7 +68,7 @@ class QuotaConfig:
             if getattr(self, name) < 1:
                 raise ConfigError(f"{name} must be positive")
         if self.reserved_permille >= FULL:
-            raise ConfigError("reserved_permille must lie in 1..999")
+            raise ConfigError("reserved_permille must be between 1 and 999")
 
 
 @dataclass(slots=True)
@@ -169,7 +169,7 @@ class StorageQuotas:
         share = self.guaranteed_bytes
         if taken + self._record_bytes.get(org, 0) + size <= share:
             return ""
-        return f"the share of {share} bytes that a filling store leaves to each organisation"
+        return f"the limit of {share} bytes per organisation that applies as the store fills up"
 
     @property
     def guaranteed_bytes(self) -> int:

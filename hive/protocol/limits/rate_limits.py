@@ -86,9 +86,9 @@ class BudgetConfig:
             if getattr(self, name) < 1:
                 raise ConfigError(f"{name} must be positive")
         if self.health_permille_min > FULL_HEALTH:
-            raise ConfigError("health_permille_min must lie in 1..1000")
+            raise ConfigError("health_permille_min must be between 1 and 1000")
         if self.shun_below_permille * 2 > FULL_HEALTH:
-            raise ConfigError("shun_below_permille must lie in 1..500")
+            raise ConfigError("shun_below_permille must be between 1 and 500")
 
     @classmethod
     def for_lan(cls) -> Self:

@@ -95,11 +95,11 @@ class SwimConfig:
             if getattr(self, name) < lowest:
                 raise ConfigError(f"{name} must be at least {lowest}")
         if not self.flap_reuse_milli < self.flap_limit_milli <= self.flap_ceiling_milli:
-            raise ConfigError("flap levels must rise: reuse, limit, ceiling")
+            raise ConfigError("flap levels must be in ascending order: reuse, limit, ceiling")
         if self.ping_retry_us * (self.ping_attempts - 1) >= self.ping_timeout_us:
             raise ConfigError("ping_attempts do not fit into ping_timeout_us")
         if self.ping_timeout_us + self.nack_timeout_us >= self.probe_interval_us:
-            raise ConfigError("a nack must be back before the probe ends")
+            raise ConfigError("the probe must last long enough for a nack to arrive")
 
     @classmethod
     def for_lan(cls) -> SwimConfig:

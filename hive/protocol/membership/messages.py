@@ -235,7 +235,7 @@ class _Labelled:
         if type(value) is not tuple or not value or type(value[0]) is not str:
             raise MalformedFrame("a labelled array was expected")
         if value[0] not in _BY_LABEL:
-            raise MalformedFrame("an unknown message")
+            raise MalformedFrame("unknown message type")
         _BY_LABEL[value[0]].BODY_SHAPE.check(value)
 
 

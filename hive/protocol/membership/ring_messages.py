@@ -80,5 +80,5 @@ def ring_message_from_untrusted(untrusted: bytes) -> RingMessage:
     """The message of canonical bytes; raises `MalformedFrame` and nothing else."""
     kind = _BY_LABEL.get(label_of_untrusted(untrusted))
     if kind is None:
-        raise MalformedFrame("an unknown message")
+        raise MalformedFrame("unknown message type")
     return kind.from_body_untrusted(untrusted)

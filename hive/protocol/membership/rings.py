@@ -87,13 +87,17 @@ class HierarchyConfig:
 
     def __post_init__(self) -> None:
         if not SECOND_US <= self.seek_interval_us <= self.silent_after_us <= HOUR_US:
-            raise ConfigError("rings seek often, and more often than they give up")
+            raise ConfigError(
+                "the ring seek interval must be positive and shorter than the seek timeout"
+            )
         if min(self.contacts_max, self.outline_interval_us, self.answers_burst) < 1:
-            raise ConfigError("rings need positive bounds and intervals")
+            raise ConfigError("ring limits and intervals must be positive")
         if not 0 <= self.settle_us <= self.silent_after_us:
-            raise ConfigError("who is new enters a ring before it would be taken for silent")
+            raise ConfigError("a new member must be able to join a ring before the silence timeout")
         if self.outline_repeat_us < self.outline_interval_us or self.answers_refill_us < 1:
-            raise ConfigError("outlines are repeated more seldom than they change")
+            raise ConfigError(
+                "the outline repeat interval must not be shorter than the update interval"
+            )
 
     @classmethod
     def for_lan(cls) -> HierarchyConfig:

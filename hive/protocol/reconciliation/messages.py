@@ -332,5 +332,5 @@ def parse_untrusted(untrusted: bytes) -> Message:
     length = untrusted[1] & 0x1F if len(untrusted) > 1 and untrusted[1] >> 5 == 0b101 else 0
     cls = _BY_LABEL.get(untrusted[2 : 2 + length].decode("ascii", "replace"))
     if cls is None:
-        raise MalformedFrame("not a message of reconciliation")
+        raise MalformedFrame("not a reconciliation message")
     return cls.from_body_untrusted(untrusted)

@@ -51,7 +51,9 @@ class FreshnessConfig:
         if not 0 < self.interval_us < self.age_us_max:
             raise ConfigError("freshness needs interval < age_us_max")
         if not 0 < self.gather_us < self.interval_us:
-            raise ConfigError("statements are gathered for less than the interval between them")
+            raise ConfigError(
+                "the time to gather statements must be shorter than the interval between them"
+            )
 
 
 @dataclass(slots=True)
@@ -187,7 +189,7 @@ class Freshness:
         """The same for people."""
         age_us = self.age_us(now)
         if age_us >= NEVER_US:
-            return "no statement was heard of as many issuers as the root asks for"
+            return "fewer issuers have sent statements than the root requires"
         return f"the newest statement is {age_us // SECOND_US} s old"
 
     def is_fresh(self, now: Now) -> bool:

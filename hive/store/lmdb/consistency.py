@@ -76,9 +76,11 @@ class _Walk:
     def _chain(self, number: int, head: Head) -> Iterator[Finding]:
         space = self._txn.get(space_name(head.namespace), db=self._tables.spaces)
         if space is None or self._txn.get(space + head.chain, db=self._tables.by_space) is None:
-            yield Finding("by_space", f"chain {head.chain.hex()} is not under its namespace")
+            yield Finding(
+                "by_space", f"chain {head.chain.hex()} is not indexed under its namespace"
+            )
         if self._txn.get(head.author + head.chain, db=self._tables.by_author) is None:
-            yield Finding("by_author", f"chain {head.chain.hex()} is not under its author")
+            yield Finding("by_author", f"chain {head.chain.hex()} is not indexed under its author")
         self._newest_hlc = max(self._newest_hlc, head.hlc)
         previous: bytes | None = ZERO_DIGEST
         for sequence in range(1, head.sequence + 1):
@@ -92,10 +94,10 @@ class _Walk:
             header = held.delta.header
             before = header.previous if previous is None else previous
             if (header.chain, header.sequence, header.previous) != (head.chain, sequence, before):
-                yield Finding("positions", f"row {held.row} is not at its place in its chain")
+                yield Finding("positions", f"row {held.row} is at the wrong position in its chain")
             previous = held.delta.id
             if DeltaId(Header.id_of(held.delta.header_bytes)) != previous:
-                yield Finding("log", f"the id of row {held.row} is not that of its header")
+                yield Finding("log", f"the id of row {held.row} does not match its header")
             yield from self._delta(row, held, space or b"")
         if previous is not None and (previous, header.hlc) != (head.delta, head.hlc):
             yield Finding("chains", f"the head of {head.chain.hex()} is not its last delta")
@@ -124,21 +126,21 @@ class _Walk:
         self._last_row = max(self._last_row, held.row)
         self._newest_hlc = max(self._newest_hlc, delta.header.hlc)
         if self._txn.get(delta.id, db=tables.ids) != row:
-            yield Finding("ids", f"{delta.id.hex()} does not lead to row {held.row}")
+            yield Finding("ids", f"{delta.id.hex()} does not map to row {held.row}")
         when = self._txn.get(time_key(space, delta.header.hlc, delta.id), db=tables.times)
         if when != bytes((held.state,)):
-            yield Finding("times", f"{delta.id.hex()} is not at its time with its state")
+            yield Finding("times", f"{delta.id.hex()} has a missing or incorrect time index entry")
         if delta.body and held.state is not State.LIVE:
             yield Finding("bodies", f"row {held.row} is {held.state.name} and has a body")
         if delta.body and commitment_of(delta.body) != delta.header.commitment:
-            yield Finding("bodies", f"the body of row {held.row} is not the one committed to")
+            yield Finding("bodies", f"the body of row {held.row} does not match its digest")
         is_dropped = self._txn.get(row, db=tables.erased) is not None
         is_missing = held.state is State.LIVE and not delta.body and not is_dropped
         self._missing_count += is_missing
         if is_missing != (self._txn.get(row, db=tables.missing) == delta.id):
-            yield Finding("missing", f"row {held.row} is not listed as it should be")
+            yield Finding("missing", f"row {held.row} is not indexed correctly")
         if held.state is State.LIVE and self._is_bound(held):
-            yield Finding("forgets", f"row {held.row} is live and bound by a forget")
+            yield Finding("forgets", f"row {held.row} is live although it was forgotten")
 
     def _is_bound(self, held: Held) -> bool:
         kept = under(self._txn, self._tables.forgets, held.delta.id)
@@ -154,15 +156,15 @@ class _Walk:
             if self._count(table) != count:
                 yield Finding(table, f"holds {self._count(table)} entries instead of {count}")
         if self._last_row > self._counters.row:
-            yield Finding("meta", "a row is above the last one given")
+            yield Finding("meta", "a row number exceeds the last one allocated")
         if self._newest_hlc != self._counters.newest_hlc:
-            yield Finding("meta", "the highest stamp is not the one remembered")
+            yield Finding("meta", "the highest timestamp does not match the recorded one")
 
     def _records(self) -> Iterator[Finding]:
         with self._txn.cursor(db=self._tables.record_ids) as cursor:
             for id, order in cursor:
                 if self._txn.get(order, db=self._tables.records) is None:
-                    yield Finding("records", f"record {id.hex()} is listed and absent")
+                    yield Finding("records", f"record {id.hex()} is indexed but missing")
         with self._txn.cursor(db=self._tables.erased) as cursor:
             for row in cursor.iternext(values=False):
                 if self._txn.get(row, db=self._tables.bodies) is not None:

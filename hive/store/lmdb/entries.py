@@ -231,7 +231,7 @@ class EntryReader:
     def _require(self, key: bytes, table: Any) -> bytes:
         value: bytes | None = self.txn.get(key, db=table)
         if value is None:
-            raise StoreError("an entry refers to something absent", hint=DAMAGED_HINT)
+            raise StoreError("an entry refers to missing data", hint=DAMAGED_HINT)
         return value
 
 
@@ -271,7 +271,7 @@ def identity_in(value: bytes) -> tuple[DeltaId, Header]:
     """Id and header in the value of a row; `StoreError` where a disk changed it."""
     row = decode_own(value[STATE_BYTES:])
     if not isinstance(row, tuple) or not row or not isinstance(row[0], bytes):
-        raise StoreError("an entry holds no header", hint=DAMAGED_HINT)
+        raise StoreError("an entry has no header", hint=DAMAGED_HINT)
     return DeltaId(Header.id_of(row[0])), header_of(row[0])
 
 

@@ -37,7 +37,7 @@ def require_sound_file(path: Path, *, was_killed: bool) -> None:
         raise StoreError(f"{path} cannot be read: {error}", hint=DAMAGED_HINT) from None
     marker = path.with_name(MARKER_FILE)
     if size == 0 and marker.exists():
-        raise StoreError(f"{path} is gone or empty", hint=DAMAGED_HINT)
+        raise StoreError(f"{path} is missing or empty", hint=DAMAGED_HINT)
     if 0 < size <= (WALK_AFTER_KILL_BYTES_MAX if was_killed else WALK_BYTES_MAX):
         require_sound_pages(path)
 
@@ -69,6 +69,4 @@ def _require_whole(path: Path, size: int, file: BinaryIO) -> None:
     _, _, page_bytes, last_page, _ = max(first, second, key=lambda meta: int(meta[-1]))
     wanted = (last_page + 1) * page_bytes
     if size < wanted:
-        raise StoreError(
-            f"{path} is truncated: {size} of {wanted} bytes are there", hint=DAMAGED_HINT
-        )
+        raise StoreError(f"{path} is truncated: found {size} of {wanted} bytes", hint=DAMAGED_HINT)

@@ -141,7 +141,8 @@ def _require_known_schema(env: Any) -> None:
     (version,) = _NUMBER.unpack(value)
     if version > SCHEMA_VERSION:
         raise StoreError(
-            f"the store has schema {version}, this hive knows up to {SCHEMA_VERSION}",
+            f"the store has schema {version}, but this version of hive supports up to "
+            f"{SCHEMA_VERSION}",
             hint="open it with the newer hive that wrote it, or upgrade this one",
         )
 

@@ -60,11 +60,11 @@ class LmdbStoreConfig:
         if self.map_bytes_max < _MAP_UNIT or self.reserve_bytes < _MAP_UNIT:
             raise ConfigError(
                 "map_bytes_max and reserve_bytes must be at least 1 MiB",
-                hint="a store of one laptop is well served by the default",
+                hint="the defaults are suitable for a laptop",
             )
         if not 1 <= self.group_batches_max <= self.queue_batches_max:
             raise ConfigError(
-                "group_batches_max must lie between 1 and queue_batches_max",
+                "group_batches_max must be between 1 and queue_batches_max",
                 hint="256 and 4096 are the defaults",
             )
 
@@ -143,7 +143,7 @@ class LmdbStore(LmdbReader):
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
         if self._is_lost:
-            raise StoreError("the disk failed in mid-commit", hint="restart hive")
+            raise StoreError("the disk failed during a commit", hint="restart hive")
         try:
             with self._env.begin(write=True) as txn:
                 changed = self._carry_out(txn, batches)
@@ -155,7 +155,9 @@ class LmdbStore(LmdbReader):
         except (lmdb.Error, OSError) as error:
             raise fault_of(error) from None
         except (ArithmeticError, LookupError, TypeError, ValueError, struct.error) as error:
-            raise StateError(f"a write cannot be kept: {error}", hint="report this") from error
+            raise StateError(
+                f"a write cannot be stored: {error}", hint="report this as a bug"
+            ) from error
         self._remember(changed)
 
     def _carry_out(self, txn: Any, batches: Sequence[Sequence[Write]]) -> Heads | None:

@@ -16,7 +16,7 @@ from hive.protocol.ports import Write
 from hive.store.errors import StoreFull
 from hive.store.memory_store import Done, is_refused_when_full
 
-BUSY_HINT: Final = "writes arrive faster than the disk takes them; send fewer at a time"
+BUSY_HINT: Final = "the disk cannot keep up with the writes; send fewer at a time"
 
 Commit = Callable[[Sequence[Sequence[Write]]], None]
 """Carries out batches in one durable transaction, or raises and changes nothing."""
@@ -87,7 +87,7 @@ class Writer:
         if self._fault is not None:
             fault, self._fault = self._fault, None
             raise StateError(
-                "a caller of the store failed when told", hint="report this"
+                "a store completion callback failed", hint="report this as a bug"
             ) from fault
 
     def _run(self) -> None:

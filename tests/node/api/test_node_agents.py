@@ -86,7 +86,7 @@ def test_a_session_of_an_hour_is_renewed_by_the_ssh_agent_and_ends_without_it(
         assert hive.remember("the last session serves", agent="scribe")["sequence"] == 3
     skew.ms += 20 * MINUTE_MS
     with connect(laptop) as hive:
-        with pytest.raises(Refused, match="did not sign"):
+        with pytest.raises(Refused, match="key failed"):
             hive.remember("too late", agent="scribe")
         assert hive.remember("the other agent goes on")["id"]
     for comment, seed in SEEDS.items():

@@ -77,7 +77,7 @@ def test_who_calls_waits_for_a_place_in_a_queue_that_is_full(
 def test_an_answer_that_came_too_late_is_nobody_elses(node: Process) -> None:
     with closing(Remote(node.home.socket, AWAY_S)) as link:
         node.signal(signal.SIGSTOP)
-        with pytest.raises(TransportError, match="does not answer"):
+        with pytest.raises(TransportError, match="is not responding"):
             link.call("agents", {})
         node.signal(signal.SIGCONT)
         assert "namespace" in link.call("destination", {})
@@ -141,7 +141,7 @@ def test_patience_holds_for_threads_that_share_a_connection(node: Process) -> No
         asked = [threads.submit(link.call, "agents", {}) for _ in range(WAITING_COUNT)]
         told, late = wait(asked, WAITING_COUNT * AWAY_S / 3)
     assert late == set()
-    assert {str(each.exception()) for each in told} == {"the node does not answer"}
+    assert {str(each.exception()) for each in told} == {"the node is not responding"}
 
 
 def test_patience_may_have_no_end(node: Process) -> None:
@@ -168,7 +168,7 @@ def test_patience_holds_for_an_answer_that_comes_in_crumbs(
 
     with ThreadPoolExecutor(1) as threads:
         crumbs = threads.submit(crumble)
-        with pytest.raises(TransportError, match="does not answer"):
+        with pytest.raises(TransportError, match="is not responding"):
             link.call("status", {})
         is_over.set()
         assert crumbs.result() < WAITING_COUNT
@@ -203,7 +203,7 @@ def is_served_soon(node: Process) -> bool:
 def test_who_finds_all_places_taken_is_told_so(node: Process, crowd: ExitStack) -> None:
     for _ in range(SESSION_COUNT_MAX):
         crowd.enter_context(node.client()).call("destination")
-    with node.client() as client, pytest.raises(StateError, match="programs") as told:
+    with node.client() as client, pytest.raises(StateError, match="connected clients") as told:
         client.status()
     assert told.value.hint
     crowd.close()
@@ -228,6 +228,6 @@ def test_local_programs_leave_a_node_the_descriptors_that_it_needs(
     first = crowd.enter_context(node.client())
     for _ in range(DESCRIPTOR_COUNT):
         connected(node, crowd)
-    with node.client() as client, pytest.raises(StateError, match="programs"):
+    with node.client() as client, pytest.raises(StateError, match="connected clients"):
         client.status()
     assert first.remember("otters hold hands")["sequence"] == 1

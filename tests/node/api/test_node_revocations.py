@@ -44,7 +44,7 @@ def test_a_seal_names_each_log_by_author_writer_and_namespace() -> None:
 
 def test_more_logs_than_a_seal_lists_are_refused_with_what_to_do() -> None:
     assert len(seal_of(MemoryStore(), heads(SEAL_ENTRY_COUNT_MAX))) == SEAL_ENTRY_COUNT_MAX
-    with pytest.raises(StateError, match="a seal lists 4096 at most") as caught:
+    with pytest.raises(StateError, match="a seal can list at most 4096") as caught:
         seal_of(MemoryStore(), heads(SEAL_ENTRY_COUNT_MAX + 1))
     assert "--keep-nothing" in caught.value.hint
 
@@ -128,9 +128,9 @@ def test_another_organisations_keys_earn_nothing_at_this_desk(tmp_path: Path) ->
                 assert not reply.records
                 assert "organisation" in reply.refusal
             assert acme.node.metrics.counts["renewals_refused"] == len(letters)
-            with pytest.raises(StateError, match="nobody called"):
+            with pytest.raises(StateError, match="cannot revoke any identity"):
                 await acme.call("revoke", name=agent.record.inception.hex())
-            with pytest.raises(NotPermitted, match="only what is theirs"):
+            with pytest.raises(NotPermitted, match="only within their own"):
                 await acme.call("propose_revocation", name="bell", kind="org")
 
     run(main)

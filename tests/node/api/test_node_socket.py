@@ -40,7 +40,7 @@ def test_a_socket_folder_that_is_not_ours_alone_is_refused(
     deep: Home, tmp_path: Path, make: Callable[[Path, Path], None]
 ) -> None:
     make(deep.socket.parent, tmp_path)
-    with pytest.raises(StoreError, match="ours alone"):
+    with pytest.raises(StoreError, match="not a private directory"):
         _ = deep.socket
 
 

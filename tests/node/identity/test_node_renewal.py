@@ -127,7 +127,7 @@ def test_whoever_asks_an_issuer_that_ended_is_not_sent_to_another_node(
 
     async def main() -> None:
         async with living(home, is_online=False) as node:
-            with pytest.raises(NotPermitted, match="does not count now") as caught:
+            with pytest.raises(NotPermitted, match="is not currently valid") as caught:
                 await node.call(verb, **arguments)
             assert "hive doctor" in caught.value.hint
             assert node.logged("renewal_unanswered")

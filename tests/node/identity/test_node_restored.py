@@ -108,7 +108,7 @@ def test_an_invite_that_was_spent_since_the_backup_is_not_open_again(tmp_path: P
             await joined("acme-2", invite)
         put_back(home, tmp_path / "monday")
         async with federation(home) as (one,):
-            with pytest.raises(NotPermitted, match="spent"):
+            with pytest.raises(NotPermitted, match="already used"):
                 await joined("thief", invite)
             invite = (await one.call("invite", name="acme-3", region="us-east"))["invite"]
             await joined("acme-3", invite)

@@ -193,7 +193,7 @@ def test_who_has_more_logs_than_a_seal_lists_keeps_its_key_and_opens_again(
             key = core.own.key
             for namespace in ("home/one", "home/two"):
                 await one.call("remember", text="otters", namespace=namespace)
-            with pytest.raises(StateError, match="a seal lists 1 at most"):
+            with pytest.raises(StateError, match="a seal can list at most 1"):
                 await one.call("rotate", name="node")
             assert core.own.key == key
             # the last log comes behind it
@@ -265,9 +265,9 @@ def test_a_rotation_from_afar_changes_keys_and_nothing_else(tmp_path: Path) -> N
             wide = (Capability("commons", ALL_ACTIONS, (), (), FOREVER_MS),)
             stranger = Ed25519Key(b"7" * 32)
             attacks = {
-                "nothing else": dataclasses.replace(fair, capabilities=wide),
+                "a rotation may": dataclasses.replace(fair, capabilities=wide),
                 "does not commit": dataclasses.replace(fair, key=stranger.public),
-                "not known here": dataclasses.replace(fair, previous=b"x" * 32),
+                "unknown to this node": dataclasses.replace(fair, previous=b"x" * 32),
                 "in the past": thief.next(late_ms=LATE_MS_MAX + 60_000),
                 "in the future": thief.next(late_ms=-60_000),
             }
@@ -298,9 +298,9 @@ def test_the_revealed_key_ends_the_generation_before_it_once_and_nobody_else(
             assert "no member" in thief.ask(early)[0].refusal
             await one.node.admit([thief.ask(thief.next())[1]])
             other = dataclasses.replace(early, subject=me.inception, generation=0)
-            assert "nothing else" in thief.ask(other)[0].refusal
+            assert "a rotation may" in thief.ask(other)[0].refusal
             itself = dataclasses.replace(early, generation=1)
-            assert "nothing else" in thief.ask(itself)[0].refusal
+            assert "a rotation may" in thief.ask(itself)[0].refusal
             entries = [SealEntry(n.to_bytes(32, "big"), 1, bytes(32)) for n in range(4_096)]
             large = end_of_former(thief.issuer, thief.next(), entries, now_ms)
             _, made = thief.ask(large)
@@ -364,7 +364,7 @@ def test_who_was_retired_has_no_next_generation(tmp_path: Path) -> None:
         async with invited(tmp_path) as (one, _, _):
             await one.call("rotate", name="me")
             await one.call("revoke", name="me", reason="retired")
-            with pytest.raises(NotPermitted, match="retired, for ever"):
+            with pytest.raises(NotPermitted, match="permanently retired"):
                 await one.call("rotate", name="me")
             with pytest.raises(Refused, match="revoked"):
                 await one.call("remember", text="x", agent="me", namespace="commons/notes")

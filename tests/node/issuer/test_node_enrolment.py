@@ -95,7 +95,7 @@ def test_an_expired_or_cut_invite_is_refused_before_anything_is_made(
         with pytest.raises(MalformedFrame):
             joiner(tmp_path, texts[0][:cut])()
     skew.ms = 2 * HOUR_MS
-    with pytest.raises(HiveError, match="ended") as caught:
+    with pytest.raises(HiveError, match="expired") as caught:
         joiner(tmp_path, texts[0])()
     assert caught.value.hint
     assert not (tmp_path / "acme-2").exists()
@@ -258,7 +258,7 @@ def test_who_joins_by_a_clock_that_is_behind_is_told_so_and_joins_once_it_is_rig
         async with federation(acme) as (one,):
             text = (await one.call("invite", name="acme-2"))["invite"]
             monkeypatch.setattr(clocks, "read", behind)
-            with pytest.raises(NotPermitted, match="it begins in") as caught:
+            with pytest.raises(NotPermitted, match="it becomes valid in") as caught:
                 await in_thread(joiner(tmp_path, text))
             assert "clocks" in caught.value.hint
             monkeypatch.setattr(clocks, "read", right)

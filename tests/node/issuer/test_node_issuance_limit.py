@@ -127,8 +127,8 @@ def test_many_stolen_keys_together_are_given_no_more_than_their_organisations_sh
             assert (await renewed(one.node, "ann", 1))[0] == 1
             assert (await renewed(one.node, "bob", 1))[0] == 1
             granted, why = await renewed(one.node, "me", 1)
-            assert (granted, "organisation was given 6 records" in why) == (0, True)
-            assert "revoke the agents" in why
+            assert (granted, "organisation was issued 6 records" in why) == (0, True)
+            assert "revoke any agents" in why
             bounded(one.node)
             assert (await renewed(one.node, "me", 1))[0] == 1
 
