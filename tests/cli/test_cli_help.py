@@ -1,4 +1,4 @@
-"""Goal: every command explains itself. Method: walk all of them, read help, README and exits."""
+"""Goal: every command explains itself. Method: walk all of them, read help and exits."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from cli.command import HiveCommand
 from cli.main import SECTIONS, main
-from cli.output import EXIT_CODES, exit_code_of
+from cli.output import exit_code_of
 from hive.custody.signer import MissingKey, WrongPassphrase
 from hive.errors import (
     ConfigError,
@@ -31,7 +31,6 @@ from hive.errors import (
 from hive.node.monitoring.status import REMEDIES
 
 ROOT = Path(__file__).resolve().parents[2]
-README = (ROOT / "README.md").read_text(encoding="utf-8")
 HEAVY = ("lmdb", "tantivy", "hnswlib", "numpy", "nacl", "cryptography", "trio", "rich")
 
 
@@ -87,22 +86,9 @@ def test_the_first_sentence_of_help_stands_alone(command: click.Command) -> None
 
 
 @pytest.mark.parametrize(("path", "command"), LEAVES, ids=[" ".join(p) for p, _ in LEAVES])
-def test_every_command_speaks_json_and_is_listed_in_the_readme(
-    path: tuple[str, ...], command: click.Command
-) -> None:
+def test_every_command_speaks_json(path: tuple[str, ...], command: click.Command) -> None:
     assert isinstance(command, HiveCommand)
     assert "--json" in {option for param in command.params for option in param.opts}
-    assert f"| `{' '.join(path)}` | {command.get_short_help_str(300)} |" in README
-
-
-def test_the_readme_lists_no_other_commands() -> None:
-    listed = set(re.findall(r"^\| `(hive [a-z ]+)` \|", README, re.MULTILINE))
-    assert listed == {" ".join(path) for path, _ in LEAVES}
-
-
-def test_the_exit_codes_are_those_of_the_readme() -> None:
-    rows = re.findall(r"^\| (\d) \| (.*) \|$", README, re.MULTILINE)
-    assert {int(code): text for code, text in rows} == EXIT_CODES
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -29,21 +28,6 @@ def test_example_runs_and_cleans_up(example: Path, tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout
     assert list(tmp_path.iterdir()) == []
-
-
-def test_the_program_in_the_readme_runs_as_it_stands(tmp_path: Path) -> None:
-    readme = (ROOT / "README.md").read_text(encoding="utf-8")
-    (program,) = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
-    done = subprocess.run(
-        [sys.executable, "-W", "error", "-c", program],
-        cwd=tmp_path,
-        capture_output=True,
-        text=True,
-        timeout=120,
-    )
-    assert (done.returncode, done.stderr) == (0, "")
-    assert "Pump seven was replaced in May (me of home)" in done.stdout
-    assert "Refused: refused at step 5: not_covered" in done.stdout
 
 
 def test_there_are_the_examples_that_the_readme_promises() -> None:

@@ -1,4 +1,4 @@
-"""What an operator sets: order of sources, clear refusals, and a README that lists all of it."""
+"""Node settings: precedence of their sources, and errors for bad values."""
 
 from __future__ import annotations
 
@@ -14,18 +14,6 @@ from hive.node.config import NodeConfig
 from hive.node.presets import peer_config
 from hive.protocol.refusals import REASONS
 from hive.store import errors
-
-README = Path(__file__).parents[2] / "README.md"
-
-
-def test_every_setting_stands_in_the_readme_with_its_default() -> None:
-    section = README.read_text(encoding="utf-8").split("## Configuration")[1].split("\n## ")[0]
-    listed = dict(re.findall(r"^\| `(\w+)` \| (\S+) \|", section, re.MULTILINE))
-    expected = {
-        field.name: f"`{field.default}`" if field.default not in ("", ()) else "none"
-        for field in dataclasses.fields(NodeConfig)
-    }
-    assert listed == expected
 
 
 def test_hints_name_settings_that_exist() -> None:

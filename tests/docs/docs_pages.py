@@ -1,0 +1,107 @@
+"""Reads the manual's pages and runs their code blocks.
+
+A page's `sh` and `python` blocks run in order, as one script, in an empty folder with a fresh HOME.
+Its `bash` and `py` blocks are only checked, not run. A page that contains `SLOW` runs in the slow
+tier.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import textwrap
+from collections import defaultdict
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+PAGES = {
+    path: path.read_text(encoding="utf-8")
+    for path in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
+}
+SLOW = "<!-- docs-test: slow -->"
+FENCE = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
+TIMEOUT_S = 400
+
+
+def blocks(page, *languages):
+    found = FENCE.findall(PAGES[page])
+    return [(kind, textwrap.dedent(code)) for kind, code in found if kind in languages]
+
+
+def prose(page):
+    return FENCE.sub("", page.read_text(encoding="utf-8"))
+
+
+def script(page):
+    return "\n".join(
+        code if kind == "sh" else f"python -W error -c {shlex.quote(code)}"
+        for kind, code in blocks(page, "sh", "python")
+    )
+
+
+class Shell:
+    """Runs scripts in one folder, on free ports, and stops what they started on exit."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.ports = defaultdict(self._free_port)
+        self.environment = {
+            **{name: value for name, value in os.environ.items() if not name.startswith("HIVE_")},
+            "HOME": str(folder),
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+        }
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for log in self.folder.rglob("node.log"):
+            self.run(f"hive down --home {shlex.quote(str(log.parent))}")
+
+    def run(self, code):
+        code = re.sub(r"\bhive init\b(?!(?:.|\\\n)*--listen)", r"\g<0> --listen 127.0.0.1:0", code)
+        code = re.sub(r"(?<=127\.0\.0\.1:)7\d{3}\b", lambda port: self.ports[port[0]], code)
+        # Files, because a background job would keep a pipe open after the script ends.
+        with tempfile.TemporaryFile("w+") as stdout, tempfile.TemporaryFile("w+") as stderr:
+            with subprocess.Popen(
+                ["bash", "-euxo", "pipefail", "-c", code],
+                cwd=self.folder,
+                env=self.environment,
+                stdin=subprocess.DEVNULL,
+                stdout=stdout,
+                stderr=stderr,
+                start_new_session=True,
+            ) as process:
+                try:
+                    process.wait(TIMEOUT_S)
+                finally:
+                    with contextlib.suppress(ProcessLookupError):
+                        os.killpg(process.pid, signal.SIGKILL)
+            stdout.seek(0)
+            stderr.seek(0)
+            output = stdout.read(), stderr.read()
+        return subprocess.CompletedProcess("bash", process.returncode, *output)
+
+    def output(self, code):
+        done = self.run(code)
+        assert done.returncode == 0, done.stdout[-2_000:] + done.stderr[-4_000:]
+        return done.stdout
+
+    def _free_port(self):
+        while True:
+            with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+                tcp.bind(("127.0.0.1", 0))
+                try:
+                    udp.bind(tcp.getsockname())
+                except OSError:
+                    continue
+                port = str(tcp.getsockname()[1])
+                if port not in self.ports.values():
+                    return port

@@ -1,0 +1,64 @@
+"""The commands and programs in the manual run as written, with real processes."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from docs_pages import PAGES, ROOT, SLOW, Shell, script
+
+FEDERATION = ROOT / "docs" / "federation.md"
+EXPECTED_OUTPUT = {
+    "README": ["    Pump seven was replaced in May", "Pump seven was replaced in May me home"],
+    "getting-started": ["2 imported, 0 ", "0 imported, 2 "],
+    "python-api": ["Pump seven was replaced in May (me of home)", "not_covered"],
+}
+
+
+@pytest.fixture
+def shell(tmp_path):
+    with Shell(tmp_path) as opened:
+        yield opened
+
+
+@pytest.mark.parametrize(
+    "page",
+    [
+        pytest.param(page, id=page.stem, marks=[pytest.mark.slow] if SLOW in text else [])
+        for page, text in PAGES.items()
+        if script(page) and page != FEDERATION
+    ],
+)
+def test_page_runs(page, shell):
+    output = shell.output(script(page))
+    for expected in EXPECTED_OUTPUT.get(page.stem, []):
+        assert expected in output
+
+
+def test_federation_page_builds_a_working_federation(shell):
+    start, separator, rest = script(FEDERATION).partition("export HIVE_HOME")
+    shell.output(start)
+
+    shell.output("hive remember --home acme-1 --namespace commons 'Bees dance for honey'")
+    shell.output("until hive recall bees --home dora-1 | grep Bees; do sleep 0.2; done")
+    hit = json.loads(shell.output("hive recall bees --home dora-1 --json"))["hits"][0]
+    assert (hit["org_name"], hit["writer_name"]) == ("acme", "acme-1")
+    assert hit["chain"][0]["kind"] == "root"
+
+    agents = json.loads(shell.output("hive agent list --json --home acme-2"))["agents"]
+    rights = agents[0]["capabilities"][0]
+    assert (rights["prefix"], rights["actions"]) == ("commons", ["remember", "recall"])
+
+    for misuse, code, message in [
+        ("hive join acme-2.invite --home acme-3 --listen 127.0.0.1:0", 3, "spent"),
+        ("hive agent join scout.invite --home acme-2", 1, "exists"),
+        ("hive agent join acme-2.invite --home acme-2", 1, "for a node"),
+    ]:
+        done = shell.run(misuse)
+        assert (done.returncode, message in done.stderr) == (code, True), done.stderr
+
+    shell.output(separator + rest)
+
+
+def test_a_failure_in_the_middle_of_a_script_fails_it(shell):
+    assert shell.run("false | cat\ntrue").returncode == 1

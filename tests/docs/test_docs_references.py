@@ -1,0 +1,80 @@
+"""The generated pages are current, and the commands, files and tests that pages name exist."""
+
+from __future__ import annotations
+
+import ast
+import re
+import runpy
+import subprocess
+
+import click
+import pytest
+from docs_pages import PAGES, ROOT, blocks, prose
+
+from cli.main import main
+
+each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+
+
+def test_generated_pages_are_current():
+    generated = runpy.run_path(str(ROOT / "docs" / "generate.py"))["pages"]()
+    stale = [name for name, text in generated.items() if PAGES[ROOT / "docs" / name] != text]
+    assert not stale, "run: python docs/generate.py"
+
+
+def unknown_words(arguments):
+    """The subcommands and long options in a `hive` command line that do not exist."""
+    command, words = main, re.sub(r"\"[^\"]*\"|'[^']*'", "TEXT", arguments).split()
+    while isinstance(command, click.Group) and words and not words[0].startswith("-"):
+        name = words.pop(0)
+        command = command.get_command(click.Context(command), name)
+        if command is None:
+            return [name] if name.islower() else []  # NAME is a placeholder
+    options = command.get_params(click.Context(command))
+    known = {name for option in options for name in (*option.opts, *option.secondary_opts)}
+    return [word for word in re.findall(r"(?<!\S)--[\w-]+", " ".join(words)) if word not in known]
+
+
+def test_unknown_commands_and_options_are_detected():
+    assert unknown_words("keys spin") == ["spin"]
+    assert unknown_words("recall 'a --b' --count=3 --fuzzy") == ["--fuzzy"]
+
+
+@each_page
+def test_commands_and_options_exist(page):
+    snippets = [code.replace("\\\n", " ") for _, code in blocks(page, "bash")]
+    snippets += re.findall(r"`(hive [^`]+)`", " ".join(prose(page).split()))
+    lines = re.findall(r"(?m)(?:^|[(|&] ?|bin/)hive ([^\n|&;#)]+)", "\n".join(snippets))
+    assert {line: words for line in lines if (words := unknown_words(line))} == {}
+
+
+@each_page
+def test_blocks_that_are_not_run_have_valid_syntax(page):
+    for _, code in blocks(page, "py"):
+        ast.parse(code)
+    for _, code in blocks(page, "bash"):
+        subprocess.run(["bash", "-n", "-c", code], check=True)
+
+
+def anchors(page):
+    headings = re.findall(r"(?m)^#+ (.*)", prose(page))
+    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+
+
+@each_page
+def test_links_and_paths_resolve(page):
+    text = prose(page)
+    paths = re.findall(r"`((?:hive|cli|simulations|tests|examples|docs|\.ci)/[\w./-]*)`", text)
+    files = [path for path in paths if "." in path or path.endswith("/")]  # not format labels
+    broken = [path for path in files if not (ROOT / path).exists()]
+    for path, anchor in re.findall(r"\]\(([^):#]*)(?:#([^)]*))?\)", re.sub(r"`[^`]*`", "", text)):
+        target = page.parent / path if path else page
+        if not target.exists() or (anchor and anchor not in anchors(target)):
+            broken.append(f"{path}#{anchor}")
+    assert broken == []
+
+
+def test_cited_tests_exist():
+    sources = "".join(path.read_text(encoding="utf-8") for path in ROOT.glob("tests/**/*.py"))
+    cited = set(re.findall(r"`(test_\w+)`", "".join(PAGES.values())))
+    assert cited - set(re.findall(r"def (test_\w+)", sources)) == set()
