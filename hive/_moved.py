@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 # Released module -> (current module, {released name: current name}).
 # A current name is "module:name" if it lives in a different module.
@@ -314,7 +314,16 @@ MOVED: Final[dict[str, tuple[str, dict[str, str]]]] = {
     "hive.simulations.windows": ("hive.simulations.engine.parallel", {}),
     "hive.simulations.world": ("hive.simulations.world.simulation", {}),
     "hive.simulations.wrapped": ("hive.simulations.world.wrapped", {}),
+    "hive.wire.brisk": ("hive._moved", {}),
 }
+
+# The names of `hive.wire.brisk`, a class decorator that changed only speed.
+T = TypeVar("T")
+FEW_COUNT: Final = 4
+
+
+def brisk(cls: type[T]) -> type[T]:
+    return cls
 
 
 def _resolve(old: str, name: str) -> Any:

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from enum import Enum, IntEnum
 
 from hive.memory.delta import Delta, Header
-from hive.wire.brisk import brisk
 from hive.wire.clock import Hlc
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, Inception
 
@@ -24,7 +23,6 @@ class State(IntEnum):
     VOID = 3
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Head:
     """The end of one chain as this peer holds it."""
@@ -38,7 +36,6 @@ class Head:
     hlc: Hlc
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Held:
     """A delta as the store holds it; `body` is empty where it is missing or forgotten."""

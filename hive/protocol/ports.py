@@ -14,7 +14,6 @@ from hive.errors import MalformedFrame, StoreError
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.log import Head, Held, State
 from hive.memory.run import Run
-from hive.wire.brisk import brisk
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 
@@ -76,7 +75,6 @@ class Usage:
         return self.bytes_used * 10 >= self.bytes_max * 8
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class PutDelta:
     """Appends a delta to its chain as the new head; indexes it by id, position, time, author.
@@ -99,7 +97,6 @@ def is_mended(held: State, delta: Delta, state: State) -> bool:
     return delta.header.kind == Kind.FORGET and state is State.LIVE and bool(delta.body)
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class PutRun:
     """Appends several live deltas of one chain with their bodies: as many `PutDelta` in order."""

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar, Self, TypeVar, get_args, get_origin, get_type_hints
 
 from hive.errors import MalformedFrame
-from hive.wire.brisk import brisk
 from hive.wire.codec import Array, Constant, Fields, Shape, decode_typed, encode, is_canonical
 from hive.wire.ids import Digest, digest
 
@@ -112,7 +111,6 @@ def _field_shape(hint: Any) -> tuple[Shape, bool, type[Part] | None]:
 
 def part(cls: type[P]) -> type[P]:
     """Completes a frozen slotted dataclass into a part."""
-    brisk(cls)
     hints = get_type_hints(cls, include_extras=True)
     fields = dataclasses.fields(cls)  # type: ignore[arg-type]
     names = tuple(field.name for field in fields)

@@ -11,10 +11,8 @@ from typing import ClassVar, TypeAlias
 from zlib import crc32
 
 from hive.protocol import events as ev
-from hive.wire.brisk import brisk
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Inside:
     """An event of the node's own driver: verdicts, signatures, answers of the disk, commands."""
@@ -24,7 +22,6 @@ class Inside:
     event: ev.Event
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Alarm:
     """The deadline of the peer, or of its datagram machine."""
@@ -33,7 +30,6 @@ class Alarm:
     boot: int
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Synced:
     """The disk ended a sync."""
@@ -42,7 +38,6 @@ class Synced:
     boot: int
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Turn:
     """The processor is free again."""
@@ -51,7 +46,6 @@ class Turn:
     boot: int
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class PowerCut:
     """The power goes while a write is under way; `survivors` batches had reached the disk."""
@@ -61,7 +55,6 @@ class PowerCut:
     survivors: int
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Datagram:
     """A datagram as it arrives: first contact, sealed, or changed on its way."""
@@ -70,7 +63,6 @@ class Datagram:
     payload: bytes
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Syn:
     """Opens a stream."""
@@ -79,7 +71,6 @@ class Syn:
     stream: int
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class SynTaken:
     """The stream is open."""
@@ -88,7 +79,6 @@ class SynTaken:
     stream: int
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Frame:
     """One frame on a stream."""
@@ -98,7 +88,6 @@ class Frame:
     payload: bytes
 
 
-@brisk
 @dataclass(frozen=True, slots=True)
 class Broken:
     """A stream is gone, or could not be made."""

@@ -61,7 +61,7 @@ def made(folder: Path, *bootstrap: str) -> tuple[PeerCache, io.StringIO]:
 def gathered(names: Names, acquaintances: PeerCache, clock: Any = None) -> tuple[Any, ...]:
     async def main() -> tuple[Any, ...]:
         trio.socket.set_custom_hostname_resolver(names)
-        return await peer_cache.gather()
+        return await acquaintances.gather()
 
     return trio.run(main, clock=clock)
 
