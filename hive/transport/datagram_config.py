@@ -79,7 +79,7 @@ class DatagramConfig:
         if self.silence_us > self.conversation_life_us:
             raise ConfigError("silence_us exceeds conversation_life_us")
         if self.conversation_life_us > 2 * self.cookie_life_us:
-            raise ConfigError("the cookie lifetime is too long for conversation_life_us")
+            raise ConfigError("conversation_life_us must be at most twice cookie_life_us")
         if self.records_bytes_max > PAGE_COUNT_MAX * 1_024:
             raise ConfigError("records_bytes_max exceeds 64 pages")
 

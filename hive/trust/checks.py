@@ -253,7 +253,11 @@ def region_outside(case: Case) -> str | None:
             return _capability_outside(record)
         case NodeRecord():
             wanted = (record.region,)
-    return f"{wanted[0]} is not allowed by its signer" if not are_inside(wanted, offered) else None
+    return (
+        f"region {wanted[0]} is not allowed by its signer"
+        if not are_inside(wanted, offered)
+        else None
+    )
 
 
 def are_inside(wanted: Sequence[str], offered: Sequence[str]) -> bool:

@@ -209,7 +209,12 @@ class Guarantees:
                     self.residency.learn(delta)
             if node.number not in self.liars:
                 is_kept = self.residency.kept(node.identity.region, write)
-                self.expect("P7", not is_kept, node, f"stored {type(write).__name__} from outside")
+                self.expect(
+                    "P7",
+                    not is_kept,
+                    node,
+                    f"stored {type(write).__name__} in violation of residency",
+                )
 
     def _stored(self, node: Node, delta: Delta, state: State) -> None:
         if delta.id not in self._bytes_of:

@@ -87,16 +87,15 @@ class HierarchyConfig:
 
     def __post_init__(self) -> None:
         if not SECOND_US <= self.seek_interval_us <= self.silent_after_us <= HOUR_US:
-            raise ConfigError(
-                "the ring seek interval must be positive and shorter than the seek timeout"
-            )
+            raise ConfigError("rings need 1 s <= seek_interval_us <= silent_after_us <= 1 h")
         if min(self.contacts_max, self.outline_interval_us, self.answers_burst) < 1:
             raise ConfigError("ring limits and intervals must be positive")
         if not 0 <= self.settle_us <= self.silent_after_us:
-            raise ConfigError("a new member must be able to join a ring before the silence timeout")
+            raise ConfigError("settle_us must be between 0 and silent_after_us")
         if self.outline_repeat_us < self.outline_interval_us or self.answers_refill_us < 1:
             raise ConfigError(
-                "the outline repeat interval must not be shorter than the update interval"
+                "outline_repeat_us must be at least outline_interval_us, and answers_refill_us "
+                "positive"
             )
 
     @classmethod

@@ -37,7 +37,7 @@ class ExpiryConfig:
 
     def __post_init__(self) -> None:
         if self.sweep_interval_us < 1 or self.looked_at_max < 2:
-            raise ConfigError("the expiry sweep's interval and batch size must be positive")
+            raise ConfigError("sweep_interval_us must be positive and looked_at_max at least 2")
 
 
 class Expiry:

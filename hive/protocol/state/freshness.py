@@ -51,9 +51,7 @@ class FreshnessConfig:
         if not 0 < self.interval_us < self.age_us_max:
             raise ConfigError("freshness needs interval < age_us_max")
         if not 0 < self.gather_us < self.interval_us:
-            raise ConfigError(
-                "the time to gather statements must be shorter than the interval between them"
-            )
+            raise ConfigError("gather_us must be positive and less than interval_us")
 
 
 @dataclass(slots=True)
