@@ -1,4 +1,4 @@
-"""One agent on one machine: no daemon, no network, the store opened by this very process.
+"""One agent on one machine: the process opens the store directly, with no daemon or network.
 
 Run it: python examples/agent_on_its_own.py
 """
@@ -29,7 +29,7 @@ def main() -> None:
             assert hive.is_embedded
             ids = [hive.remember(note, source="notebook")["id"] for note in NOTES]
 
-        with connect(home) as hive:  # another process would see the same
+        with connect(home) as hive:  # another process would see the same data
             best = hive.recall("animals sleeping in the sea")["hits"][0]
             print(f"recalled: {best['text']}")
             assert best["id"] == ids[1]

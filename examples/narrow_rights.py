@@ -1,4 +1,4 @@
-"""Rights only narrow: an agent that may write in one corner can write nowhere else.
+"""Restrict an agent to one namespace and check that it has no access elsewhere.
 
 Run it: python examples/narrow_rights.py
 """
@@ -14,7 +14,7 @@ from hive.node.home import initialise
 
 
 def main() -> None:
-    """Issues an agent with one narrowed capability and lets it try more."""
+    """Issues an agent with one capability, then tries operations outside it."""
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "home"
         initialise(home, org_name="press", agent_name="editor")

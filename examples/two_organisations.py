@@ -1,4 +1,4 @@
-"""Two organisations found a federation; what one remembers the other recalls, and no more.
+"""Two organisations create a federation and share memories, with separate write permissions.
 
 Run it: python examples/two_organisations.py
 """
@@ -24,7 +24,7 @@ PLACES = {"acme": "eu-west", "bell": "us-east"}
 
 
 def found(folder: Path) -> bytes:
-    """Each founder makes keys and a card, both sign, anybody combines: the federation's file."""
+    """Creates both founders' keys and cards, and combines their signatures into a federation."""
     cards, rings = [], []
     for org in PLACES:
         keys = folder / f"{org}-founder"
@@ -40,7 +40,7 @@ def found(folder: Path) -> bytes:
 
 
 def start(folder: Path, org: str, *bootstrap: str) -> subprocess.Popen[str]:
-    """The organisation's first node in a process of its own; returns once it listens."""
+    """Starts the organisation's first node in a subprocess and waits until it is listening."""
     initialise_member(
         folder / org,
         founder=folder / f"{org}-founder",
@@ -59,7 +59,7 @@ def start(folder: Path, org: str, *bootstrap: str) -> subprocess.Popen[str]:
 
 
 def talk(acme: Client, bell: Client) -> None:
-    """What one remembers the other recalls; what is not its own it cannot write."""
+    """Shows that bell can recall acme's shared memory but cannot write in acme's namespace."""
     made = acme.remember("The ferry to Harwich leaves at ten.", namespace="commons/travel")
     give_up_at = time.perf_counter() + 60
     while not (hits := bell.recall("ferry Harwich")["hits"]):
@@ -77,7 +77,7 @@ def talk(acme: Client, bell: Client) -> None:
 
 
 def main() -> None:
-    """Founds, starts, talks, stops."""
+    """Creates the federation, runs the example on two nodes and stops them."""
     nodes: list[subprocess.Popen[str]] = []
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)

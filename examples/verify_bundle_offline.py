@@ -1,4 +1,4 @@
-"""Evidence: memories exported to one file that anybody verifies without a node or a network.
+"""Export memories to a bundle that anyone can verify without a node or a network.
 
 Run it: python examples/verify_bundle_offline.py
 """
@@ -29,7 +29,7 @@ def main() -> None:
             namespace = made.namespaces[0]
             content = base64.b64decode(hive.call("bundle", namespace=namespace)["bundle"])
 
-    # From here on there is no home, no store and no key: only the file and a digest.
+    # Verification needs only the bundle and the federation's id.
     trusted = Digest(bytes.fromhex(made.federation))
     now_ms = clocks.read().wall_us // 1_000
     report = verify_bundle(content, trusted, now_ms)
@@ -38,12 +38,12 @@ def main() -> None:
     assert report.is_root_trusted
     assert len(report.deltas) == 2
 
-    # Of another federation it proves nothing.
+    # The bundle does not verify against another federation's root.
     elsewhere = verify_bundle(content, Digest(bytes(32)), now_ms)
     assert not elsewhere.is_root_trusted
     assert not elsewhere.is_valid
 
-    # And no bit of it can be turned.
+    # Flipping a bit makes verification fail.
     for position in range(0, len(content), len(content) // 50):
         damaged = bytearray(content)
         damaged[position] ^= 1

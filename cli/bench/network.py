@@ -21,6 +21,15 @@ from .fixtures.virtual_dht import P50_GOAL_MS, P99_GOAL_MS, RIGHT_GOAL
 
 _ROOT: Final = (__package__ or "").removesuffix("cli.bench")
 
+_LABELS = {
+    "sealed lookups a CPU second": "encrypted lookups per CPU second",
+    "drained a wake-up, of bare": "batched receive / raw sockets",
+    "sealed, of bare": "encrypted / raw sockets",
+    "detection p99, set for the internet": "detection p99, internet preset",
+    "deaths unnoticed or false, set so": "missed or false deaths, internet preset",
+}
+"""Display labels for figures whose names are fixed by the `--json` output."""
+
 
 @dataclass(frozen=True, slots=True)
 class Figure:
@@ -48,8 +57,9 @@ class Figure:
         """One line."""
         goal = f"{'>=' if self.is_at_least else '<='} {self.goal:,.6g}"
         verdict = "met" if self.goal_met else "MISSED"
+        label = _LABELS.get(self.name, self.name)
         return (
-            f"  {self.name:42}{_shown(self.value):>11} {self.unit:<9}{goal:>12}  {verdict:7}"
+            f"  {label:42}{_shown(self.value):>11} {self.unit:<9}{goal:>12}  {verdict:7}"
             f"{self.anchor}"
         )
 

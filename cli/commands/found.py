@@ -87,7 +87,13 @@ def found() -> None:
     multiple=True,
     help="An assertion that the organisation's issuer may make.",
 )
-@click.option("--nodes", type=click.IntRange(1, 1_000_000), default=64, show_default=True)
+@click.option(
+    "--nodes",
+    type=click.IntRange(1, 1_000_000),
+    default=64,
+    show_default=True,
+    help="The organisation's node quota.",
+)
 @click.option(
     "--keeper",
     "keepers",

@@ -35,7 +35,13 @@ from ..views import emit_made
 @click.option(
     "--cell", type=CELL, default="cell-1", show_default=True, help="The node's membership cell."
 )
-@click.option("--listen", type=ADDRESS, default="127.0.0.1:7440", show_default=True)
+@click.option(
+    "--listen",
+    type=ADDRESS,
+    default="127.0.0.1:7440",
+    show_default=True,
+    help="The address to listen on.",
+)
 @click.option("--advertise", default="", help="The IP address that peers should use.")
 @click.option("--bootstrap", type=SEED, multiple=True, help="The address of a bootstrap node.")
 @click.option(

@@ -15,7 +15,13 @@ from ..session import Session
 
 @command("invite", example="hive invite berlin --allow acme=remember,recall -o berlin.invite")
 @click.argument("name", type=NAMESPACE)
-@click.option("--kind", type=click.Choice(("node", "agent")), default="node", show_default=True)
+@click.option(
+    "--kind",
+    type=click.Choice(("node", "agent")),
+    default="node",
+    show_default=True,
+    help="Whether to invite a node or an agent.",
+)
 @click.option("--region", default="", help="The invitee's region.  [default: this node's region]")
 @click.option("--zone", default="", help="Require this zone.  [default: chosen at `hive join`]")
 @click.option("--cell", type=CELL, help="Require this cell, such as rhine/a.")
@@ -27,7 +33,13 @@ from ..session import Session
     metavar="PREFIX=ACTIONS",
     help="Grant one of the issuer's capabilities to the agent, or to the node for its agents.",
 )
-@click.option("--hours", type=click.IntRange(1, 24), default=24, show_default=True)
+@click.option(
+    "--hours",
+    type=click.IntRange(1, 24),
+    default=24,
+    show_default=True,
+    help="Hours until the invite expires.",
+)
 @click.option(
     "-o", "--output", type=NEW_FILE, help="Write the invite to this file.  [default: stdout]"
 )

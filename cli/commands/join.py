@@ -19,7 +19,13 @@ from ..views import emit_made
 @click.option(
     "--cell", type=CELL, help="The node's cell.  [default: from the invite, or one with room]"
 )
-@click.option("--listen", type=ADDRESS, default="127.0.0.1:7440", show_default=True)
+@click.option(
+    "--listen",
+    type=ADDRESS,
+    default="127.0.0.1:7440",
+    show_default=True,
+    help="The address to listen on.",
+)
 @click.option("--advertise", default="", help="The IP address that peers should use.")
 def join(
     session: Session,

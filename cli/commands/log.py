@@ -21,7 +21,14 @@ TEXT_WIDTH = 48
     "-n", "--namespace", type=NAMESPACE, help="Show only this namespace and its children."
 )
 @click.option("--author", help="Show only agents with this name or hexadecimal inception id.")
-@click.option("-c", "--count", type=click.IntRange(1, 10_000), default=50, show_default=True)
+@click.option(
+    "-c",
+    "--count",
+    type=click.IntRange(1, 10_000),
+    default=50,
+    show_default=True,
+    help="Maximum number of results.",
+)
 @click.option("--before", metavar="ID", default="", help="Show only older entries, for paging.")
 def log(
     session: Session, namespace: str | None, author: str | None, count: int, before: str

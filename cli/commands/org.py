@@ -145,6 +145,7 @@ def renew(
     type=click.Choice(("compromised", "retired", "forked")),
     default="compromised",
     show_default=True,
+    help="The reason for the revocation.",
 )
 @click.option(
     "--keep-nothing",

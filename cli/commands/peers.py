@@ -65,7 +65,7 @@ def _member(member: dict[str, Any], speakers: list[str], health_score: int) -> s
     org = f" of {line(member['org_name'], 64)}" if member["org_name"] else ""
     marks = [member["state"]]
     if member["is_own"]:
-        marks = ["this node", "well" if health_score == 0 else f"health score {health_score}"]
+        marks = ["this node", "healthy" if health_score == 0 else f"health score {health_score}"]
     elif member["stream"]:
         marks.append("stream")
     return f"      {'*' * stars:2} {_name(member['name'])}{org}: {', '.join(marks)}"

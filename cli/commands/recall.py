@@ -22,7 +22,14 @@ _INDEXING: Final = (
 @click.argument("text")
 @click.option("-p", "--prefix", default="", help="Search only this namespace and its children.")
 @click.option("-a", "--agent", help="The agent to search as.  [default: the home's agent]")
-@click.option("-c", "--count", type=click.IntRange(1, 1_000), default=10, show_default=True)
+@click.option(
+    "-c",
+    "--count",
+    type=click.IntRange(1, 1_000),
+    default=10,
+    show_default=True,
+    help="Maximum number of results.",
+)
 @click.option(
     "--exact", is_flag=True, help="Use exhaustive search, which ranks the same on every node."
 )

@@ -19,6 +19,7 @@ from ..session import Session
     type=click.Choice(("compromised", "retired", "forked")),
     default="compromised",
     show_default=True,
+    help="The reason for the revocation.",
 )
 @click.option(
     "--yes", is_flag=True, help="Do not ask for confirmation, even if this home depends on NAME."

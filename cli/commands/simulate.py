@@ -113,7 +113,13 @@ def shrink(session: Session, case_file: Path, to_file: Path | None, seconds: int
 
 @command("sweep", example="hive simulate sweep two-orgs --seeds 0:100", has_home=False)
 @click.argument("scenario")
-@click.option("--seeds", default="0:20", show_default=True, metavar="A:B")
+@click.option(
+    "--seeds",
+    default="0:20",
+    show_default=True,
+    metavar="A:B",
+    help="Seed range, from A up to but excluding B.",
+)
 @_SET
 @click.option(
     "--engine",
@@ -188,8 +194,16 @@ def sweep(
 
 
 @command("fleet", example="hive simulate fleet --peers 1000 --seconds 40", has_home=False)
-@click.option("--peers", type=click.IntRange(min=2), default=1_000, show_default=True)
-@click.option("--seconds", type=click.IntRange(min=1), default=40, show_default=True)
+@click.option(
+    "--peers", type=click.IntRange(min=2), default=1_000, show_default=True, help="Number of peers."
+)
+@click.option(
+    "--seconds",
+    type=click.IntRange(min=1),
+    default=40,
+    show_default=True,
+    help="Virtual time to simulate.",
+)
 @cell_option
 @seed_option
 @workers_option

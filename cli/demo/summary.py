@@ -7,6 +7,15 @@ from typing import Any
 from ..output import table
 from .stage import Figure, Stage
 
+_LABELS = {
+    "acknowledged and lost": "acknowledged writes lost",
+    "bare verifications in the same minute": "raw signature verifications (baseline)",
+    "corpus on all six after its last write": "corpus replicated to all six nodes",
+    "death noticed by the first / last survivor": "failure detected by the first / last peer",
+    "forgotten on all six after its acknowledgement": "forget applied on all six nodes",
+}
+"""Display labels for figures whose names are fixed by the `--json` output."""
+
 
 def missed(stage: Stage) -> list[Figure]:
     """Figures whose goal was not reached."""
@@ -38,16 +47,20 @@ def as_data(stage: Stage, failure: str) -> dict[str, Any]:
 def as_text(stage: Stage, failure: str) -> str:
     """The measurements as a table, and the verdict."""
     rows = [
-        (each.act, each.name, f"{_number(each.value)} {each.unit}".strip(), _goal(each))
+        (each.act, _label(each), f"{_number(each.value)} {each.unit}".strip(), _goal(each))
         for each in stage.figures
     ]
-    late = [each.name for each in missed(stage)]
+    late = [_label(each) for each in missed(stage)]
     verdict = "all checks passed"
     if late:
         verdict += f"; slower than the goal: {', '.join(late)}"
     if failure:
         verdict = f"failed in {stage.act_name}: {failure.splitlines()[0]}"
     return f"\n{table(rows)}\n\n{verdict}; {stage.elapsed_s:.0f} s"
+
+
+def _label(figure: Figure) -> str:
+    return _LABELS.get(figure.name, figure.name)
 
 
 def _number(value: float | int | str) -> str:

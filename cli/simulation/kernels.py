@@ -17,7 +17,13 @@ MILLION: Final = 1_000_000
 
 Handler = TypeVar("Handler", bound=Callable[..., Any])
 
-_LOSS: Final = click.option("--loss", type=click.FloatRange(0, 1), default=0.0, show_default=True)
+_LOSS: Final = click.option(
+    "--loss",
+    type=click.FloatRange(0, 1),
+    default=0.0,
+    show_default=True,
+    help="Message loss probability.",
+)
 _BESIDE_REAL: Final = click.option(
     "--beside-real", is_flag=True, help="Also run the production state machines and compare."
 )
@@ -49,8 +55,20 @@ def _end(session: Session, report: Any, rows: Path | None) -> None:
 
 
 @command("membership", example="hive simulate kernel membership --peers 1000000", has_home=False)
-@click.option("--peers", type=click.IntRange(min=2), default=10_000, show_default=True)
-@click.option("--seconds", type=click.IntRange(1, 1_800), default=60, show_default=True)
+@click.option(
+    "--peers",
+    type=click.IntRange(min=2),
+    default=10_000,
+    show_default=True,
+    help="Number of peers.",
+)
+@click.option(
+    "--seconds",
+    type=click.IntRange(1, 1_800),
+    default=60,
+    show_default=True,
+    help="Virtual time to simulate.",
+)
 @cell_option
 @_LOSS
 @_one_in("--crash-every", 125, "Crash one member in N in each cell; 0 disables this.")
@@ -101,9 +119,27 @@ def membership(
 @command(
     "dissemination", example="hive simulate kernel dissemination --peers 100000", has_home=False
 )
-@click.option("--peers", type=click.IntRange(min=10), default=1_000, show_default=True)
-@click.option("--deltas", type=click.IntRange(1, 246), default=40, show_default=True)
-@click.option("--authors", type=click.IntRange(min=1), default=20, show_default=True)
+@click.option(
+    "--peers",
+    type=click.IntRange(min=10),
+    default=1_000,
+    show_default=True,
+    help="Number of peers.",
+)
+@click.option(
+    "--deltas",
+    type=click.IntRange(1, 246),
+    default=40,
+    show_default=True,
+    help="Number of deltas to write.",
+)
+@click.option(
+    "--authors",
+    type=click.IntRange(min=1),
+    default=20,
+    show_default=True,
+    help="Number of authors.",
+)
 @click.option(
     "--at-once",
     type=click.IntRange(min=1),

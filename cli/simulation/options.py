@@ -25,13 +25,21 @@ def expect_rows(path: Path | None) -> None:
 
 
 seed_option: Final = click.option(
-    "--seed", type=click.IntRange(0, SEED_END - 1), default=0, show_default=True
+    "--seed",
+    type=click.IntRange(0, SEED_END - 1),
+    default=0,
+    show_default=True,
+    help="Random seed.",
 )
 cell_option: Final = click.option(
-    "--cell", type=click.IntRange(2, 512), default=125, show_default=True
+    "--cell", type=click.IntRange(2, 512), default=125, show_default=True, help="Peers per cell."
 )
 workers_option: Final = click.option(
-    "--workers", type=click.IntRange(min=1), default=2, show_default=True
+    "--workers",
+    type=click.IntRange(min=1),
+    default=2,
+    show_default=True,
+    help="Number of worker processes.",
 )
 rows_option: Final = click.option(
     "--rows",

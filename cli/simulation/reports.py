@@ -45,7 +45,13 @@ def grid_of(
 
 @command("measure", example="hive simulate measure detection --to results", has_home=False)
 @click.argument("experiment")
-@click.option("--seeds", default="0:3", show_default=True, metavar="A:B")
+@click.option(
+    "--seeds",
+    default="0:3",
+    show_default=True,
+    metavar="A:B",
+    help="Seed range, from A up to but excluding B.",
+)
 @click.option(
     "--set",
     "settings",
@@ -62,7 +68,13 @@ def grid_of(
     metavar="DIR",
     help="Directory for result rows; a restarted measurement resumes from them.",
 )
-@click.option("--workers", type=click.IntRange(min=1), default=1, show_default=True)
+@click.option(
+    "--workers",
+    type=click.IntRange(min=1),
+    default=1,
+    show_default=True,
+    help="Number of worker processes.",
+)
 def measure(
     session: Session,
     experiment: str,

@@ -50,7 +50,7 @@ PROMISES: Final[dict[str, str]] = {
     "P9": "replicas converge",
     "P10": "history is immutable",
     "P11": "forgotten data stays forgotten",
-    "P12": "recall returns only verified memories",
+    "P12": "recall reports unresponsive peers and withheld results",
     "P13": "no input crashes a node, and its memory is bounded",
     "P14": "same seed, same history",
     "M1": "a live, reachable node is not declared dead",

@@ -120,8 +120,8 @@ def test_what_is_null_is_not_said(tmp_path: Path) -> None:
         ("a.jsonl", b'{"text": "x", "source": "\\ud800"}', ConfigError, "a.jsonl:1"),
         ("a.jsonl", b'{"text": "x", "tags": ["\\udcff"]}', ConfigError, "a.jsonl:1"),
         ("a.txt", b"fine\n\n\xff\n", ConfigError, "a.txt:3 is not UTF-8"),
-        ("a.md", b"# T\n\n" + b"x" * 70_000, DeltaTooLarge, "a.md:3 has 70,003 bytes"),
-        ("a.txt", b"ok\n\n" + b"x" * 65_537, DeltaTooLarge, "a.txt:3 has 65,537 bytes"),
+        ("a.md", b"# T\n\n" + b"x" * 70_000, DeltaTooLarge, "a.md:3 is 70,003 bytes"),
+        ("a.txt", b"ok\n\n" + b"x" * 65_537, DeltaTooLarge, "a.txt:3 is 65,537 bytes"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )

@@ -300,7 +300,7 @@ def test_a_text_that_begins_with_a_dash_is_told_where_it_goes(laptop: Laptop) ->
 def test_errors_have_a_hint_and_leave_stdout_to_data(empty: Laptop) -> None:
     done = empty.type("remember", "-", stdin="x" * 70_000)
     assert done.stdout == ""
-    assert done.stderr.startswith("error: the text on stdin has more than 65,536 bytes")
+    assert done.stderr.startswith("error: the text on stdin is more than 65,536 bytes")
     assert "\nhint: split it" in done.stderr
 
 

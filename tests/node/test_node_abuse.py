@@ -201,7 +201,7 @@ def test_a_rebirth_under_a_key_that_is_none_is_refused(tmp_path: Path) -> None:
             signature = keyring.signer("node").sign("renewal", subject)
             letter = RenewalLetter(REBIRTH, own, zero, no_key, zero, signature)
             reply, record = one.node.desk.renew(letter)
-            assert "sound" in reply.refusal
+            assert "not a valid public key" in reply.refusal
             assert not record
 
     run(main)

@@ -357,7 +357,7 @@ def test_what_the_disk_takes_in_part_is_no_snapshot_and_does_not_stay(
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (max(saved.values()) - 1, limits[1]))
     try:
-        with pytest.raises(OSError, match=r"in part|too large"):
+        with pytest.raises(OSError, match=r"partly written|too large"):
             index.snapshot(tmp_path, "s")
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)

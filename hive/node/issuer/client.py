@@ -82,7 +82,7 @@ async def ask_for_renewal(
 
 def ungranted(what: str, heard: Sequence[HiveError]) -> HiveError:
     """The error of who asked in vain: somebody refused, or nobody who could grant it was there."""
-    said = f"{what}: {'; '.join(map(str, heard)) or 'no node that could is known'}"
+    said = f"{what}: {'; '.join(map(str, heard)) or 'no issuer node is known'}"
     refusals = [each for each in heard if isinstance(each, NotPermitted)]
     if refusals:
         hint = refusals[0].hint or "contact the operator of your organisation's issuer"

@@ -42,7 +42,7 @@ def _alone(node: Node) -> list[View]:
                 "addresses changed, set `bootstrap` in config.toml or run `hive up --bootstrap "
                 "HOST:PORT`."
             ),
-            "detail": f"greeted: {', '.join(greeted[:ADDRESSES_SHOWN_MAX]) or 'nobody is named'}",
+            "detail": f"tried: {', '.join(greeted[:ADDRESSES_SHOWN_MAX]) or 'no addresses'}",
         }
     ]
 
