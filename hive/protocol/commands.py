@@ -70,7 +70,15 @@ class Leave:
     """Says goodbye to the cell; answered by `Done` at once."""
 
 
-Command: TypeAlias = Author | Recall | AdmitRecords | Join | Import | Leave | Announce
+class ExtensionCommand:
+    """Base class of the commands that an `Extension` handles."""
+
+    __slots__ = ()
+
+
+Command: TypeAlias = (
+    ExtensionCommand | Author | Recall | AdmitRecords | Join | Import | Leave | Announce
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,4 +132,12 @@ class Done:
     """Taken."""
 
 
-Answer: TypeAlias = Authored | Declined | Recalled | RecordsTaken | Imported | Done
+class ExtensionAnswer:
+    """Base class of the answers that an `Extension` gives."""
+
+    __slots__ = ()
+
+
+Answer: TypeAlias = (
+    ExtensionAnswer | Authored | Declined | Recalled | RecordsTaken | Imported | Done
+)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, Protocol
@@ -44,6 +44,13 @@ class CustodyPort(Protocol):
 
     def holds(self, key: Digest) -> bool:
         """Whether `SignAs` with this key will be answered."""
+
+
+class Attested(Protocol):
+    """A contact's verified chain and the protocol version agreed with it (0: not yet)."""
+
+    chain: Chain
+    version: int
 
 
 @dataclass(slots=True)
@@ -118,6 +125,21 @@ class Core:
 
     signed_regions: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """Of each namespace the regions that all its bound deltas name: no later law frees them."""
+
+    contact: Callable[[PeerId], Attested | None] = lambda peer: None
+    """Looks up a contact; set by the handshake layer."""
+
+    def speaks(self, peer: PeerId, version: int) -> bool:
+        """Whether the protocol version agreed with a contact is at least `version`."""
+        contact = self.contact(peer)
+        return contact is not None and contact.version >= version
+
+    def org_of(self, peer: PeerId) -> Inception | None:
+        """The verified organisation of this node or of a contact."""
+        if peer == self.own.peer:
+            return self.own.org
+        contact = self.contact(peer)
+        return None if contact is None else contact.chain.org
 
     def recover(self) -> None:
         """What was noted of regions; of a store without notes, what its oldest and newest say."""

@@ -19,6 +19,7 @@ it, and the driver drops what stands behind a store that failed.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import assert_never
 
 from hive.errors import MalformedFrame
@@ -34,6 +35,7 @@ from hive.protocol.commands import (
     Author,
     Declined,
     Done,
+    ExtensionCommand,
     Import,
     Imported,
     Join,
@@ -72,6 +74,7 @@ from hive.protocol.events import (
     Unreachable,
     small_talk,
 )
+from hive.protocol.extension import Extension
 from hive.protocol.ingress.checks import STEPS, Ingress
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.ingress.verdicts import Arrival, Step, View
@@ -170,6 +173,19 @@ class Peer:
         self._admitting: dict[Token, RequestId] = {}
         """Commands that wait for the disk: as many as the driver has askers."""
         self._importing: dict[RequestId, int] = {}
+        self.extensions: dict[str, Extension] = {}
+        self._extension_frames: dict[str, tuple[Extension, type[Record]]] = {}
+
+    def register(self, extension: Extension) -> None:
+        """Adds an extension. Call it before `recover`."""
+        assert extension.name not in self.extensions, extension.name
+        self.extensions[extension.name] = extension
+        for cls in extension.frames:
+            assert cls.LABEL not in (*_BY_LABEL, *self._extension_frames), cls.LABEL
+            self._extension_frames[cls.LABEL] = extension, cls
+
+    def _each_extension(self, hook: Callable[[Extension], Effects]) -> Effects:
+        return [effect for each in self.extensions.values() for effect in hook(each)]
 
     @property
     def introductions(self) -> Handshakes:
@@ -225,12 +241,14 @@ class Peer:
             cuts = self.recordkeeping.truncation.anew()
             self.stores.owe([*cuts, *self.accusations.cuts_anew()])
         self.replication.recover(now)
+        for extension in self.extensions.values():
+            extension.recover(now)
 
     @property
     def deadline(self) -> MonotonicUs | None:
         """The earliest timer of any part."""
         parts = self.neighbours.deadline, self.replication.deadline, self.statements.deadline
-        return earliest(*parts)
+        return earliest(*parts, *[each.deadline for each in self.extensions.values()])
 
     def handle(self, event: Event, now: Now) -> Effects:
         """Takes one event and gives the effects in the order in which they must happen."""
@@ -248,7 +266,7 @@ class Peer:
             case Greeted():
                 return self._greeted(event, now)
             case Reached() | Unreachable() | StreamMissed():
-                return self.neighbours.told(event, now)
+                return self._contact_changed(event, now)
             case StreamOpened():
                 if self.tolls.is_shunned(event.peer, now):
                     return [CloseStream(event.peer)]
@@ -278,6 +296,7 @@ class Peer:
         effects = self.neighbours.ticked(now)
         effects += self.replication.ticked(now)
         effects += self.statements.ticked(now)
+        effects += self._each_extension(lambda each: each.ticked(now))
         effects += self.consequences.of(self.intake.ticked(now), now)
         return [*effects, *self.stores.ticked(now)]
 
@@ -288,6 +307,18 @@ class Peer:
         taken = self.recordkeeping.take(shown, None, now, is_shown=True)
         effects = [*self.consequences.kept(taken), *self.introductions.greeted(event, now)]
         return [*effects, *self.consequences.released(taken, now)]
+
+    def _contact_changed(self, event: Reached | Unreachable | StreamMissed, now: Now) -> Effects:
+        effects = self.neighbours.told(event, now)
+        if isinstance(event, Reached) and event.peer in self.core.connected:
+            # The stream can open before the handshake that tells the contact's version.
+            effects += self._connect_extensions(event.peer, now)
+        return effects
+
+    def _connect_extensions(self, peer: PeerId, now: Now) -> Effects:
+        return self._each_extension(
+            lambda each: each.connected(peer, now) if self.core.speaks(peer, each.version) else []
+        )
 
     def _datagram(self, event: DatagramOpened, now: Now) -> Effects:
         if event.kind == SMALL_TALK:
@@ -309,16 +340,19 @@ class Peer:
         effects += self.recordkeeping.greet(peer, known.chain, now) if known is not None else []
         effects += self.statements.greet(peer)
         effects.append(self.core.want_revocations(peer))
-        return [*effects, *self.accusations.greet(peer)]
+        return [*effects, *self.accusations.greet(peer), *self._connect_extensions(peer, now)]
 
     def _disconnected(self, peer: PeerId, now: Now) -> Effects:
         if self.core.connected.pop(peer, 0) is None:  # else it was never open
             self.neighbours.disconnected(peer)
-        return [*self.statements.parted(peer), *self.replication.disconnected(peer, now)]
+        effects = [*self.statements.parted(peer), *self.replication.disconnected(peer, now)]
+        return [*effects, *self._each_extension(lambda each: each.disconnected(peer, now))]
 
     def _frame(self, event: FrameReceived, now: Now, *, is_small_talk: bool = False) -> Effects:
         sender, payload = event.sender, event.untrusted_payload
         label = label_of_untrusted(payload)
+        if label in self._extension_frames:
+            return self._extension_frame(label, sender, payload, now)
         cls = _BY_LABEL.get(label)
         if cls is None or cls is WantDeltas:
             if refused := self.tolls.ask(sender, len(payload), now):
@@ -335,6 +369,15 @@ class Peer:
             told = self.statements.wanted(sender, bool(message.is_wanted), say)
             return self._answered(sender, told, now)
         return refused or self._message(message, sender, now)
+
+    def _extension_frame(self, label: str, sender: PeerId, untrusted: bytes, now: Now) -> Effects:
+        extension, cls = self._extension_frames[label]
+        try:
+            message = cls.from_body_untrusted(untrusted)
+        except MalformedFrame:
+            return self.tolls.malformed(sender, label, now)
+        refused = self.tolls.frame(label, sender, len(untrusted), extension.cost(message), now)
+        return refused or self._answered(sender, extension.received(message, sender, now), now)
 
     def _answered(self, sender: PeerId, effects: Effects, now: Now) -> Effects:
         return self.tolls.answered(sender, effects, now)
@@ -374,6 +417,8 @@ class Peer:
                 return self.consequences.of(self.intake.verified(token, event.verdicts, now), now)
             case "fork":
                 return self.accusations.verified(token, all(event.verdicts), now)
+            case _ if part in self.extensions:
+                return self.extensions[part].verified(token, event.verdicts, now)
             case _:
                 self.tolls.redeem(event, now)
                 return self.neighbours.verified(part, token, event.verdicts, now)
@@ -392,6 +437,8 @@ class Peer:
             case "receipt":
                 outputs = self.intake.receipt_signed(token, event.signature, now)
                 return self.consequences.of(outputs, now)
+            case _ if part in self.extensions:
+                return self.extensions[part].signed(token, event.signature, now)
             case _ if not event.signature:
                 return []
             case "membership":
@@ -410,6 +457,8 @@ class Peer:
             self.authorship.stored(token)
             for namespace, hlc in changes:
                 effects += self.replication.reconcile(Changed(namespace, hlc), now)
+            for extension in self.extensions.values():
+                effects += extension.stored(token, now)
         return [*effects, *self.stores.cut_on()]
 
     def _store_failed(self, event: StoreFailed, now: Now) -> Effects:
@@ -419,6 +468,8 @@ class Peer:
         for token in self.stores.failed(event.token):
             self.intake.store_failed(token)
             declined += self.authorship.store_failed(token, refusal)
+            for extension in self.extensions.values():
+                declined += extension.store_failed(token, now)
             request = self._admitting.pop(token, None)
             if request is not None:
                 declined.append(Reply(request, Declined(refusal)))
@@ -453,6 +504,9 @@ class Peer:
                 arrivals = [Arrival(envelope, self.core.own.peer) for envelope in command.envelopes]
                 self._importing[request] = len(arrivals)
                 return self.consequences.of(self.intake.arrive(arrivals, now), now)
+            case ExtensionCommand():
+                (owner,) = (x for x in self.extensions.values() if isinstance(command, x.commands))
+                return owner.asked(request, command, now)
             case _:
                 assert_never(command)
 

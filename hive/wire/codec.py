@@ -1,6 +1,6 @@
 """Canonical msgpack: typed shapes, arity and size caps, re-encode and compare.
 
-Signed bytes are fixed-arity arrays of integers, octets, NFC text, booleans and arrays; no
+Signed bytes are fixed-arity arrays of integers, octets, UTF-8 text, booleans and arrays; no
 maps, floats, nil or extensions. A decode has two halves that ingress counts as two steps:
 `decode_typed` (bounds, types, arity) and `is_canonical` (the bytes are the only encoding of
 the value). `decode_untrusted` does both and raises `MalformedFrame` and nothing else.
@@ -12,7 +12,6 @@ and walks only what that refuses: a header of 16 fields is checked in the time o
 
 from __future__ import annotations
 
-import unicodedata
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol, TypeAlias
@@ -77,7 +76,11 @@ class Octets:
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """NFC text whose UTF-8 form is at most `bytes_max` long."""
+    """Text whose UTF-8 form is at most `bytes_max` long.
+
+    Writers normalise to NFC. Readers do not check that, because the answer depends on the
+    interpreter's Unicode version, and peers would disagree about the same signed bytes.
+    """
 
     bytes_max: int
 
@@ -90,8 +93,6 @@ class Text:
             return
         if len(value.encode("utf-8", "surrogatepass")) > self.bytes_max:
             raise MalformedFrame("text is too long")
-        if not unicodedata.is_normalized("NFC", value):
-            raise MalformedFrame("text is not in normal form C")
 
     def condition(self, it: str) -> str:
         wide = f"is_wide_text({it}, {self.bytes_max})"
@@ -174,9 +175,7 @@ class Fields:
 
 
 def _is_wide_text(text: str, bytes_max: int) -> bool:
-    """Whether a text is short enough and in normal form C, by the long way."""
-    is_short = len(text.encode("utf-8", "surrogatepass")) <= bytes_max
-    return is_short and unicodedata.is_normalized("NFC", text)
+    return len(text.encode("utf-8", "surrogatepass")) <= bytes_max
 
 
 def _compiled(fields: Sequence[Shape]) -> Callable[[object], bool]:

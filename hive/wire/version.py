@@ -34,7 +34,8 @@ def versions_untrusted(two: bytes) -> Versions:
     return Versions(two[0], two[1])
 
 
-OWN: Final = Versions(4, 4)
-"""What this code speaks. From 2 on deltas travel joined in runs, which 1 cannot read; from 3 on
-links rest, and streams begin with a word about theirs; from 4 on whoever asks for revocations says
-which it holds, and who only listens says so from time to time."""
+EXTENSIONS: Final = 5
+"""The first version that enforces holders and authority, and that accepts extension frames."""
+
+OWN: Final = Versions(4, 5)
+"""The versions that this code speaks."""

@@ -101,10 +101,10 @@ def test_bombs_and_oddities_are_malformed(bomb: bytes) -> None:
             decode_typed(bomb, shape, bytes_max=200_000)
 
 
-def test_text_that_is_not_in_normal_form_is_refused() -> None:
-    with pytest.raises(MalformedFrame):
-        decode_untrusted(encode("e\u0301"), Text(16), bytes_max=64)
-    assert decode_untrusted(encode("\u00e9"), Text(16), bytes_max=64) == "\u00e9"
+@pytest.mark.parametrize("text", ["\u00e9", "e\u0301", "\u0628\u0653\U00010efd"])
+def test_text_decodes_unchanged_in_any_normal_form(text: str) -> None:
+    assert decode_untrusted(encode(text), Text(16), bytes_max=64) == text
+    assert decode_untrusted(encode((text,)), Fields((Text(16),)), bytes_max=64) == (text,)
 
 
 @pytest.mark.parametrize(

@@ -216,6 +216,7 @@ class Handshakes:
         )
         """Peers that others speak of and who were sought; under a set's tag, our place in it."""
         core.budgets.home_of = self.home_of
+        core.contact = self.known.get
 
     @property
     def deadline(self) -> MonotonicUs:

@@ -101,6 +101,12 @@ class Metering:
                 pass
         return self._pay(sender, size, checks, requests, message.LABEL, now)
 
+    def frame(
+        self, label: str, sender: PeerId, size: int, cost: tuple[int, int], now: Now
+    ) -> Effects:
+        """Charges an extension's frame; returns a refusal if the sender is over its limit."""
+        return self._pay(sender, size, *cost, label, now)
+
     def _pay(
         self, sender: PeerId, size: int, checks: int, requests: int, what: str, now: Now
     ) -> Effects:
