@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import click
-from hive.cli.main import main
-from hive.cli.output import EXIT_CODES
+from hive.cli.main import main  # noqa: TID251 - a script sees the installed name
+from hive.cli.output import EXIT_CODES  # noqa: TID251 - a script sees the installed name
 
 from hive.node.config import NodeConfig
 

@@ -77,7 +77,7 @@ class IngestReport:
 
     @property
     def goal_met(self) -> bool:
-        """Every goal of FIGURES that this benchmark covers."""
+        """The goals of this benchmark."""
         return all(row.goal_met for row in self.rows)
 
     def as_dict(self) -> dict[str, object]:

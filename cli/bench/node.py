@@ -1,7 +1,7 @@
 """A node at rest: resident memory and idle share of a core with 10^4 memories.
 
 The node is a process of its own and is looked at from outside, in /proc, while nobody asks it
-anything; the goals are FIGURES.md's.
+anything.
 """
 
 from __future__ import annotations

@@ -64,7 +64,7 @@ class RecallReport:
 
     @property
     def goal_met(self) -> bool:
-        """Every goal of FIGURES that this benchmark covers."""
+        """The goals of this benchmark."""
         return (
             self.ratio >= RATIO_GOAL
             and self.recall_at_10 >= RECALL_GOAL

@@ -95,7 +95,7 @@ class ReconciliationReport:
 
     @property
     def goal_met(self) -> bool:
-        """Every goal of FIGURES on reconciliation."""
+        """The goals of this benchmark."""
         return all(outcome.goal_met for outcome in self.outcomes)
 
     def as_dict(self) -> dict[str, object]:

@@ -44,64 +44,64 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeConfig:
-    """One node's settings."""
+    """One node's settings. The fields' docstrings become docs/configuration.md."""
 
     name: str = ""
-    """This node's name, as its record says."""
+    """The node's name; must match its record."""
     federation: str = ""
     """The federation's id in hex; every record must name it."""
     agent: str = ""
-    """Whose key writes and reads when a command names no agent."""
+    """The default agent for commands."""
     namespace: str = ""
-    """Where a command writes when it names no namespace."""
+    """The default namespace for writes."""
     listen: str = "127.0.0.1"
     """The numeric address to bind. `0.0.0.0` or `::` serves every interface."""
     also_listen: tuple[str, ...] = ()
-    """Further numeric addresses to bind, with the same ports: other interfaces, or IPv6 beside
-    IPv4. At most 3; each is announced."""
+    """Up to 3 more numeric addresses to bind and advertise, on the same ports: other interfaces, or
+    IPv6 as well as IPv4."""
     advertise: str = ""
-    """The numeric address that peers should use in place of `listen`; empty means the bound one,
-    or the one from which this machine sends."""
+    """The numeric address that peers should use. If empty, the bound address or this machine's
+    outgoing address."""
     udp_port: int = 7440
-    """Sealed datagrams; 0 takes a free port, which changes with each start."""
+    """The port for encrypted datagrams; 0 picks a free port at each start."""
     tls_port: int = 7440
-    """Mutual TLS streams; 0 takes a free port."""
+    """The TCP port for mutual TLS; 0 picks a free port at each start."""
     bootstrap: tuple[str, ...] = ()
-    """`host:port` of nodes to greet first, numeric or a DNS name; any that lives is enough."""
+    """`host:port` of nodes to contact first, numeric or a DNS name. One live node is enough."""
     network: str = "lan"
-    """Intervals and budgets: `lan` (one site, many nodes in a subnet) or `internet`."""
+    """Preset for timers and rate limits: `lan` or `internet`. Use `internet` when peers have public
+    addresses: it adds limits per subnet, and detects failures slightly later."""
     map_mib_max: int = 65_536
-    """Cap of the store in MiB; the file grows with its content. Sane: 64–1,048,576."""
+    """Maximum size of the store in MiB. The file grows as needed, and the in-memory search index
+    can be several times as large. Typical: 64–1,048,576."""
     quota_namespace_mib_max: int = 1 << 20
-    """MiB that one organisation may hold here in one namespace. Less bounds one topic, and replicas
-    of what is refused stay incomplete here. Sane: 1–1,048,576."""
+    """MiB per organisation and namespace. Data over the quota stays missing from this replica.
+    Typical: 1–1,048,576."""
     quota_namespace_logs_max: int = 65_536
-    """Logs (author and node) of one organisation in one namespace. Sane: 16–1,048,576."""
+    """Logs (pairs of author and node) per organisation and namespace. Typical: 16–1,048,576."""
     quota_namespace_entities_max: int = 1 << 20
-    """Entities that one organisation names in one namespace. Sane: 1,024–16,777,216."""
+    """Entities per organisation and namespace. Typical: 1,024–16,777,216."""
     quota_org_namespaces_max: int = 4_096
-    """Namespaces that one organisation writes to; each costs some 200 B of memory. Sane:
-    16–65,536."""
+    """Namespaces per organisation; each uses about 200 B of memory. Typical: 16–65,536."""
     quota_reserved_permille: int = 250
-    """The part of the store kept for equal shares of all organisations. More guarantees more to
-    each, less leaves more to whoever comes first. Sane: 100–750."""
+    """Thousandths of the store reserved in equal shares for all organisations, however much the
+    others write. Half of each share is for forgets. Typical: 100–750."""
     interest: tuple[str, ...] = ()
-    """Prefixes of the namespaces that this node keeps; empty: everything it may hold. It also keeps
-    what its agents write to or ask about, and while it speaks for its cell what that wants. What
-    is held already stays."""
+    """Namespace prefixes to replicate; empty means all that the node may hold. It also replicates
+    what its agents write to or query and, as a super-peer, what its cell wants. Narrowing this
+    deletes nothing."""
     retention: tuple[str, ...] = ()
-    """`prefix=days` of namespaces whose memories end so long after they were written: then their
-    bodies leave this node, and their headers stay. Of nested prefixes the shortest counts. Give
-    the same to every node of a federation; until then each ends its own."""
+    """`prefix=days` rules. A memory's body is erased that long after it was written; its header
+    stays. If prefixes nest, the shortest period applies. Use the same rules on every node."""
     residency: tuple[str, ...] = ()
-    """`prefix=region+region` of namespaces that only nodes of these regions may hold: neither bytes
-    nor ids of them reach others. Where prefixes nest, all of them bind. Give the same to every node
-    of a federation, before anybody writes there: nodes refuse what was signed under another."""
+    """`prefix=region+region` rules. Only nodes in those regions receive the contents or ids. If
+    prefixes nest, all rules apply. Set the same rules on every node before anyone writes there:
+    nodes refuse deltas signed under different rules."""
     embedder: str = WORDLLAMA
     """What gives memories their vectors: `wordllama`, or `minilm` of the extra `[minilm]`: better
     and a hundred times slower, no answer `exact`. A change makes all vectors anew."""
     log_level: str = "info"
-    """What goes to the log on stderr."""
+    """The lowest level logged to stderr: `debug`, `info`, `warning` or `error`."""
 
     def __post_init__(self) -> None:
         if self.network not in PRESETS:

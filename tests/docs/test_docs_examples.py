@@ -50,7 +50,7 @@ def test_federation_page_builds_a_working_federation(shell):
     assert (rights["prefix"], rights["actions"]) == ("commons", ["remember", "recall"])
 
     for misuse, code, message in [
-        ("hive join acme-2.invite --home acme-3 --listen 127.0.0.1:0", 3, "spent"),
+        ("hive join acme-2.invite --home acme-3 --listen 127.0.0.1:0", 3, "already used"),
         ("hive agent join scout.invite --home acme-2", 1, "exists"),
         ("hive agent join acme-2.invite --home acme-2", 1, "for a node"),
     ]:

@@ -92,7 +92,7 @@ def test_what_is_recalled_says_when_it_was_true(tmp_path: Path) -> None:
 
 
 def test_who_lost_the_answer_to_many_memories_finds_which_are_written(tmp_path: Path) -> None:
-    """As README has it."""
+    """As docs/python-api.md describes."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         hive.remember_many([{"text": "otters", "tags": ["sea"]}, {"text": "cafe\u0301"}])
