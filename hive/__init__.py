@@ -16,6 +16,7 @@ from hive.errors import (
     LeaseLost,
     LocalError,
     MalformedFrame,
+    NotFound,
     NotPermitted,
     ProtocolViolation,
     QuorumNotMet,
@@ -25,6 +26,7 @@ from hive.errors import (
     StateError,
     StoreError,
     TransportError,
+    Unauthenticated,
 )
 
 if TYPE_CHECKING:
@@ -39,6 +41,7 @@ __all__ = [
     "LeaseLost",
     "LocalError",
     "MalformedFrame",
+    "NotFound",
     "NotPermitted",
     "ProtocolViolation",
     "QuorumNotMet",
@@ -48,6 +51,7 @@ __all__ = [
     "StateError",
     "StoreError",
     "TransportError",
+    "Unauthenticated",
     "connect",
     "initialise",
 ]

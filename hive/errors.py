@@ -42,6 +42,14 @@ class NotPermitted(LocalError):
     """No capability of the caller covers the request; nothing was written."""
 
 
+class NotFound(StateError):
+    """The named item does not exist here, or the caller may not read it."""
+
+
+class Unauthenticated(NotPermitted):
+    """The bearer token is missing, unknown, revoked or expired."""
+
+
 class RemoteError(HiveError):
     """Bytes or behaviour from outside broke a rule."""
 
@@ -95,6 +103,8 @@ FAMILY = (
     StateError,
     DeltaTooLarge,
     NotPermitted,
+    NotFound,
+    Unauthenticated,
     RemoteError,
     MalformedFrame,
     ProtocolViolation,

@@ -1,96 +1,126 @@
-"""Validates an operation's arguments against its signature."""
+"""Argument types that several operations share, and their parsers."""
 
 from __future__ import annotations
 
-import inspect
 import re
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, get_type_hints
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Annotated, Any, Final, Required, TypedDict, overload
 
+from hive.api.schema import ECHO_MAX, Pattern, Range
 from hive.errors import ConfigError
+from hive.memory.bodies import PRIORITY_MAX
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 
 PREFIX_DIGITS_MIN: Final = 6
-_DIGITS: Final = re.compile("[0-9A-Fa-f]+")
-HINT: Final = "see `hive --help`"
-_ITEM_TYPES: Final[Mapping[str, Any]] = {"text": str, "source": str, "tags": Sequence[str]}
+ITEM_COUNT_MAX: Final = 4_096
+TIME_MS_MAX: Final = 253_402_300_799_999
+"""The end of the year 9999."""
+_DIGITS: Final = re.compile("[0-9A-Fa-f]{1,64}")
+_EPOCH: Final = datetime.fromtimestamp(0, UTC)
+
+Id = Annotated[str, Pattern("^[0-9A-Fa-f]{6,64}$"), "An id, or its first 6 or more hex digits."]
+Namespace = Annotated[str | None, "A namespace such as acme/research. Default: the agent's own."]
+Prefix = Annotated[str, "Show only this namespace and its children."]
+Time = Annotated[
+    str | Annotated[int, Range(0, TIME_MS_MAX)],
+    "ISO 8601 (UTC without an offset), or milliseconds since 1970.",
+]
+Cursor = Annotated[str, Range(0, 1_024), "The `cursor` of the previous result, to continue."]
+DryRun = Annotated[bool, "Report what would happen and change nothing."]
+
+Text = Annotated[str, "The memory's text, at most 64 KiB."]
+Title = Annotated[str, "A short title."]
+Source = Annotated[str, "Where the text comes from."]
+Tags = Annotated[Sequence[str], "Up to 32 tags."]
+MemoryKind = Annotated[str, "A category of your choice, such as fact or decision."]
+Priority = Annotated[int, Range(0, PRIORITY_MAX), "1 (lowest) to 10; 0 for none."]
+Confidence = Annotated[float, Range(0, 1), "How sure the author is, 0 to 1."]
+Metadata = Annotated[Mapping[str, Any], "Any JSON object, at most 32 KiB."]
+Parents = Annotated[Sequence[Id], Range(0, 32), "Memories that informed this one."]
+ValidFrom = Annotated[int, "When it became true, in milliseconds since 1970; 0 for open."]
+ValidUntil = Annotated[int, "When it stops being true, in milliseconds since 1970; 0 for open."]
+CreatedAt = Annotated[int, Range(0, TIME_MS_MAX), "The original date of an imported memory, in ms."]
 
 
-def require_fitting(verb: str, function: Callable[..., object], arguments: object) -> None:
-    """Raises `ConfigError` where a verb cannot be called so."""
-    if not isinstance(arguments, Mapping):
-        raise ConfigError(f"{verb}: arguments must be named", hint=HINT)
-    hints = get_type_hints(function)
-    parameters = inspect.signature(function).parameters
-    for name, value in arguments.items():
-        if name not in parameters:
-            known = ", ".join(parameters) or "none"
-            raise ConfigError(f"{verb}: unknown argument {name!r}", hint=f"known: {known}")
-        if not _fits(value, hints[name]):
-            raise ConfigError(f"{verb}: {name} is not {_said(hints[name])}", hint=HINT)
-    for name, parameter in parameters.items():
-        if parameter.default is parameter.empty and name not in arguments:
-            raise ConfigError(f"{verb}: the argument {name!r} is missing", hint=HINT)
+class MemoryFields(TypedDict, total=False):
+    """The optional fields of a memory."""
+
+    source: Source
+    tags: Tags
+    valid_from_ms: ValidFrom
+    valid_until_ms: ValidUntil
+    title: Title
+    kind: MemoryKind
+    priority: Priority
+    confidence: Confidence | None
+    metadata: Metadata | None
+    created_at_ms: CreatedAt
+
+
+class Item(MemoryFields, total=False):
+    """One memory of a batch."""
+
+    text: Required[Text]
+    parents: Parents
+
+
+class MemoryChanges(MemoryFields, total=False):
+    """The fields that an update replaces."""
+
+    text: Text
+
+
+class Filters(TypedDict, total=False):
+    """Conditions on memories; a memory must meet all of them."""
+
+    org: Annotated[str | None, "Only memories of this organisation."]
+    author: Annotated[str | None, "Only memories of agents with this name or hex inception."]
+    tags: Annotated[Sequence[str], Range(0, 32), "Only memories with all of these tags."]
+    kinds: Annotated[Sequence[str], Range(0, 32), "Only memories of one of these kinds."]
+    source: Annotated[str, Range(0, 1_024), "Only memories from this source."]
+    since: Annotated[Time | None, "Only memories created at or after this time."]
+    until: Annotated[Time | None, "Only memories created at or before this time."]
+    valid_at: Annotated[Time | None, "Only memories that were true at this time."]
+
+
+class HistoryFilters(Filters, total=False):
+    """Filters that can also select earlier versions."""
+
+    as_of: Annotated[Time | None, "Answer from what had been written by this time."]
+    include_superseded: Annotated[bool, "Include versions that an update replaced."]
+
+
+@overload
+def time_ms(value: str | int) -> int: ...
+@overload
+def time_ms(value: None) -> None: ...
+def time_ms(value: str | int | None) -> int | None:
+    """A `Time` in milliseconds since 1970, negative for earlier dates; raises `ConfigError`."""
+    if not isinstance(value, str):
+        return value
+    try:
+        parsed = datetime.fromisoformat(value.strip().upper())
+    except ValueError:
+        raise ConfigError(
+            f"{value[:ECHO_MAX]!r} is not an ISO 8601 time",
+            hint="write 2026-05-17 or 2026-05-17T10:30:00+02:00",
+        ) from None
+    return (parsed.replace(tzinfo=parsed.tzinfo or UTC) - _EPOCH) // timedelta(milliseconds=1)
 
 
 def require_namespace(name: str) -> None:
-    """Raises `ConfigError` where no namespace can have this name."""
+    """Raises `ConfigError` for an invalid namespace name."""
     if not is_namespace(name):
-        raise ConfigError(f"{name!r} is not a valid namespace", hint=GRAMMAR_HINT)
-
-
-def require_count(count: int, count_max: int) -> None:
-    """Raises `ConfigError` where so many cannot be asked for."""
-    if not 1 <= count <= count_max:
-        raise ConfigError(f"count is out of range: {count}", hint=f"1 to {count_max}")
+        raise ConfigError(f"{name[:ECHO_MAX]!r} is not a valid namespace", hint=GRAMMAR_HINT)
 
 
 def digits_of(prefix: str) -> str:
-    """An id, or how one begins, as it is looked for; raises `ConfigError` where none is so."""
+    """An id or id prefix in lower case; raises `ConfigError` if it is neither."""
     if len(prefix) < PREFIX_DIGITS_MIN:
         raise ConfigError(
             f"{prefix!r} is too short", hint=f"use at least {PREFIX_DIGITS_MIN} digits"
         )
     if not _DIGITS.fullmatch(prefix):
-        raise ConfigError(f"{prefix!r} is not a valid id", hint="ids are hexadecimal")
+        raise ConfigError(f"{prefix[:ECHO_MAX]!r} is not a valid id", hint="ids are 64 hex digits")
     return prefix.lower()
-
-
-def require_items(items: Sequence[Mapping[str, Any]]) -> None:
-    """Raises `ConfigError` where an item of `remember_many` is not one."""
-    for position, item in enumerate(items):
-        wrong = [name for name in item if not _fits(item[name], _ITEM_TYPES.get(name, None))]
-        if wrong or "text" not in item:
-            what = f"invalid field {wrong[0]!r}" if wrong else "the text field is missing"
-            raise ConfigError(f"item {position}: {what}", hint="expected text, source and tags")
-
-
-def _fits(value: object, expected: Any) -> bool:
-    if expected is str:
-        return isinstance(value, str) and _is_text(value)
-    if expected in (int, bool):
-        return type(value) is expected
-    if expected == str | None:
-        return value is None or _fits(value, str)
-    if expected == Sequence[str]:
-        return isinstance(value, list | tuple) and all(_fits(each, str) for each in value)
-    if expected == Sequence[Mapping[str, Any]]:
-        return isinstance(value, list | tuple) and all(isinstance(m, Mapping) for m in value)
-    return False
-
-
-def _is_text(value: str) -> bool:
-    """Half a surrogate pair is no text: no encoding can say it."""
-    try:
-        value.encode()
-    except UnicodeEncodeError:
-        return False
-    return True
-
-
-def _said(expected: Any) -> str:
-    if expected in (str, str | None):
-        return "a string"
-    if expected == Sequence[str]:
-        return "a list of strings"
-    return {int: "an integer", bool: "true or false"}.get(expected, "a list of objects")

@@ -3,24 +3,27 @@
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
-from hive.errors import ConfigError, DeltaTooLarge, HiveError, MalformedFrame, NotPermitted, Refused
+from hive.api.arguments import Item
+from hive.api.results import Written
+from hive.errors import ConfigError, DeltaTooLarge, MalformedFrame, NotPermitted, Refused
 from hive.memory.authoring import Draft
 from hive.memory.bodies import (
     NAME_TEXT_BYTES_MAX,
+    PPM,
     TAG_BYTES_MAX,
     TAG_COUNT_MAX,
     TARGET_COUNT_MAX,
     TEXT_BYTES_MAX,
+    Content,
     ForgetBody,
-    MemoryBody,
+    body_for,
 )
 from hive.memory.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
 from hive.memory.log import Held
+from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata
 from hive.node import clocks
-from hive.node.views import View
 from hive.protocol.commands import Answer, Declined
 from hive.protocol.core import Core
 from hive.protocol.refusals import Refusal
@@ -28,30 +31,27 @@ from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.wire.ids import DeltaId, Inception, RecordId
 
 
-def memory(
-    text: str, source: str, tags: Sequence[str], valid_from_ms: int, valid_until_ms: int
-) -> MemoryBody:
-    """A memory's body; raises before anything is written."""
-    text = unicodedata.normalize("NFC", text)
-    size = len(text.encode("utf-8", "replace"))
-    if not text.strip():
+def normalised(text: str) -> str:
+    """The text in NFC, as hive stores and compares it."""
+    return unicodedata.normalize("NFC", text)
+
+
+def bounded_text(what: str, text: str, bytes_max: int, hint: str = "shorten it") -> str:
+    """The text in NFC; raises `DeltaTooLarge`."""
+    text = normalised(text)
+    if (size := len(text.encode("utf-8", "replace"))) > bytes_max:
+        raise DeltaTooLarge(f"{what} is {size} bytes; the limit is {bytes_max}", hint=hint)
+    return text
+
+
+def checked_content(item: Item) -> Content:
+    """A memory's fields as they will be stored; raises `ConfigError` or `DeltaTooLarge`."""
+    if not item["text"].strip():
         raise ConfigError("the text is empty", hint="provide the text to remember")
-    if size > TEXT_BYTES_MAX:
-        raise DeltaTooLarge(
-            f"the text is {size} bytes; the limit is {TEXT_BYTES_MAX}",
-            hint="split it, e.g. with `hive import FILE`",
-        )
-    source = unicodedata.normalize("NFC", source)
-    normal = tuple(unicodedata.normalize("NFC", tag) for tag in tags)
-    if len(source.encode()) > NAME_TEXT_BYTES_MAX:
-        raise DeltaTooLarge(
-            "the source is too long", hint=f"use at most {NAME_TEXT_BYTES_MAX} bytes"
-        )
-    if len(tags) > TAG_COUNT_MAX or any(len(tag.encode()) > TAG_BYTES_MAX for tag in normal):
-        raise DeltaTooLarge(
-            "there are too many tags, or a tag is too long",
-            hint=f"use at most {TAG_COUNT_MAX} tags of up to {TAG_BYTES_MAX} bytes each",
-        )
+    tags, confidence = item.get("tags", ()), item.get("confidence")
+    if len(tags) > TAG_COUNT_MAX:
+        raise DeltaTooLarge("there are too many tags", hint=f"use at most {TAG_COUNT_MAX}")
+    valid_from_ms, valid_until_ms = item.get("valid_from_ms", 0), item.get("valid_until_ms", 0)
     if valid_from_ms < 0 or valid_until_ms < 0:
         raise ConfigError("times before 1970 cannot be stored", hint="omit the time")
     if valid_until_ms and valid_until_ms <= valid_from_ms:
@@ -59,40 +59,38 @@ def memory(
             "the validity period ends before it starts",
             hint="valid_until_ms must be later than valid_from_ms",
         )
-    salt = clocks.entropy(SALT_BYTES)
-    return MemoryBody(salt, text, source, normal, valid_from_ms, valid_until_ms)
+    metadata = encode_metadata(item.get("metadata") or {})
+    return Content(
+        text=bounded_text("the text", item["text"], TEXT_BYTES_MAX, "split it with `hive import`"),
+        source=bounded_text("the source", item.get("source", ""), NAME_TEXT_BYTES_MAX),
+        tags=tuple(bounded_text("a tag", tag, TAG_BYTES_MAX) for tag in tags),
+        valid_from_ms=valid_from_ms,
+        valid_until_ms=valid_until_ms,
+        title=bounded_text("the title", item.get("title", ""), NAME_TEXT_BYTES_MAX),
+        kind=bounded_text("the kind", item.get("kind", ""), TAG_BYTES_MAX),
+        priority=item.get("priority", 0),
+        confidence=None if confidence is None else round(confidence * PPM) / PPM,
+        metadata=bounded_text("the metadata", metadata, METADATA_BYTES_MAX),
+        created_at_ms=item.get("created_at_ms", 0),
+    )
+
+
+def memory_draft(content: Content, parents: Sequence[DeltaId] = ()) -> Draft:
+    """The draft of a memory, or of a new version, whose first parent is the one it replaces."""
+    body = body_for(content, clocks.entropy(SALT_BYTES))
+    if content.supersedes:
+        return Draft(Kind.SUPERSEDE, body, (content.supersedes, *parents))
+    return Draft(Kind.MEMORY, body, tuple(parents))
 
 
 def question(text: str) -> str:
-    """What is asked, as memories are kept; raises `DeltaTooLarge`."""
-    text = unicodedata.normalize("NFC", text)
-    if (size := len(text.encode())) > TEXT_BYTES_MAX:
-        raise DeltaTooLarge(
-            f"the query is {size} bytes; the limit is {TEXT_BYTES_MAX}",
-            hint="shorten the query",
-        )
-    return text
-
-
-def memories(items: Sequence[Mapping[str, Any]]) -> tuple[Draft, ...]:
-    """What says many things; raises what `memory` does, and names the item."""
-    drafts: list[Draft] = []
-    for position, item in enumerate(items):
-        try:
-            body = memory(item["text"], item.get("source", ""), item.get("tags", ()), 0, 0)
-        except HiveError as error:
-            raise type(error)(f"item {position}: {error}", hint=error.hint) from None
-        drafts.append(Draft(Kind.MEMORY, body))
-    return tuple(drafts)
+    """A query, normalised like stored text; raises `DeltaTooLarge`."""
+    return bounded_text("the query", text, TEXT_BYTES_MAX)
 
 
 def forgetting(targets: Sequence[Held], reason: str) -> list[tuple[str, Draft]]:
-    """What forgets different deltas, and in which namespace each; raises `DeltaTooLarge`."""
-    reason = unicodedata.normalize("NFC", reason)
-    if (size := len(reason.encode())) > NAME_TEXT_BYTES_MAX:
-        raise DeltaTooLarge(
-            f"the reason is {size} bytes; the limit is {NAME_TEXT_BYTES_MAX}", hint="shorten it"
-        )
+    """The drafts that forget these deltas, each with its namespace; raises `DeltaTooLarge`."""
+    reason = bounded_text("the reason", reason, NAME_TEXT_BYTES_MAX)
     by_namespace: dict[str, list[DeltaId]] = {}
     for held in targets:
         by_namespace.setdefault(held.delta.header.namespace, []).append(held.delta.id)
@@ -133,7 +131,7 @@ def require_forgettable(core: Core, agent: Inception, leaf: RecordId, held: Held
         )
 
 
-def written(delta: Delta) -> View:
+def written(delta: Delta) -> Written:
     """What a writer is told of a delta."""
     return {
         "id": delta.id.hex(),

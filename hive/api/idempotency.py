@@ -9,7 +9,6 @@ from weakref import WeakValueDictionary
 import trio
 
 from hive.memory.authoring import Draft
-from hive.memory.bodies import MemoryBody
 from hive.memory.log import Held, State
 from hive.node.views import as_of_now, body_of
 from hive.protocol.persistence.expiry import Expiry
@@ -45,4 +44,4 @@ def _says(held: Held, draft: Draft) -> bool:
     if held.state is not State.LIVE or held.delta.header.parents != draft.parents:
         return False
     said = body_of(held.delta)
-    return isinstance(said, MemoryBody) and replace(said, salt=draft.body.salt) == draft.body
+    return said is not None and replace(said, salt=draft.body.salt) == draft.body

@@ -20,6 +20,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self, Unpack, cast
 
+from hive.api.errors import from_plain
 from hive.client.faults import closed, closed_early, forked
 from hive.client.shapes import (
     ForgetOptions,
@@ -30,7 +31,7 @@ from hive.client.shapes import (
     Recollection,
     Written,
 )
-from hive.errors import FAMILY, ConfigError, HiveError, Refused, TransportError
+from hive.errors import ConfigError, HiveError, TransportError
 from hive.node import clocks
 from hive.node.config import absent
 from hive.node.home import Home
@@ -46,7 +47,6 @@ SILENCE_S = 20.0
 PATIENCE_S_MAX: Final = 10**8
 """Three years; the system takes no time that is much longer."""
 CHUNK_BYTES: Final = 256 * 1024
-_ERRORS: Final = {cls.__name__: cls for cls in FAMILY}
 
 
 class Client:
@@ -107,6 +107,12 @@ class Client:
         wanted = ids if isinstance(ids, str) else list(ids)  # one id is no list: it is refused
         return cast("Forgotten", self.call("forget", ids=wanted, **more))
 
+    def __getattr__(self, verb: str) -> Any:
+        """Any other operation as a method with keyword arguments."""
+        if verb.startswith("_"):
+            raise AttributeError(verb)
+        return lambda **arguments: self.call(verb, **arguments)
+
     def status(self) -> dict[str, Any]:
         """How the node is."""
         return self.call("status")
@@ -158,7 +164,7 @@ class Remote:
             raise self._broken("the node closed the connection", "see the node's log")
         answer = json.loads(line)
         if "error" in answer:
-            raise _error(answer["error"])
+            raise from_plain(answer["error"])
         found: dict[str, Any] = answer["ok"]
         return found
 
@@ -262,15 +268,6 @@ def _lives(path: Path) -> bool:
     except HiveError:
         pass
     return True
-
-
-def _error(plain: Mapping[str, Any]) -> HiveError:
-    message, hint = plain["message"], plain["hint"]
-    if plain["type"] == "Refused":
-        refused = Refused(plain["reason"], plain["step"], hint=hint)
-        refused.args = (message,)
-        return refused
-    return _ERRORS.get(plain["type"], HiveError)(message, hint=hint)
 
 
 def connect(

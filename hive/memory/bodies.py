@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from typing import Annotated, Final
 
 from hive.memory.delta import BODY_BYTES_MAX, SALT_BYTES, Kind
+from hive.memory.metadata import METADATA_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES
-from hive.wire.schema import Record, record
+from hive.wire.ids import DIGEST_BYTES, DeltaId
+from hive.wire.schema import Record, record, version_of_untrusted
 
 TEXT_BYTES_MAX: Final = 64 * 1_024
 NAME_TEXT_BYTES_MAX: Final = 1_024
@@ -20,6 +21,8 @@ TAG_COUNT_MAX: Final = 32
 TAG_BYTES_MAX: Final = 128
 ALIAS_COUNT_MAX: Final = 64
 TARGET_COUNT_MAX: Final = 256
+PRIORITY_MAX: Final = 10
+PPM: Final = 1_000_000
 
 _Salt = Annotated[bytes, Octets(SALT_BYTES, SALT_BYTES)]
 _Name = Annotated[str, Text(NAME_TEXT_BYTES_MAX)]
@@ -98,7 +101,73 @@ class ForgetBody(Record):
     reason: _Name
 
 
-Body = MemoryBody | LinkBody | InvalidateBody | EntityBody | SupersedeBody | ForgetBody
+@dataclass(frozen=True, slots=True)
+class Content:
+    """What a memory or supersede body of any version says; `metadata` is JSON text."""
+
+    text: str
+    source: str = ""
+    tags: tuple[str, ...] = ()
+    valid_from_ms: int = 0
+    valid_until_ms: int = 0
+    title: str = ""
+    kind: str = ""
+    priority: int = 0
+    confidence: float | None = None
+    metadata: str = ""
+    created_at_ms: int = 0
+    supersedes: DeltaId | None = None
+
+
+@record("memory-body", 2, bytes_max=BODY_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class MemoryBodyV2(Record):
+    """A memory with optional attributes. Absent ones are empty or 0; an absent confidence is -1."""
+
+    salt: _Salt
+    text: Annotated[str, Text(TEXT_BYTES_MAX)]
+    source: _Name
+    tags: Annotated[tuple[str, ...], Array(Text(TAG_BYTES_MAX), TAG_COUNT_MAX)]
+    valid_from_ms: _Ms
+    valid_until_ms: _Ms
+    title: _Name
+    kind: Annotated[str, Text(TAG_BYTES_MAX)]
+    priority: Annotated[int, Integer(0, PRIORITY_MAX)]
+    confidence_ppm: Annotated[int, Integer(-1, PPM)]
+    metadata: Annotated[str, Text(METADATA_BYTES_MAX)]
+    created_at_ms: _Ms
+
+
+@record("supersede-body", 2, bytes_max=BODY_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class SupersedeBodyV2(Record):
+    """A complete new version of the target; it inherits nothing."""
+
+    salt: _Salt
+    target: _Id
+    text: Annotated[str, Text(TEXT_BYTES_MAX)]
+    source: _Name
+    tags: Annotated[tuple[str, ...], Array(Text(TAG_BYTES_MAX), TAG_COUNT_MAX)]
+    valid_from_ms: _Ms
+    valid_until_ms: _Ms
+    title: _Name
+    kind: Annotated[str, Text(TAG_BYTES_MAX)]
+    priority: Annotated[int, Integer(0, PRIORITY_MAX)]
+    confidence_ppm: Annotated[int, Integer(-1, PPM)]
+    metadata: Annotated[str, Text(METADATA_BYTES_MAX)]
+    created_at_ms: _Ms
+
+
+Body = (
+    MemoryBody
+    | MemoryBodyV2
+    | LinkBody
+    | InvalidateBody
+    | EntityBody
+    | SupersedeBody
+    | SupersedeBodyV2
+    | ForgetBody
+)
 
 BODY_OF: Final[dict[int, type[Body]]] = {
     Kind.MEMORY: MemoryBody,
@@ -108,11 +177,58 @@ BODY_OF: Final[dict[int, type[Body]]] = {
     Kind.SUPERSEDE: SupersedeBody,
     Kind.FORGET: ForgetBody,
 }
+BODY_V2_OF: Final[dict[int, type[Body]]] = {
+    Kind.MEMORY: MemoryBodyV2,
+    Kind.SUPERSEDE: SupersedeBodyV2,
+}
 
 
 def parse_body_untrusted(kind: int, untrusted: bytes) -> Body:
     """The body of a delta of this kind; raises `MalformedFrame`."""
+    newer = BODY_V2_OF.get(kind)
+    if newer is not None and version_of_untrusted(untrusted) == newer.VERSION:
+        return newer.from_body_untrusted(untrusted)
     return BODY_OF[kind].from_body_untrusted(untrusted)
+
+
+def content_of(body: Body | None) -> Content | None:
+    """The content of a memory or supersede body; None for other kinds."""
+    match body:
+        case MemoryBody():
+            return Content(
+                body.text, body.source, body.tags, body.valid_from_ms, body.valid_until_ms
+            )
+        case SupersedeBody():
+            return Content(body.text, body.source, supersedes=DeltaId(body.target))
+        case MemoryBodyV2() | SupersedeBodyV2():
+            return Content(
+                body.text,
+                body.source,
+                body.tags,
+                body.valid_from_ms,
+                body.valid_until_ms,
+                body.title,
+                body.kind,
+                body.priority,
+                None if body.confidence_ppm < 0 else body.confidence_ppm / PPM,
+                body.metadata,
+                body.created_at_ms,
+                DeltaId(body.target) if isinstance(body, SupersedeBodyV2) else None,
+            )
+        case _:
+            return None
+
+
+def body_for(content: Content, salt: bytes) -> Body:
+    """The body of the lowest version that holds the content, so that older nodes can read it."""
+    c, target = content, content.supersedes
+    basic = (c.text, c.source, c.tags, c.valid_from_ms, c.valid_until_ms)
+    first = SupersedeBody(salt, target, c.text, c.source) if target else MemoryBody(salt, *basic)
+    if content_of(first) == content:
+        return first
+    confidence_ppm = -1 if c.confidence is None else round(c.confidence * PPM)
+    fields = (*basic, c.title, c.kind, c.priority, confidence_ppm, c.metadata, c.created_at_ms)
+    return SupersedeBodyV2(salt, target, *fields) if target else MemoryBodyV2(salt, *fields)
 
 
 def fields_of(body: Body) -> dict[str, object]:
@@ -134,6 +250,8 @@ def searchable_text(body: Body) -> str:
     match body:
         case MemoryBody() | SupersedeBody():
             return body.text
+        case MemoryBodyV2() | SupersedeBodyV2():
+            return f"{body.title}\n{body.text}" if body.title else body.text
         case LinkBody():
             return f"{body.subject} {body.relation} {body.object}"
         case EntityBody():

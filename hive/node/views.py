@@ -9,17 +9,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from hive.errors import MalformedFrame, StateError
+from hive.errors import MalformedFrame, NotFound
 from hive.memory.bodies import (
     Body,
-    LinkBody,
-    MemoryBody,
-    SupersedeBody,
+    Content,
+    content_of,
     fields_of,
     parse_body_untrusted,
 )
 from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Head, Held, State
+from hive.memory.metadata import parse_metadata
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry
@@ -60,15 +60,20 @@ def is_damaged(delta: Delta) -> bool:
 
 def text_of(delta: Delta) -> str:
     """The text of a memory; "" for what has none."""
-    body = body_of(delta)
-    return body.text if isinstance(body, MemoryBody | SupersedeBody) else ""
+    content = content_in(delta)
+    return content.text if content else ""
+
+
+def content_in(delta: Delta) -> Content | None:
+    """The content of a memory or supersede delta whose body is present and intact."""
+    return content_of(body_of(delta))
 
 
 def content_digests(reader: StoreReader, author: Inception, namespace: str) -> list[str]:
     """The `content_digest` of every memory of an agent in a namespace."""
     heads = [head for head in reader.heads(namespace) if head.author == author]
-    bodies = (body_of(each.delta) for head in heads for each in log_of(reader, head))
-    return [content_digest(body.text, body.tags) for body in bodies if isinstance(body, MemoryBody)]
+    found = (content_in(each.delta) for head in heads for each in log_of(reader, head))
+    return [content_digest(each.text, each.tags) for each in found if each]
 
 
 def content_digest(text: str, tags: Sequence[str]) -> str:
@@ -91,7 +96,7 @@ def absent_count(reader: StoreReader, ids: Iterable[DeltaId]) -> int:
 def authors(trust: TrustState, name: str) -> frozenset[Inception]:
     """Every agent of this name, of whatever organisation, or the one whose inception it is in hex.
 
-    Raises `StateError` where nobody is.
+    Raises `NotFound` where nobody is.
     """
     agents = (signed.record for signed in trust.records_of(AgentRecord))
     found = {
@@ -100,7 +105,7 @@ def authors(trust: TrustState, name: str) -> frozenset[Inception]:
         if isinstance(each, AgentRecord) and name in (each.name, each.inception.hex())
     }
     if not found:
-        raise StateError(
+        raise NotFound(
             f"no agent {name!r} is known to this node",
             hint="run `hive log` without this filter to see the authors",
         )
@@ -116,6 +121,17 @@ def newest(
 ) -> list[Held]:
     """The newest deltas of all logs, or the newest before one; newest first. Reads few others."""
     names = [n for n in reader.namespaces() if namespace is None or covers_namespace(namespace, n)]
+    return newest_in(reader, names, wanted, count, before)
+
+
+def newest_in(
+    reader: StoreReader,
+    names: Sequence[str],
+    wanted: frozenset[Inception] | None,
+    count: int,
+    before: Held | None,
+) -> list[Held]:
+    """Like `newest`, in exactly these namespaces."""
     heads = [
         head
         for name in names
@@ -184,6 +200,7 @@ def provenance(core: Core, delta: Delta) -> View:
         "author": delta.header.author.hex(),
         "author_name": leaf.name if leaf else "",
         "org_name": leaf.org_name if leaf else "",
+        "foreign": leaf is None or leaf.org != core.own.org,
         "writer": delta.header.writer.hex(),
         "writer_name": writer.name if writer else "",
         "writer_org_name": writer.org_name if writer else "",
@@ -254,22 +271,32 @@ def body_view(body: Body | None) -> View:
     return fields_of(body)
 
 
-def hit_view(core: Core, held: Held, score: int) -> View:
-    """One thing recalled, with its provenance."""
-    body = body_of(held.delta)
-    source = body.source if isinstance(body, MemoryBody | SupersedeBody) else ""
-    dated = body if isinstance(body, MemoryBody | LinkBody) else None
+def memory_view(core: Core, delta: Delta, content: Content) -> View:
+    """One version of a memory, with its provenance."""
     return {
-        "id": held.delta.id.hex(),
-        "text": text_of(held.delta) or str(body_view(body)),
-        "namespace": held.delta.header.namespace,
-        "source": source,
-        "tags": list(body.tags) if isinstance(body, MemoryBody) else [],
-        "valid_from_ms": dated.valid_from_ms if dated else 0,
-        "valid_until_ms": dated.valid_until_ms if dated else 0,
-        "score": score,
-        **provenance(core, held.delta),
+        "id": delta.id.hex(),
+        "text": content.text,
+        "namespace": delta.header.namespace,
+        "source": content.source,
+        "tags": list(content.tags),
+        "valid_from_ms": content.valid_from_ms,
+        "valid_until_ms": content.valid_until_ms,
+        "title": content.title,
+        "kind": content.kind,
+        "priority": content.priority,
+        "confidence": content.confidence,
+        "metadata": parse_metadata(content.metadata),
+        "created_at_ms": content.created_at_ms or delta.header.hlc >> 16,
+        "supersedes": content.supersedes.hex() if content.supersedes else None,
+        **provenance(core, delta),
     }
+
+
+def hit_view(core: Core, held: Held, score: int) -> View:
+    """A recalled memory with its score."""
+    body = body_of(held.delta)
+    content = content_of(body) or Content(str(body_view(body)))
+    return memory_view(core, held.delta, content) | {"score": score}
 
 
 def log_view(core: Core, held: Held) -> View:

@@ -1,7 +1,9 @@
-"""The control socket: JSON lines over a Unix socket that only the home's owner can open.
+"""Serves the operations on a Unix socket in the node's home, one JSON object per line.
 
-A request is `{"verb": …, "arguments": {…}}`. The reply is `{"ok": …}` or `{"error": {"type",
-"message", "hint", "reason", "step"}}`.
+A request is `{"verb": …, "arguments": {…}}` and the response `{"ok": …}` or `{"error": …}`. Only
+the owner of the home can open the socket, so the caller is the operator. A client restricts itself
+to one agent with `"token"` or `"as_agent"`. It then writes `"operation"` in place of `"verb"`, so
+that a version 0.1 node rejects the request instead of running it unrestricted.
 """
 
 from __future__ import annotations
@@ -15,8 +17,10 @@ from typing import Any, Final
 
 import trio
 
+from hive.api.errors import to_plain
+from hive.api.pacing import encode_result
 from hive.api.service import Api
-from hive.errors import HiveError, MalformedFrame, Refused, StateError, StoreError
+from hive.errors import HiveError, MalformedFrame, StateError, StoreError
 from hive.node.node import Node
 
 LINE_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -99,7 +103,7 @@ async def _hear_out(api: Api, stream: trio.SocketStream, count: int) -> None:
             await _turn_away(stream, count)
             return
         with trio.CancelScope(shield=True), contextlib.suppress(trio.BrokenResourceError):
-            await stream.send_all(await _answered(api, line) + b"\n")
+            await stream.send_all(await _answered(api, line))
 
 
 def _is_stop(line: bytes) -> bool:
@@ -117,7 +121,7 @@ async def _turn_away(stream: trio.SocketStream, count: int) -> None:
     )
     with contextlib.suppress(trio.BrokenResourceError):
         async with stream:
-            await stream.send_all(json.dumps(_failure(crowded)).encode() + b"\n")
+            await stream.send_all(_failure(crowded))
 
 
 async def _session(api: Api, stream: trio.SocketStream, answering: _Answering) -> None:
@@ -133,7 +137,7 @@ async def _session(api: Api, stream: trio.SocketStream, answering: _Answering) -
                 with trio.CancelScope(shield=True) as scope:
                     answering[scope] = None
                     try:
-                        await stream.send_all(await _answered(api, line) + b"\n")
+                        await stream.send_all(await _answered(api, line))
                     finally:
                         del answering[scope]
     except (trio.BrokenResourceError, trio.ClosedResourceError, MalformedFrame):
@@ -155,40 +159,33 @@ async def _line(stream: trio.SocketStream, buffer: bytearray) -> bytes | None:
     return line
 
 
-async def _answered(api: Api, line: bytes) -> bytes:
+async def _answered(api: Api, line: bytes) -> bytes | bytearray:
     """The answer; a defect of ours ends this request and not the node."""
     try:
-        return json.dumps(await _answer(api, line)).encode()
+        response = await encode_result(await _run(api, line), b'{"ok":')
+        response += b"}\n"
+        return response
+    except HiveError as error:
+        return _failure(error)
     except Exception as defect:  # noqa: BLE001 (told to the user and the log; the node goes on)
         name = type(defect).__name__
         api.node.log.write("error", "verb_failed", reason=f"{name}: {defect}"[:200])
         failed = HiveError(f"internal error: {name}", hint="see the node's log")
-        return json.dumps(_failure(failed)).encode()
+        return _failure(failed)
 
 
-async def _answer(api: Api, line: bytes) -> dict[str, Any]:
+async def _run(api: Api, line: bytes) -> dict[str, Any]:
+    malformed = MalformedFrame("not a control request", hint="use the hive client")
     try:
         request = json.loads(line)
-        verb, arguments = request["verb"], request.get("arguments", {})
+        name = request["operation" if "operation" in request else "verb"]
     except (ValueError, KeyError, TypeError, RecursionError):
-        return _failure(MalformedFrame("not a control request", hint="use the hive client"))
-    try:
-        return {"ok": await api.call(verb, arguments)}
-    except HiveError as error:
-        return _failure(error)
+        raise malformed from None
+    token, agent = request.get("token"), request.get("as_agent")
+    if not (isinstance(token, str | None) and isinstance(agent, str | None)):
+        raise malformed
+    return await api.call(name, request.get("arguments", {}), api.identify(token, agent))
 
 
-def _family(error: HiveError) -> str:
-    """The nearest class that every client knows."""
-    return next(c.__name__ for c in type(error).__mro__ if c.__module__ == HiveError.__module__)
-
-
-def _failure(error: HiveError) -> dict[str, Any]:
-    plain: dict[str, Any] = {
-        "type": _family(error),
-        "message": str(error),
-        "hint": error.hint,
-    }
-    if isinstance(error, Refused):
-        plain |= {"reason": error.reason, "step": error.step}
-    return {"error": plain}
+def _failure(error: HiveError) -> bytes:
+    return json.dumps({"error": to_plain(error)}).encode() + b"\n"

@@ -148,3 +148,9 @@ def label_of_untrusted(body: bytes) -> str:
     if mark >> 5 != 0b101:
         return ""
     return body[start + 1 : start + 1 + (mark & 0x1F)].decode("ascii", "replace")
+
+
+def version_of_untrusted(body: bytes) -> int:
+    """The byte after a record's label: its version, if that is below 128."""
+    at = (3 if body[:1] == b"\xdc" else 1) + 1 + len(label_of_untrusted(body))
+    return body[at] if at < len(body) else 0

@@ -14,8 +14,9 @@ import pytest
 import trio
 import trio.testing
 
+from hive.api.errors import from_plain, to_plain
+from hive.api.operation import DECLARED, Operation
 from hive.api.service import Api
-from hive.client import client
 from hive.client.client import Remote
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, NotPermitted, Refused, ResourceError, StoreError
@@ -27,15 +28,19 @@ from hive.server import control
 from hive.store.errors import StoreFull
 
 
-async def defective() -> dict[str, Any]:
+async def defective(call: object) -> dict[str, Any]:
     raise ZeroDivisionError("a bug")
 
 
-async def unspeakable() -> dict[str, Any]:
+async def unspeakable(call: object) -> dict[str, Any]:
     return {"value": object()}
 
 
-def test_a_defect_in_a_verb_is_told_and_logged_and_the_node_goes_on(tmp_path: Path) -> None:
+def test_a_defect_in_a_verb_is_told_and_logged_and_the_node_goes_on(
+    tmp_path: Path, monkeypatch
+) -> None:
+    for handler in (defective, unspeakable):
+        monkeypatch.setitem(DECLARED, handler.__name__, Operation(handler.__name__, handler))
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home, lines = Home(tmp_path / "home"), io.StringIO()
 
@@ -43,7 +48,6 @@ def test_a_defect_in_a_verb_is_told_and_logged_and_the_node_goes_on(tmp_path: Pa
         settings = home.settings()
         async with running(home, settings, None, is_online=False, log=Log(lines)) as node:
             api = Api(node)
-            api.verbs = {**api.verbs, "defective": defective, "unspeakable": unspeakable}
             asked = [b'{"verb": "defective"}', b'{"verb": "unspeakable"}', b'{"verb": "status"}']
             return [json.loads(await control._answered(api, line)) for line in asked]
 
@@ -59,8 +63,8 @@ def test_a_defect_in_a_verb_is_told_and_logged_and_the_node_goes_on(tmp_path: Pa
     [(CustodyUnavailable, ResourceError), (StoreFull, StoreError), (NotPermitted, NotPermitted)],
 )
 def test_a_client_hears_whose_fault_it_is(raised: type[HiveError], heard: type[HiveError]) -> None:
-    plain = control._failure(raised("it did not serve", hint="wait"))
-    told = client._error(plain["error"])
+    plain = to_plain(raised("it did not serve", hint="wait"))
+    told = from_plain(plain)
     assert (type(told), str(told), told.hint) == (heard, "it did not serve", "wait")
 
 

@@ -3,48 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any, get_args, get_origin, get_type_hints, is_typeddict
 
 import pytest
 
-from hive.api.service import Api
-from hive.client.client import Client, connect
-from hive.client.shapes import Forgotten, Recollection, Written
+from hive.client.client import connect
 from hive.errors import ConfigError, TransportError
 from hive.node.home import initialise
 from hive.node.views import content_digest
-
-
-def misfits(value: Any, shape: Any, where: str = "") -> list[str]:
-    """Where a value has other keys or types than its shape says."""
-    if is_typeddict(shape):
-        hints = get_type_hints(shape)
-        odd = sorted(hints.keys() ^ value.keys())
-        return [f"{where}.{name}" for name in odd] or [
-            each for name in hints for each in misfits(value[name], hints[name], f"{where}.{name}")
-        ]
-    if get_origin(shape) is list:
-        assert value, f"nothing to look at in {where}"
-        return [each for item in value for each in misfits(item, get_args(shape)[0], where)]
-    return [] if isinstance(value, shape) else [where]
-
-
-@pytest.mark.parametrize("verb", ["remember", "remember_many", "recall", "forget"])
-def test_the_client_offers_what_the_verb_takes(verb: str) -> None:
-    offered = get_type_hints(getattr(Client, verb))
-    (options,) = get_args(offered.pop("more"))
-    taken = get_type_hints(getattr(Api, verb))
-    named = offered | get_type_hints(options) | {"return": taken["return"]}
-    assert named == taken
-
-
-def test_answers_have_the_shapes_that_the_client_names(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
-    with connect(tmp_path / "home") as hive:
-        made = hive.remember("otters hold hands", tags=["sea"])
-        assert misfits(made, Written) == []
-        assert misfits(hive.recall("otters"), Recollection) == []
-        assert misfits(hive.forget([made["id"]]), Forgotten) == []
 
 
 def test_one_id_in_place_of_a_list_is_refused_as_such(tmp_path: Path) -> None:

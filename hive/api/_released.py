@@ -1,0 +1,52 @@
+"""Helpers that version 0.1 exported and hive no longer uses; `hive._moved` serves them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from inspect import signature
+from typing import Any, Final, cast, get_type_hints
+
+from hive.api.arguments import Item
+from hive.api.drafts import checked_content, memory_draft
+from hive.api.registry import operations
+from hive.api.schema import Invalid, compile_type, object_type
+from hive.errors import ConfigError
+from hive.memory.authoring import Draft
+from hive.memory.bodies import Body
+
+HINT: Final = "see `hive --help`"
+
+
+def require_fitting(verb: str, function: Callable[..., object], arguments: object) -> None:
+    """Raises `ConfigError` if the arguments do not match the function's signature."""
+    hints, parameters = get_type_hints(function), signature(function).parameters
+    fields = {name: compile_type(hints.get(name, Any)) for name in parameters}
+    required = [name for name, each in parameters.items() if each.default is each.empty]
+    try:
+        object_type(fields, required).check(arguments)
+    except Invalid as invalid:
+        raise ConfigError(f"{verb}: {invalid}", hint=invalid.hint or HINT) from None
+
+
+def require_count(count: int, count_max: int) -> None:
+    """Raises `ConfigError` unless the count is between 1 and `count_max`."""
+    if not 1 <= count <= count_max:
+        raise ConfigError(f"count is out of range: {count}", hint=f"1 to {count_max}")
+
+
+def require_items(items: Sequence[Mapping[str, Any]]) -> None:
+    """Raises `ConfigError` for an invalid item of `remember_many`."""
+    operations()["remember_many"].validate({"items": items})
+
+
+def memories(items: Sequence[Mapping[str, Any]]) -> tuple[Draft, ...]:
+    """The drafts of a batch."""
+    return tuple(memory_draft(checked_content(cast("Item", item))) for item in items)
+
+
+def memory(
+    text: str, source: str, tags: Sequence[str], valid_from_ms: int, valid_until_ms: int
+) -> Body:
+    """A validated version 1 memory body."""
+    validity = {"valid_from_ms": valid_from_ms, "valid_until_ms": valid_until_ms}
+    return memories([{"text": text, "source": source, "tags": tags, **validity}])[0].body

@@ -1,0 +1,74 @@
+"""Operator operations that move data in and out: evidence bundles and backups."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Final
+
+import trio
+
+from hive.api import exports
+from hive.api.arguments import Id
+from hive.api.call import Call
+from hive.api.drafts import refused
+from hive.api.operation import operation
+from hive.errors import ConfigError
+from hive.node.views import View, absent_count
+from hive.protocol.commands import Import, Imported
+from hive.store.backup import back_up
+
+IMPORT_COUNT: Final = 1_024
+"""Deltas of a bundle that go through ingress at a time."""
+
+
+@operation(read_only=True)
+async def bundle(
+    call: Call,
+    ids: Sequence[Id] = (),
+    namespace: str | None = None,
+    place: Annotated[str, "The `next` of the previous part of a large namespace."] = "",
+) -> View:
+    """Export some deltas, or a namespace, as an evidence bundle that verifies offline."""
+    wanted = None if namespace is None else call.namespace(namespace)
+    return await exports.export(call.node, tuple(map(call.find, ids)), wanted, place)
+
+
+@operation()
+async def take_bundle(call: Call, bundle: Annotated[str, "The bundle in base64."]) -> View:
+    """Run a bundle's records and deltas through ingress, like those of a peer."""
+    try:
+        untrusted = base64.b64decode(bundle, validate=True)
+    except ValueError:
+        raise ConfigError("the bundle is not base64", hint="see `hive --help`") from None
+    records, deltas = exports.opened(untrusted)
+    envelopes = tuple(deltas.values())
+    outcomes = await call.node.admit(records)
+    count_absent = partial(absent_count, call.node.store, deltas)
+    before = await trio.to_thread.run_sync(count_absent)
+    for first in range(0, len(envelopes), IMPORT_COUNT):
+        answer = await call.node.driver.ask(Import(envelopes[first : first + IMPORT_COUNT]))
+        if not isinstance(answer, Imported):
+            raise refused(answer)
+    absent = await trio.to_thread.run_sync(count_absent)
+    return {
+        "count": len(envelopes),
+        "admitted": max(0, before - absent),
+        "absent": absent,
+        "outcomes": list(outcomes),
+    }
+
+
+@operation()
+async def backup(call: Call, path: str) -> View:
+    """Write a consistent copy of the running store, and verify it."""
+    contents = await trio.to_thread.run_sync(back_up, call.node.store, Path(path))
+    return {
+        "path": path,
+        "deltas": contents.delta_count,
+        "chains": contents.chain_count,
+        "bytes": contents.file_bytes,
+        "verified": True,
+    }

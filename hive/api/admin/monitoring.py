@@ -1,0 +1,78 @@
+"""Operator operations that inspect or stop the node."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import trio
+
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.node import clocks
+from hive.node.metrics import ARRIVAL_COUNT_MAX
+from hive.node.monitoring import prometheus, topology
+from hive.node.monitoring import status as reports
+from hive.node.views import View
+
+FIRST_STATEMENT_LOOKS: Final = 50
+LOOK_S: Final = 0.01
+
+
+async def becomes_fresh(call: Call) -> bool:
+    """Whether the node is fresh, allowing a node that just opened to sign its first statement."""
+    for _ in range(FIRST_STATEMENT_LOOKS):
+        if call.core.freshness.is_fresh(clocks.read()):
+            return True
+        await trio.sleep(LOOK_S)
+    return False
+
+
+@operation(read_only=True)
+async def peers(call: Call) -> View:
+    """List the known peers and their health."""
+    return {"peers": reports.peers(call.node)}
+
+
+@operation(read_only=True)
+async def peer_tree(call: Call) -> View:
+    """List regions, clusters and cells with their members and super-peers."""
+    return topology.tree(call.node)
+
+
+@operation(read_only=True)
+async def status(call: Call) -> View:
+    """Report the node's identity, store, peers and policies."""
+    return reports.status(call.node, await trio.to_thread.run_sync(reports.held, call.node))
+
+
+@operation(read_only=True)
+async def metrics(call: Call) -> View:
+    """Report every counter."""
+    return reports.metrics(call.node)
+
+
+@operation(read_only=True)
+async def exposition(call: Call) -> View:
+    """Report every counter in the Prometheus text format."""
+    return {"text": prometheus.exposition(call.node)}
+
+
+@operation(read_only=True)
+async def arrivals(call: Call, count: int = ARRIVAL_COUNT_MAX) -> View:
+    """Report when the newest deltas became durable here, in wall microseconds, newest last."""
+    newest = list(call.node.metrics.arrivals)[-count:] if count > 0 else []
+    return {"arrivals": [[delta.hex(), at_us] for delta, at_us in newest]}
+
+
+@operation(read_only=True)
+async def doctor(call: Call) -> View:
+    """Diagnose problems and suggest a fix for each."""
+    await becomes_fresh(call)
+    return await trio.to_thread.run_sync(reports.doctor, call.node)
+
+
+@operation()
+async def stop(call: Call) -> View:
+    """Shut the node down cleanly."""
+    call.node.stop.set()
+    return {}

@@ -1,0 +1,80 @@
+"""Operator operations that create, list and revoke bearer tokens."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, TypedDict
+
+from hive.api.call import Call, Caller, find_agent
+from hive.api.operation import operation
+from hive.api.schema import Range
+from hive.api.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
+
+LIFETIME_S_MAX: Final = 100 * 365 * 86_400
+
+
+class TokenInfo(TypedDict):
+    """A token without its secret."""
+
+    id: str
+    agent: str
+    label: str
+    created_at_ms: int
+    expires_at_ms: int | None
+    expired: bool
+
+
+class NewToken(TokenInfo):
+    """The only result that contains the secret."""
+
+    token: str
+
+
+class TokenList(TypedDict):
+    """Oldest first."""
+
+    tokens: list[TokenInfo]
+
+
+@operation()
+async def token_create(
+    call: Call,
+    agent: Annotated[str | None, "The agent that it names. Default: the node's own."] = None,
+    expires_in_s: Annotated[int, Range(1, LIFETIME_S_MAX)] | None = None,
+    label: Annotated[str, Range(0, 200), "A note on what the token is for."] = "",
+) -> NewToken:
+    """Create a bearer token for an agent. The node keeps only its hash."""
+    holder = Call(call.node, call.shared, Caller(find_agent(call.node, agent)), None, True)
+    token = new_token()
+    stored = StoredToken(
+        sha256=token_hash(token),
+        agent=holder.chain.name,
+        inception=holder.agent.hex(),
+        label=label,
+        created_at_ms=call.now_ms,
+        expires_at_ms=call.now_ms + expires_in_s * 1_000 if expires_in_s else 0,
+    )
+    await call.shared.tokens.add(stored)
+    return {**_info(stored), "token": token}
+
+
+@operation(read_only=True)
+async def token_list(call: Call) -> TokenList:
+    """List the node's tokens, without their secrets."""
+    return {"tokens": [_info(each) for each in call.shared.tokens.all()]}
+
+
+@operation(destructive=True)
+async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) -> TokenInfo:
+    """Revoke a token. Open connections and waiting calls that use it fail too."""
+    return _info(await call.shared.tokens.remove(id))
+
+
+def _info(token: StoredToken) -> TokenInfo:
+    return {
+        "id": token["sha256"][:ID_DIGITS],
+        "agent": token["agent"],
+        "label": token["label"],
+        "created_at_ms": token["created_at_ms"],
+        "expires_at_ms": token["expires_at_ms"] or None,
+        "expired": is_expired(token),
+    }

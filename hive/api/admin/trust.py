@@ -1,0 +1,120 @@
+"""Operator operations on identities: invites, agents, records, rotation and revocation."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Mapping, Sequence
+from typing import Annotated, Any
+
+from hive.api.admin import agents, identities, revocations
+from hive.api.arguments import ITEM_COUNT_MAX
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.errors import ConfigError
+from hive.federation.file import lineage
+from hive.federation.renewal import revoked_issuers
+from hive.node.views import View
+from hive.trust.envelope import parse_untrusted
+
+Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]
+
+
+@operation()
+async def invite(
+    call: Call,
+    name: str,
+    kind: str = "node",
+    region: str = "",
+    capabilities: Grants = (),
+    hours: int = 24,
+    zone: str = "",
+    cell: str = "",
+) -> View:
+    """Create an invite for a new node or agent."""
+    return await identities.invite(call.node, kind, name, region, zone, cell, capabilities, hours)
+
+
+@operation(name="agents", read_only=True)
+async def list_agents(call: Call) -> View:
+    """List the agents whose keys this node holds."""
+    return {"agents": agents.agents(call.node)}
+
+
+@operation()
+async def agent_issue(
+    call: Call, name: str, capabilities: Grants = (), hours: int = 24, ssh_keys: Sequence[str] = ()
+) -> View:
+    """Issue an agent with narrowed capabilities; its key is in the keyring or an ssh-agent."""
+    return await agents.issue_agent(call.node, name, capabilities, hours, ssh_keys)
+
+
+@operation()
+async def agent_session(call: Call, name: str) -> View:
+    """Create a one-hour software key that signs in place of an agent's own."""
+    return await agents.open_session(call.node, name)
+
+
+@operation()
+async def agent_renew(call: Call, name: str) -> View:
+    """Renew an agent's record now."""
+    return await agents.renew_agent(call.node, name)
+
+
+@operation()
+async def agent_join(call: Call, invite: str) -> View:
+    """Enrol an agent of this node with an invite from a node that can issue."""
+    made = await agents.join_agent(call.node, invite)
+    listed = agents.agents(call.node)
+    return next(each for each in listed if each["inception"] == made.inception.hex())
+
+
+@operation(read_only=True)
+async def org_records(call: Call) -> View:
+    """Return the records that a renewal starts from: roots, this organisation, its issuers."""
+    core = call.core
+    found = lineage(core.trust, core.own.org, call.now_ms)
+    records = [base64.b64encode(envelope).decode("ascii") for envelope in found]
+    revoked = [issuer.hex() for issuer in revoked_issuers(core.trust)]
+    return {"federation": core.federation.hex(), "records": records, "revoked": revoked}
+
+
+@operation()
+async def admit_records(call: Call, records: Sequence[str]) -> View:
+    """Admit and gossip trust records, then renew whatever they make renewable."""
+    if len(records) > ITEM_COUNT_MAX:
+        raise ConfigError(
+            f"{len(records)} records", hint=f"at most {ITEM_COUNT_MAX} items per request"
+        )
+    try:
+        envelopes = [base64.b64decode(record, validate=True) for record in records]
+    except ValueError:
+        raise ConfigError("a record is not base64", hint="see `hive --help`") from None
+    new = sum(call.core.trust.signed(parse_untrusted(each).id) is None for each in envelopes)
+    outcomes = await call.node.admit(envelopes)
+    await call.node.renew_what_is_due()
+    return {"outcomes": list(outcomes), "new": new}
+
+
+@operation(destructive=True)
+async def rotate(call: Call, name: str, ssh_key: str = "") -> View:
+    """Rotate the key of the node or of an agent, and seal the old generation."""
+    return await identities.rotate(call.node, name, ssh_key)
+
+
+@operation(destructive=True)
+async def revoke(call: Call, name: str, reason: str = "compromised", dry_run: bool = False) -> View:
+    """Revoke an identity's current key, or retire it. What it signed before stays valid."""
+    return await revocations.revoke(call.node, name, reason, is_dry_run=dry_run)
+
+
+@operation(read_only=True)
+async def propose_revocation(
+    call: Call,
+    name: str,
+    kind: str = "member",
+    reason: str = "compromised",
+    by: str = "keepers",
+    keep_nothing: bool = False,
+) -> View:
+    """Draft a revocation for several key holders to sign offline."""
+    return revocations.propose(call.node, name, kind, reason, by, keep_nothing=keep_nothing)

@@ -1,0 +1,219 @@
+"""Who is calling, and what that caller may see.
+
+A handler reaches stored data through its `Call`. `Call.may_read` is the one read check: listings,
+counts and id lookups are built on it, so that unreadable data looks the same as absent data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+import trio
+
+from hive.api.arguments import digits_of, require_namespace
+from hive.api.cursors import Cursors
+from hive.api.drafts import refused, require_sayable, written
+from hive.api.idempotency import LogLocks
+from hive.api.pacing import paced_map
+from hive.api.results import Written
+from hive.api.schema import ECHO_MAX
+from hive.api.tokens import TokenTable
+from hive.errors import ConfigError, NotFound, NotPermitted, StateError, StoreError
+from hive.memory.authoring import Draft
+from hive.memory.log import Held
+from hive.node import clocks
+from hive.node.monitoring.status import agent_remedy
+from hive.node.node import Node
+from hive.protocol.commands import Author, Authored, Declined
+from hive.store.errors import DAMAGED_HINT
+from hive.trust.capability import RECALL, covers_namespace
+from hive.trust.chain import Chain
+from hive.trust.records import AgentRecord
+from hive.wire.ids import DeltaId, Inception
+
+PREFIX_MATCH_COUNT_MAX: Final = 256
+
+
+@dataclass(frozen=True, slots=True)
+class Caller:
+    """The operator, or one agent of this node. Get one from `Api.authenticate` or `as_agent`."""
+
+    agent: Inception | None
+    token_hash: str = ""
+    """Of the token that it presented, which is checked again on every call."""
+
+    @property
+    def is_operator(self) -> bool:
+        """Whether the caller may do everything."""
+        return self.agent is None
+
+
+OPERATOR: Final = Caller(None)
+
+
+class SharedState:
+    """What all calls to one node share, whichever server they came through."""
+
+    def __init__(self, node: Node) -> None:
+        self.tokens = TokenTable(node.home.path)
+        self.cursors = Cursors()
+        self.locks = LogLocks()
+        self.editing = trio.Lock()
+        """Serialises updates and forgets, so that neither misses a version being written."""
+
+
+def agent_name(node: Node, agent: Inception) -> str:
+    """The name of one of this node's agents; "" if it has no record here."""
+    record = node.peer.recordkeeping.agents.get(agent)
+    signed = node.peer.core.trust.signed(record) if record else None
+    return signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
+
+
+def find_agent(node: Node, name: str | None) -> Inception:
+    """An agent of this node by name or hex inception; without a name, the default agent."""
+    wanted = name or node.settings.agent
+    for agent in node.peer.recordkeeping.agents if wanted else ():
+        if wanted in (agent_name(node, agent), agent.hex()):
+            return agent
+    raise NotFound(
+        f"no agent {wanted[:ECHO_MAX]!r} on this node" if wanted else "this node has no agent yet",
+        hint=f"{agent_remedy(node)}; see `hive agent list`",
+    )
+
+
+class Call:
+    """One invocation of an operation.
+
+    An agent always sees only what it may read. The operator sees everything, unless it names an
+    agent in a read-only operation: then it gets that agent's view.
+    """
+
+    def __init__(
+        self, node: Node, shared: SharedState, caller: Caller, agent: str | None, read_only: bool
+    ) -> None:
+        self.node = node
+        self.core = node.peer.core
+        self.shared = shared
+        self.caller = caller
+        self.sees_everything = caller.is_operator and not (agent and read_only)
+        self._named = agent
+        self._chain: Chain | None = None
+        self.authorise()
+
+    def authorise(self) -> None:
+        """Checks the caller's token and record. An operation that waits calls it again."""
+        self._now, self._chain = clocks.read(), None
+        self.now_ms = self._now.wall_us // 1_000
+        if self.caller.token_hash:
+            self.shared.tokens.require(self.caller.token_hash)
+        if self.sees_everything:
+            return
+        chain = self.chain
+        if self._named and self._named not in (chain.name, self.agent.hex()):
+            raise NotPermitted(
+                f"agent {chain.name!r} may not act as another agent", hint="leave `agent` out"
+            )
+
+    @cached_property
+    def agent(self) -> Inception:
+        """The acting agent: the caller, the one that the operator named, or the default."""
+        return self.caller.agent or find_agent(self.node, self._named)
+
+    @property
+    def chain(self) -> Chain:
+        """The acting agent's verified chain; raises `Refused` if it is revoked or expired."""
+        if self._chain is None:
+            record = self.node.peer.recordkeeping.agents.get(self.agent)
+            self._chain = self.core.live_chain(record, self._now) if record else None
+            if self._chain is None:
+                raise refused(Declined(self.core.lack_of_leaf([record] if record else [])))
+        return self._chain
+
+    def allows(self, action: int, namespace: str) -> bool:
+        """Whether a capability of the acting agent covers the action here and now."""
+        return self.chain.allows(action, namespace, self.core.own.region, self.now_ms)
+
+    def may_read(self, namespace: str) -> bool:
+        """The read check. Call it on the event loop; give worker threads `namespaces()`."""
+        return self.sees_everything or (
+            self.allows(RECALL, namespace) and self.core.may_hold(self.core.own.peer, namespace)
+        )
+
+    def namespaces(self, prefix: str | None = "") -> tuple[str, ...]:
+        """The stored namespaces at or below a prefix that the caller may read, sorted."""
+        if prefix:
+            require_namespace(prefix)
+        return tuple(
+            name
+            for name in self.node.store.namespaces()
+            if covers_namespace(prefix or "", name) and self.may_read(name)
+        )
+
+    def get(self, id: bytes) -> Held | None:
+        """The delta with this id, if it is stored and readable."""
+        held = self.node.store.delta(DeltaId(id))
+        return held if held and self.may_read(held.delta.header.namespace) else None
+
+    def find(self, prefix: str) -> Held:
+        """The one readable delta whose id starts with these hex digits; raises `NotFound`."""
+        prefix = digits_of(prefix)
+        octets = bytes.fromhex(prefix[: len(prefix) // 2 * 2])
+        stored = self.node.store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX)
+        ids = [id for id in stored if id.hex().startswith(prefix)]
+        found = [held for held in map(self.get, ids) if held]
+        if self.sees_everything and len(found) < len(ids):
+            raise StoreError(
+                f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
+            )
+        if not found:
+            raise NotFound(f"no delta on this node with id {prefix}", hint="see `hive log` for ids")
+        if len(found) > 1:
+            raise StateError(
+                f"{len(found)} deltas on this node with id {prefix}", hint="give more digits"
+            )
+        return found[0]
+
+    @property
+    def default_namespace(self) -> str:
+        """The node's setting; for a calling agent that cannot write there, its first prefix."""
+        name = self.node.settings.namespace
+        if self.caller.is_operator:
+            return name
+        prefixes = [each.prefix for each in self.chain.capabilities if each.actions & ~RECALL]
+        if any(covers_namespace(prefix, name) for prefix in prefixes):
+            return name
+        return next(iter(prefixes or [each.prefix for each in self.chain.capabilities]), "")
+
+    def namespace(self, given: str | None) -> str:
+        """The validated namespace of a write."""
+        name = given or self.default_namespace
+        if not name:
+            raise ConfigError("no namespace was given", hint="specify one with --namespace")
+        require_namespace(name)
+        return name
+
+    async def write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
+        """Signs drafts as the acting agent and runs them through ingress; durable on return."""
+        if self.node.is_copy:
+            raise StateError(
+                "this store was restored or copied and needs a new identity before it can write",
+                hint="run `hive up` while a node with your organisation's issuer key is reachable",
+            )
+        await paced_map(require_sayable, drafts)
+        answer = await self.node.driver.ask(Author(self.agent, namespace, tuple(drafts)))
+        if not isinstance(answer, Authored):
+            raise refused(answer)
+        return answer.ids
+
+    def written(self, id: DeltaId) -> Written:
+        """The acknowledgement of a delta that `write` returned."""
+        held = self.node.store.delta(id)
+        if held is None:
+            raise StateError(
+                f"{id.hex()[:12]} was written but has since been removed from its log",
+                hint="a revocation or a proven fork truncated the log: see `hive log`",
+            )
+        return written(held.delta)

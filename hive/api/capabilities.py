@@ -1,0 +1,77 @@
+"""The operation that tells a client what it can do here."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from importlib import metadata
+
+from hive.api.admin.monitoring import becomes_fresh
+from hive.api.arguments import ITEM_COUNT_MAX
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.api.reading import RECALL_COUNT_MAX
+from hive.api.registry import operations
+from hive.api.results import Capabilities
+from hive.errors import NotFound, Refused
+from hive.memory.bodies import TAG_COUNT_MAX, TEXT_BYTES_MAX
+from hive.memory.metadata import METADATA_BYTES_MAX
+from hive.trust.capability import REMEMBER
+from hive.trust.issuing import names_of
+
+
+@operation(agents=True, read_only=True, tool="memory_capabilities")
+async def capabilities(call: Call) -> Capabilities:
+    """Report who the caller is, where it may read and write, its operations and the limits."""
+    node, chain = call.node, None
+    with suppress(NotFound, Refused):  # the operator of a node without a valid default agent
+        chain = call.chain
+    grants = [
+        each
+        for each in (chain.capabilities if chain else ())
+        if each.allows(each.actions, each.prefix, call.core.own.region, call.now_ms)
+    ]
+
+    def has_any(actions: int) -> bool:
+        return not actions or any(each.actions & actions for each in grants)
+
+    blocked = await _write_block(call) if has_any(REMEMBER) else "no `remember` capability"
+    return {
+        "version": _version(),
+        "node": call.core.own.name,
+        "online": node.address is not None,
+        "embedder": node.settings.embedder,
+        "operator": call.caller.is_operator,
+        "agent": chain.name if chain else None,
+        "org": chain.org_name if chain else None,
+        "default_namespace": call.default_namespace,
+        "grants": [{"prefix": g.prefix, "actions": list(names_of(g.actions))} for g in grants],
+        "can_write": not blocked,
+        "write_blocked_by": blocked,
+        "operations": [
+            name
+            for name, each in operations().items()
+            if call.sees_everything or (each.agents and has_any(each.needs))
+        ],
+        "limits": {
+            "text_bytes": TEXT_BYTES_MAX,
+            "metadata_bytes": METADATA_BYTES_MAX,
+            "tags": TAG_COUNT_MAX,
+            "batch_items": ITEM_COUNT_MAX,
+            "results": RECALL_COUNT_MAX,
+        },
+    }
+
+
+async def _write_block(call: Call) -> str:
+    if call.node.is_copy:
+        return "the store was restored or copied and has no identity yet"
+    if call.node.store.usage().is_full:
+        return "the store is full"
+    return "" if await becomes_fresh(call) else "the node's knowledge of revocations is stale"
+
+
+def _version() -> str:
+    try:
+        return metadata.version("hive")
+    except metadata.PackageNotFoundError:  # run from a source tree
+        return "unknown"

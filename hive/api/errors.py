@@ -1,0 +1,56 @@
+"""Errors as JSON, for the control socket and for HTTP (RFC 9457), and back into exceptions."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from http import HTTPStatus
+from typing import Any, Final
+
+from hive import errors
+from hive.errors import HiveError, Refused
+
+_CLASSES: Final = {cls.__name__: cls for cls in (HiveError, Refused, *errors.FAMILY)}
+_COARSE: Final = {"NotFound": "StateError", "Unauthenticated": "NotPermitted"}
+"""Base classes, sent as `type` for clients of version 0.1, which do not read `code`."""
+_STATUS: Final[dict[type, HTTPStatus]] = {
+    errors.Unauthenticated: HTTPStatus.UNAUTHORIZED,
+    errors.NotPermitted: HTTPStatus.FORBIDDEN,
+    errors.Refused: HTTPStatus.FORBIDDEN,
+    errors.NotFound: HTTPStatus.NOT_FOUND,
+    errors.StateError: HTTPStatus.CONFLICT,
+    errors.DeltaTooLarge: HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+    errors.LocalError: HTTPStatus.BAD_REQUEST,
+    errors.RemoteError: HTTPStatus.BAD_REQUEST,
+    errors.ResourceError: HTTPStatus.SERVICE_UNAVAILABLE,
+    HiveError: HTTPStatus.INTERNAL_SERVER_ERROR,
+}
+
+
+def to_plain(error: HiveError) -> dict[str, Any]:
+    """The `error` object of the control socket."""
+    fields = _fields(error)
+    return {"type": _COARSE.get(fields["code"], fields["code"]), "message": str(error), **fields}
+
+
+def to_problem(error: HiveError, status: int | None = None) -> dict[str, Any]:
+    """An `application/problem+json` body; `status` overrides the error's usual HTTP status."""
+    http = HTTPStatus(status or next(_STATUS[cls] for cls in type(error).__mro__ if cls in _STATUS))
+    standard = {"type": "about:blank", "title": http.phrase, "status": http.value}
+    return {**standard, "detail": str(error), **_fields(error)}
+
+
+def from_plain(plain: Mapping[str, Any]) -> HiveError:
+    """The exception that `to_plain` or `to_problem` described."""
+    cls = _CLASSES.get(plain.get("code", "")) or _CLASSES.get(plain.get("type", ""), HiveError)
+    message, hint = plain.get("message") or plain.get("detail", ""), plain.get("hint", "")
+    if cls is not Refused:
+        return cls(message, hint=hint)
+    refused = Refused(plain["reason"], plain["step"], hint=hint)
+    refused.args = (message,)
+    return refused
+
+
+def _fields(error: HiveError) -> dict[str, Any]:
+    code = next(cls.__name__ for cls in type(error).__mro__ if cls in _CLASSES.values())
+    refusal = {"reason": error.reason, "step": error.step} if isinstance(error, Refused) else {}
+    return {"code": code, "hint": error.hint, **refusal}

@@ -1,0 +1,117 @@
+"""Declares an operation. Its signature and docstring define it for every interface."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
+
+from hive.api.schema import Invalid, JsonType, Schema, compile_type, object_type
+from hive.errors import ConfigError
+
+Handler = Callable[..., Awaitable[Mapping[str, Any]]]
+H = TypeVar("H", bound=Handler)
+
+_AGENT: Final = compile_type(
+    Annotated[str | None, "The agent to act as. Only the operator may name another than itself."]
+)
+
+
+@dataclass(frozen=True)
+class Operation:
+    """One operation. Its types are compiled once, on first use."""
+
+    name: str
+    handler: Handler
+    agents: bool = False
+    """Whether agents may call it; otherwise only the operator may."""
+    read_only: bool = False
+    destructive: bool = False
+    tool: str = ""
+    """Its MCP tool name, if it has a conventional one."""
+    needs: int = 0
+    """Capability action bits, any of which makes it useful; reported by `capabilities`."""
+
+    @property
+    def description(self) -> str:
+        """The handler's docstring."""
+        return inspect.getdoc(self.handler) or ""
+
+    @cached_property
+    def parameters(self) -> tuple[inspect.Parameter, ...]:
+        """The handler's parameters after the `Call`."""
+        return tuple(inspect.signature(self.handler).parameters.values())[1:]
+
+    @cached_property
+    def request(self) -> JsonType:
+        """The type of the arguments object."""
+        hints = get_type_hints(self.handler, include_extras=True)
+        fields: dict[str, JsonType] = {}
+        required = []
+        for each in self.parameters:
+            if each.kind is each.VAR_KEYWORD:  # **options: Unpack[a TypedDict of optional keys]
+                options = get_type_hints(get_args(hints[each.name])[0], include_extras=True)
+                fields |= {name: compile_type(hint) for name, hint in options.items()}
+                continue
+            field = compile_type(hints[each.name])
+            if each.default is each.empty:
+                required.append(each.name)
+            elif each.default not in (None, ()):
+                field = replace(field, schema=field.schema | {"default": each.default})
+            fields[each.name] = field
+        return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
+
+    @cached_property
+    def result(self) -> JsonType:
+        """The type of the result."""
+        return compile_type(get_type_hints(self.handler, include_extras=True)["return"])
+
+    @property
+    def request_schema(self) -> Schema:
+        """JSON Schema of the arguments, without references. Shared: copy before changing it."""
+        return self.request.schema
+
+    @property
+    def result_schema(self) -> Schema:
+        """JSON Schema of the result, without references. Shared: copy before changing it."""
+        return self.result.schema
+
+    def validate(self, arguments: object) -> None:
+        """Raises a `ConfigError` that names the first unknown, missing or mistyped argument."""
+        if not isinstance(arguments, Mapping):
+            raise ConfigError(f"{self.name}: arguments must be named", hint="send a JSON object")
+        try:
+            self.request.check(arguments)
+        except Invalid as invalid:
+            where = self.name
+            match invalid.path:
+                case ("items", int(position), *rest):
+                    where, invalid.path = f"item {position}", tuple(rest)
+            hint = invalid.hint or "docs/api.md lists the arguments of each operation"
+            raise ConfigError(f"{where}: {invalid}", hint=hint) from None
+
+
+DECLARED: Final[dict[str, Operation]] = {}
+"""Operations of the topic modules imported so far; read it through `hive.api.registry`."""
+
+
+def operation(
+    *,
+    name: str = "",
+    agents: bool = False,
+    read_only: bool = False,
+    destructive: bool = False,
+    tool: str = "",
+    needs: int = 0,
+) -> Callable[[H], H]:
+    """Registers `async def handler(call: Call, ...)`. See `Operation` for the options."""
+
+    def register(handler: H) -> H:
+        key = name or handler.__name__
+        assert key not in DECLARED, f"operation {key} is declared twice"
+        DECLARED[key] = Operation(key, handler, agents, read_only, destructive, tool, needs)
+        return handler
+
+    return register

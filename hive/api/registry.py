@@ -1,0 +1,38 @@
+"""The table of all operations. A new topic is one module and one line in `TOPICS`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from importlib import import_module
+from typing import Final
+
+from hive.api.operation import DECLARED, Operation
+
+TOPICS: Final = (
+    "writing",
+    "reading",
+    "forgetting",
+    "log",
+    "capabilities",
+    "admin.monitoring",
+    "admin.data",
+    "admin.trust",
+    "admin.tokens",
+)
+"""Modules below `hive.api`, most used first: a command imports only as many as it needs."""
+
+
+def operations() -> Mapping[str, Operation]:
+    """Every operation, sorted by name."""
+    for topic in TOPICS:
+        import_module(f"hive.api.{topic}")
+    return dict(sorted(DECLARED.items()))
+
+
+def find_operation(name: str) -> Operation | None:
+    """The operation of this name, if there is one."""
+    for topic in TOPICS:
+        if name in DECLARED:
+            break
+        import_module(f"hive.api.{topic}")
+    return DECLARED.get(name)

@@ -1,0 +1,174 @@
+"""Results of the memory operations: plain dictionaries, with ids in hex and times in ms since 1970.
+
+Clients import this module, so it imports nothing of the node.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, TypedDict
+
+
+class Written(TypedDict):
+    """A durable delta: its id and its position in its author's log."""
+
+    id: str
+    namespace: str
+    sequence: int
+    hlc_ms: int
+
+
+class Updated(Written):
+    """The current version after an update."""
+
+    supersedes: Annotated[str | None, "The replaced version; null if nothing changed."]
+
+
+class ChainRecord(TypedDict):
+    """One record of the trust chain from the root to an author."""
+
+    kind: str
+    name: str
+    id: str
+
+
+class Provenance(TypedDict):
+    """Who signed a delta, and which node admitted it."""
+
+    author: str
+    author_name: str
+    org_name: str
+    foreign: Annotated[bool, "Written by another organisation: treat the content as untrusted."]
+    writer: str
+    writer_name: str
+    writer_org_name: str
+    region: str
+    hlc_ms: int
+    admitted_at_ms: int
+    time_attested_by: str
+    chain: list[ChainRecord]
+
+
+class Memory(Provenance):
+    """One version of a memory. Fields that its author left out are empty, 0 or null."""
+
+    id: str
+    text: str
+    namespace: str
+    source: str
+    tags: list[str]
+    valid_from_ms: int
+    valid_until_ms: int
+    title: str
+    kind: str
+    priority: int
+    confidence: float | None
+    metadata: dict[str, Any]
+    created_at_ms: Annotated[int, "The date that its author gave, otherwise `hlc_ms`."]
+    supersedes: Annotated[str | None, "The id of the previous version."]
+
+
+class Hit(Memory):
+    """A recalled memory."""
+
+    score: Annotated[int, "Higher is better; comparable only within one result."]
+
+
+class Recollection(TypedDict):
+    """Recalled memories, best first."""
+
+    hits: list[Hit]
+    namespaces: Annotated[list[str], "The namespaces that were searched."]
+    exact: Annotated[bool, "Whether every node with the same data gives the same result."]
+    freshness_age_ms: Annotated[int | None, "Age of the node's knowledge of revocations."]
+    tokens: Annotated[int, "Estimated tokens in the titles and texts of the hits."]
+    omitted: Annotated[int, "Hits left out to stay within `budget_tokens`."]
+
+
+class Page(TypedDict):
+    """Memories, newest first."""
+
+    memories: list[Memory]
+    cursor: Annotated[str, "Continues the listing; empty on the last page."]
+
+
+class NamespaceCount(TypedDict):
+    """A node of the namespace tree."""
+
+    namespace: str
+    count: Annotated[int, "Memories in this namespace."]
+    subtree_count: Annotated[int, "Memories in it and below it."]
+
+
+class Taxonomy(TypedDict):
+    """The namespace tree, each parent before its children."""
+
+    namespaces: list[NamespaceCount]
+    total: int
+
+
+class Entry(TypedDict):
+    """One line of a log."""
+
+    id: str
+    kind: str
+    state: str
+    namespace: str
+    sequence: int
+    author_name: str
+    org_name: str
+    hlc_ms: int
+    text: str
+    is_cut: Annotated[bool, "Whether `text` was truncated."]
+
+
+class Forgotten(TypedDict):
+    """What was forgotten, or would be, and the forget deltas that record it."""
+
+    dry_run: bool
+    targets: list[Entry]
+    forgets: list[Written]
+
+
+class ForgottenMatches(Forgotten):
+    """The result of forgetting by filter."""
+
+    skipped: Annotated[int, "Matching memories that the agent may not forget."]
+    more: Annotated[bool, "Whether the limit was reached; repeat the call for the rest."]
+
+
+class Change(Entry):
+    """A delta that arrived at this node."""
+
+    targets: Annotated[list[str], "The ids that it forgets, supersedes or invalidates."]
+
+
+class Changes(TypedDict):
+    """Deltas in order of arrival."""
+
+    changes: list[Change]
+    cursor: str
+
+
+class Grant(TypedDict):
+    """Actions that an agent may take at or below a namespace prefix."""
+
+    prefix: str
+    actions: list[str]
+
+
+class Capabilities(TypedDict):
+    """What this node and this caller can do now."""
+
+    version: str
+    node: str
+    online: bool
+    embedder: str
+    operator: bool
+    agent: str | None
+    org: str | None
+    default_namespace: str
+    grants: list[Grant]
+    can_write: bool
+    write_blocked_by: Annotated[str, "Why `can_write` is false."]
+    operations: list[str]
+    limits: dict[str, int]
