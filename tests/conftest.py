@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.compatibility import release as releases
+
 Interpret = Callable[[str], str]
 Script = Callable[[Path, Interpret], None]
 
@@ -45,3 +47,18 @@ def script(request: pytest.FixtureRequest) -> Script:
         assert came.splitlines() == path.read_text(encoding="utf-8").splitlines()
 
     return check
+
+
+@pytest.fixture(scope="session")
+def release(tmp_path_factory):
+    """Release 13ec74d as a `Build`. It needs git history, so mark the test as slow."""
+    if not releases.has_history():
+        pytest.skip(f"commit {releases.COMMIT} is not in this copy's git history")
+    return releases.check_out(tmp_path_factory.mktemp("release"))
+
+
+@pytest.fixture
+def released_federation(release, tmp_path):
+    """A `Federation` of acme and bell that the release founded just now; no node runs yet."""
+    with releases.federation(release, tmp_path) as made:
+        yield made

@@ -1,0 +1,131 @@
+"""Runs release 13ec74d, taken from git history, beside the working tree."""
+
+import json
+import os
+import shlex
+import subprocess
+import sys
+import time
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from cli.loopback import free_addresses
+
+COMMIT = "13ec74d"
+ROOT = Path(__file__).parents[2]
+FIXTURES = Path(__file__).parent / "fixtures"
+
+
+@dataclass(frozen=True)
+class Build:
+    """One version of hive: the package under `path`, or the working tree without one."""
+
+    path: Path | None = None
+
+    def python(self, *arguments, cwd=None, stdin=""):
+        """Runs Python with this version as `hive`, requires success and returns stdout."""
+        env = {name: value for name, value in os.environ.items() if not name.startswith("HIVE_")}
+        if self.path:
+            env["PYTHONPATH"] = str(self.path)
+        command = [sys.executable, "-P", *map(str, arguments)]
+        done = subprocess.run(
+            command, cwd=cwd, env=env, input=stdin, capture_output=True, text=True, timeout=300
+        )
+        assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
+        return done.stdout
+
+    def hive(self, line, **options):
+        """Runs `hive LINE --json` and returns the parsed output."""
+        return json.loads(self.python("-m", "hive.cli", *shlex.split(line), "--json", **options))
+
+
+CURRENT = Build()
+
+
+def recorded(name):
+    """What `make_fixtures.py` recorded from the release."""
+    return json.loads((FIXTURES / f"{name}.json").read_bytes())
+
+
+def has_history():
+    command = ["git", "cat-file", "-e", COMMIT]
+    return (ROOT / ".git").exists() and subprocess.run(command, cwd=ROOT).returncode == 0
+
+
+def check_out(folder):
+    """Unpacks the release into `folder`, laid out as it is when installed."""
+    parts = ["hive", "cli", "simulations", "examples"]
+    archive = subprocess.check_output(["git", "archive", COMMIT, *parts], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    for package in ("cli", "simulations"):
+        (folder / package).rename(folder / "hive" / package)
+    build = Build(folder)
+    assert build.python("-c", "import hive.cli; print(hive.cli.__file__)").startswith(str(folder))
+    return build
+
+
+@dataclass
+class Federation:
+    """A folder with `federation.root`, and for each organisation `ORG-founder` and a home `ORG`."""
+
+    folder: Path
+    addresses: dict[str, str]
+    running: dict[str, Build] = field(default_factory=dict)
+
+    def home(self, name):
+        return self.folder / name
+
+    def start(self, name, build=CURRENT):
+        build.hive(f"up --detach --home {name}", cwd=self.folder)
+        self.running[name] = build
+
+    def stop(self, name):
+        self.hive(name, "down")
+        del self.running[name]
+
+    def hive(self, name, line):
+        """Runs a command on a node with that node's version; the current one if it is stopped."""
+        return self.running.get(name, CURRENT).hive(f"{line} --home {name}", cwd=self.folder)
+
+
+@contextmanager
+def federation(build, folder, orgs=("acme", "bell")):
+    """Founds a federation with `build`. Each organisation owns its own name and `commons`.
+
+    No node is started. Those that the caller leaves running are stopped at the end.
+    """
+    addresses = dict(zip(orgs, free_addresses(len(orgs)), strict=True))
+    cards, signatures = (" ".join(f"{org}.{kind}" for org in orgs) for kind in ("card", "sig"))
+    lines = [
+        f"found card --org {org} --namespace {org} --namespace commons"
+        f" --dir {org}-founder -o {org}.card"
+        for org in orgs
+    ]
+    lines += [f"found propose --name world --threshold {len(orgs) // 2 + 1} {cards} -o proposal"]
+    lines += [f"found sign proposal --yes --dir {org}-founder -o {org}.sig" for org in orgs]
+    lines += [f"found combine proposal {signatures} -o federation.root"]
+    for org in orgs:
+        seeds = " ".join(f"--bootstrap {addresses[other]}" for other in orgs if other != org)
+        lines += [
+            f"init --home {org} --name {org}-1 --region eu-west --listen {addresses[org]} {seeds}"
+            f" --founder {org}-founder --federation federation.root"
+        ]
+    for line in lines:
+        build.hive(line, cwd=folder)
+    made = Federation(folder, addresses)
+    try:
+        yield made
+    finally:
+        with ExitStack() as stack:
+            for name in made.running:
+                stack.callback(made.stop, name)
+
+
+def eventually(condition, seconds=90):
+    """Polls until `condition()` is true and returns its value."""
+    deadline = time.perf_counter() + seconds
+    while not (value := condition()):
+        assert time.perf_counter() < deadline, f"not true after {seconds} s"
+        time.sleep(0.3)
+    return value
