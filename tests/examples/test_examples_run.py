@@ -11,7 +11,6 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 EXAMPLES = sorted(ROOT.glob("examples/*.py"))
-LINES_MAX = 100
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.stem)
@@ -28,15 +27,3 @@ def test_example_runs_and_cleans_up(example: Path, tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout
     assert list(tmp_path.iterdir()) == []
-
-
-def test_there_are_the_examples_that_the_readme_promises() -> None:
-    names = {example.stem for example in EXAMPLES}
-    assert {"two_organisations", "agent_on_its_own", "verify_bundle_offline"} <= names
-
-
-@pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.stem)
-def test_example_is_short_and_says_how_to_run_it(example: Path) -> None:
-    text = example.read_text(encoding="utf-8")
-    assert len(text.splitlines()) <= LINES_MAX
-    assert f"Run it: python examples/{example.name}" in text

@@ -1,77 +1,75 @@
-"""Goal: nothing that is installed can switch an ingress check off. Method: scan for doors.
-
-The scan is itself tried on planted doors, so that it cannot pass by being blind.
-"""
+"""No installed code can turn off an ingress check. The scans are tested on planted bypasses."""
 
 from __future__ import annotations
 
 import ast
 
 import pytest
-from house_doors import (
+
+from tests.architecture.ingress_scan import (
     DEFINERS,
     cut_steps,
     environment_reads,
-    says_door,
+    suggests_bypass,
     suspicious_names,
     weak_ingresses,
 )
-from house_tree import Source, product_sources, sources
+from tests.architecture.source_tree import PRODUCT, Source, sources
 
-PAGE = "a count of answers already had: the next page of a find begins behind them"
-ARGUED: dict[str, str] = {
-    "hive/protocol/discovery/errand.py:skip_pointers": PAGE,
-    "hive/protocol/discovery/errand.py:skip_records": PAGE,
+PAGE = "the offset of the next page of a DHT lookup"
+HARMLESS: dict[str, str] = {
+    "hive/api/results.py:skipped": "part of a result, not a setting",
+    "hive/protocol/discovery/queries.py:skip_pointers": PAGE,
+    "hive/protocol/discovery/queries.py:skip_records": PAGE,
     "hive/protocol/discovery/messages.py:skip": PAGE,
     "hive/protocol/discovery/messages.py:skip_pointers": PAGE,
     "hive/protocol/discovery/messages.py:skip_records": PAGE,
 }
-"""file:name -> why this name is no door. An entry that matches nothing fails."""
+"""file:name -> why the name does not turn off a check. An entry that matches nothing fails."""
 
 
-def shipped() -> tuple[Source, ...]:
-    return (*product_sources(), *sources("examples"))
+@pytest.fixture(scope="module")
+def shipped() -> list[Source]:
+    return sources(*PRODUCT, "examples")
 
 
 def planted(text: str, name: str = "hive/node/planted.py") -> Source:
-    return Source(name, text, ast.parse(text))
+    return Source(name, text)
 
 
-def test_no_name_says_that_a_check_may_be_left_out() -> None:
-    assert sorted({place for s in shipped() for place in suspicious_names(s)}) == sorted(ARGUED)
+def test_no_name_suggests_a_bypass(shipped) -> None:
+    assert sorted({place for s in shipped for place in suspicious_names(s)}) == sorted(HARMLESS)
 
 
-def test_the_environment_is_read_only_where_settings_are() -> None:
-    assert [place for s in shipped() for place in environment_reads(s)] == []
+def test_the_environment_is_read_only_by_settings_code(shipped) -> None:
+    assert [place for s in shipped for place in environment_reads(s)] == []
 
 
-MUTANTS = "simulations/mutants.py"
+MUTANTS = "simulations/sweeps/mutants.py"
 """Composes peers with a step missing, to show that sweeps catch them; in a virtual world only."""
 
 
-def test_every_ingress_is_made_with_all_steps() -> None:
-    assert [place for s in shipped() if s.name != MUTANTS for place in weak_ingresses(s)] == []
+def test_every_ingress_is_made_with_all_steps(shipped) -> None:
+    assert [place for s in shipped if s.name != MUTANTS for place in weak_ingresses(s)] == []
 
 
-def test_nothing_installed_imports_the_mutants() -> None:
+def test_nothing_installed_imports_the_mutants(shipped) -> None:
     importing = [
         s.name
-        for s in shipped()
+        for s in shipped
         for node in s.nodes
         if isinstance(node, ast.Import | ast.ImportFrom) and "mutants" in ast.unparse(node)
     ]
     assert importing == []
 
 
-def test_the_tuple_of_steps_is_whole_and_written_once() -> None:
-    assert [place for s in shipped() for place in cut_steps(s)] == []
-    assert tuple(s.name for s in shipped() if "\nSTEPS: Final" in s.text) == DEFINERS
+def test_the_tuple_of_steps_is_whole_and_written_once(shipped) -> None:
+    assert [place for s in shipped for place in cut_steps(s)] == []
+    assert tuple(s.name for s in shipped if "\nSTEPS: Final" in s.text) == DEFINERS
 
 
-def test_the_steps_bear_the_numbers_of_the_design_in_order() -> None:
-    from hive.protocol.ingress import (
-        STEPS,
-    )
+def test_steps_0_to_13_run_in_order() -> None:
+    from hive.protocol.ingress.checks import STEPS
 
     numbers = [step.number for step in STEPS]
     assert numbers == sorted(numbers)
@@ -82,13 +80,13 @@ def test_the_steps_bear_the_numbers_of_the_design_in_order() -> None:
     "name",
     ["--no-verify", "HIVE_INSECURE", "skip_signature", "trust_all", "force", "--unsafe-ingress"],
 )
-def test_a_name_that_leaves_out_a_check_is_a_door(name: str) -> None:
-    assert says_door(name)
+def test_a_bypass_name_is_flagged(name: str) -> None:
+    assert suggests_bypass(name)
 
 
 @pytest.mark.parametrize("name", ["verify_count", "enforced_at", "--json", "steps", "reinforce"])
-def test_an_honest_name_is_no_door(name: str) -> None:
-    assert not says_door(name)
+def test_an_ordinary_name_is_accepted(name: str) -> None:
+    assert not suggests_bypass(name)
 
 
 @pytest.mark.parametrize(
@@ -126,8 +124,8 @@ def test_a_planted_read_of_the_environment_is_found(text: str) -> None:
         "def make(steps): return Ingress(view, steps)",
         "def make(steps=()): return Ingress(view, steps)",
         "def make(steps=STEPS):\n    steps = ()\n    return Ingress(view, steps)",
-        "Door = Ingress",
-        "from hive.protocol.ingress import Ingress as Door",
+        "Alias = Ingress",
+        "from hive.protocol.ingress.checks import Ingress as Alias",
     ],
 )
 def test_a_planted_weak_ingress_is_found(text: str) -> None:
@@ -143,7 +141,7 @@ def test_a_planted_weak_ingress_is_found(text: str) -> None:
         "Peer(config)",
     ],
 )
-def test_a_full_ingress_is_no_door(text: str) -> None:
+def test_a_full_ingress_is_accepted(text: str) -> None:
     assert list(weak_ingresses(planted(text))) == []
 
 

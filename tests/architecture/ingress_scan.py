@@ -1,6 +1,6 @@
-"""Finds doors: a way for an installed hive to run with fewer ingress checks.
+"""Finds ways for an installed hive to run with fewer ingress checks.
 
-Four shapes are looked for: the environment read where settings are not read; a parameter, field,
+It looks for four patterns: reading the environment outside the settings code; a parameter, field,
 setting or flag whose name says that a check may be left out; an `Ingress` made from anything but
 the full `STEPS`; and `STEPS` itself cut, filtered or replaced.
 """
@@ -11,26 +11,26 @@ import ast
 import re
 from collections.abc import Iterator
 
-from house_tree import Source
+from tests.architecture.source_tree import Source
 
-DOOR_WORDS = {
+BYPASS_WORDS = {
     *("skip", "skips", "skipped", "disable", "disabled", "insecure", "bypass", "force", "forced"),
     *("unchecked", "unverified", "unsafe", "lenient", "permissive", "relaxed", "allowall"),
 }
-DOOR_PHRASES = (
+BYPASS_PHRASES = (
     *("no_verify", "no_check", "trust_all", "trust_any", "allow_all", "allow_any", "accept_all"),
     *("ignore_signature", "ignore_check", "without_check", "without_verif", "dry_check"),
 )
 SWITCHES = {"verify", "check", "checks", "validate", "strict", "enforce", "verification"}
-DEFINERS = ("hive/protocol/ingress.py", "hive/trust/chain.py")
+DEFINERS = ("hive/protocol/ingress/checks.py", "hive/trust/chain.py")
 ENVIRONMENT_READERS = re.compile(r"cli/|hive/node/config")
 
 
-def says_door(name: str) -> bool:
+def suggests_bypass(name: str) -> bool:
     """Whether a name says that something may be left out."""
     plain = name.lower().strip("-_").replace("-", "_")
     words = set(re.split(r"[_\W]+", plain))
-    return bool(words & DOOR_WORDS) or any(phrase in plain for phrase in DOOR_PHRASES)
+    return bool(words & BYPASS_WORDS) or any(phrase in plain for phrase in BYPASS_PHRASES)
 
 
 def _is_switch(name: str, annotation: ast.expr | None) -> bool:
@@ -56,7 +56,7 @@ def suspicious_names(source: Source) -> Iterator[str]:
     """Names that say a check may be left out, as file:name."""
     for node in source.nodes:
         for name in _names(node):
-            if says_door(name):
+            if suggests_bypass(name):
                 yield f"{source.name}:{name}"
 
 
@@ -99,13 +99,13 @@ def _parameters(node: ast.AST) -> dict[str, ast.expr | None]:
     return {argument.arg: default for argument, default in pairs}
 
 
-def _handed_on(tree: ast.Module) -> set[ast.expr]:
+def _handed_on(source: Source) -> set[ast.expr]:
     """Uses of a parameter `steps` that is the full tuple unless a test's caller says otherwise.
 
     A caller in the product would have to name it, and is then judged as a caller.
     """
     found: set[ast.expr] = set()
-    for node in ast.walk(tree):
+    for node in source.nodes:
         default = _parameters(node).get("steps")
         if default is None or not _is_full(default):
             continue
@@ -116,8 +116,8 @@ def _handed_on(tree: ast.Module) -> set[ast.expr]:
 
 
 def weak_ingresses(source: Source) -> Iterator[str]:
-    """Calls that give an ingress anything but the full `STEPS`, heirs, aliases and fields."""
-    handed_on = _handed_on(source.tree)
+    """Calls that give an ingress anything but the full `STEPS`, subclasses, aliases and fields."""
+    handed_on = _handed_on(source)
     for node in source.nodes:
         match node:
             case ast.Call(func=func, args=args, keywords=keywords):
@@ -168,7 +168,7 @@ def _cut(node: ast.AST) -> bool:
 
 
 def cut_steps(source: Source) -> Iterator[str]:
-    """Places that cut, filter or replace `STEPS`; to hand it on whole is no cut."""
+    """Places that cut, filter or replace `STEPS`; passing it on whole is allowed."""
     for node in source.nodes:
         if _cut(node):
             yield f"{source.name}:{node.lineno}"

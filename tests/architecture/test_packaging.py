@@ -1,0 +1,49 @@
+"""Every package is installed, and every dependency is bounded and pinned."""
+
+import re
+
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from tests.architecture.source_tree import PRODUCT, PYPROJECT, ROOT, sources
+
+PIN = re.compile(r"^([a-z0-9._-]+)==(\S+)(?: *\\\n +--hash=sha256:[0-9a-f]{64})+$", re.MULTILINE)
+
+
+def requirements():
+    project = PYPROJECT["project"]
+    groups = [project["dependencies"], *project["optional-dependencies"].values()]
+    return [Requirement(line) for group in groups for line in group]
+
+
+def pins(name):
+    text = (ROOT / ".ci" / name).read_text(encoding="utf-8")
+    rest = [line for line in PIN.sub("", text).splitlines() if line and line[0] != "#"]
+    assert rest == [], f"{name} may hold only pins with hashes"
+    return dict(PIN.findall(text))
+
+
+def test_every_source_folder_is_an_installed_package():
+    folders = {source.name.rpartition("/")[0] for source in sources(*PRODUCT)}
+    assert [folder for folder in folders if not (ROOT / folder / "__init__.py").exists()] == []
+    names = {name if name.startswith("hive") else f"hive/{name}" for name in folders}
+    listed = {name.replace(".", "/") for name in PYPROJECT["tool"]["setuptools"]["packages"]}
+    assert listed == names
+
+
+def test_every_dependency_has_an_upper_bound():
+    for each in requirements():
+        assert {part.operator for part in each.specifier} & {"<", "<=", "==", "~="}, each
+
+
+def test_pins_satisfy_the_declared_dependencies():
+    pinned = pins("requirements.txt")
+    for each in requirements():
+        version = pinned.get(canonicalize_name(each.name))
+        assert version, f"{each} is not pinned: run .ci/lock"
+        assert version in each.specifier, f"{each} is pinned at {version}: run .ci/lock"
+
+
+def test_build_pins_agree_with_the_others():
+    build, rest = pins("requirements-build.txt"), pins("requirements.txt")
+    assert {name: rest.get(name, version) for name, version in build.items()} == build
