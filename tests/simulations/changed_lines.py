@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import sys
 from dataclasses import dataclass
+from importlib.util import cache_from_source
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -31,12 +32,13 @@ class Change:
 def interpreted(folder: Path, program: str, change: Change | None = None) -> str:
     """What a program says that runs on a copy of the tree, one line changed, as plain Python."""
     for name in ("simulations", "hive"):
-        shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(ROOT / name, folder / name)  # with bytecode, so little is compiled
     if change is not None:
         path = folder / change.path
         text = path.read_text(encoding="utf-8")
         assert text.count(change.line) == 1
         path.write_text(text.replace(change.line, change.changed), encoding="utf-8")
+        Path(cache_from_source(str(path))).unlink(missing_ok=True)
     done = subprocess.run(
         [sys.executable, "-c", _BEGINNING + program],
         cwd=folder,

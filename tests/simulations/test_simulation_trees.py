@@ -6,6 +6,7 @@ The trace covers the order of events, every field of every frame and every deliv
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
 import numpy as np
@@ -26,6 +27,8 @@ from simulations.kernels.tree_frames import NODE_BITS, POSTED_BITS
 from simulations.report.document import report_of
 from simulations.runs.rows import read
 from tests.simulations.changed_lines import Change, interpreted
+
+pytestmark = pytest.mark.slow  # compiling the kernel takes about a minute
 
 RASH = TreeConfig(
     reply_interval_us=50 * MILLISECOND_US,
@@ -68,6 +71,11 @@ def real(config: OverlayConfig, seed: bytes = b"twin") -> TreesWorld:
     world = TreesWorld(config, seed)
     world.run()
     return world
+
+
+@cache
+def small_digest() -> str:
+    return real(SMALL).engine.digest()
 
 
 @pytest.mark.parametrize("name", CASES)
@@ -148,7 +156,7 @@ print(world.engine.digest())
 def test_the_kernel_of_trees_as_plain_python_checks_its_bounds_and_has_the_same_history(
     tmp_path: Path,
 ) -> None:
-    assert interpreted(tmp_path, BY_KERNEL) == real(SMALL).engine.digest()
+    assert interpreted(tmp_path, BY_KERNEL) == small_digest()
 
 
 @pytest.mark.parametrize("change", CHANGES, ids=str)
@@ -156,7 +164,7 @@ def test_one_changed_line_of_trees_or_of_their_twin_is_caught(
     change: Change, tmp_path: Path
 ) -> None:
     program = BY_KERNEL if change.path.startswith(KERNELS) else BY_MACHINES
-    assert interpreted(tmp_path, program, change) != real(SMALL).engine.digest()
+    assert interpreted(tmp_path, program, change) != small_digest()
 
 
 # What is not covered ends the run.

@@ -11,6 +11,7 @@ import os
 import subprocess
 import sys
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
 import numpy as np
@@ -34,6 +35,8 @@ from simulations.kernels import layout, streams
 from simulations.kernels.compiled import Overflow
 from simulations.kernels.membership import Twin, settings_of, stream_key
 from tests.simulations.changed_lines import Change, interpreted
+
+pytestmark = pytest.mark.slow  # compiling the kernel takes about a minute
 
 ROOT = Path(__file__).resolve().parents[2]
 SMALL = SettledConfig(
@@ -84,6 +87,11 @@ def real(config: SettledConfig, seconds: int, seed: bytes = b"twin") -> SettledW
     world = SettledWorld(config, seed)
     world.run(seconds * SECOND_US)
     return world
+
+
+@cache
+def small_digest() -> str:
+    return real(SMALL, 24).engine.digest()
 
 
 @pytest.mark.parametrize("name", CASES)
@@ -171,12 +179,12 @@ print(Twin({SMALL!r}, b"twin").run(24_000_000).digest())
 def test_the_kernel_as_plain_python_checks_its_bounds_and_has_the_same_history(
     tmp_path: Path,
 ) -> None:
-    assert interpreted(tmp_path, PROGRAM) == real(SMALL, 24).engine.digest()
+    assert interpreted(tmp_path, PROGRAM) == small_digest()
 
 
 @pytest.mark.parametrize("change", CHANGES, ids=str)
 def test_one_changed_line_of_a_kernel_is_caught(change: Change, tmp_path: Path) -> None:
-    assert interpreted(tmp_path, PROGRAM, change) != real(SMALL, 24).engine.digest()
+    assert interpreted(tmp_path, PROGRAM, change) != small_digest()
 
 
 # A table that is full ends the run.
