@@ -48,7 +48,7 @@ def test_nothing_is_overwritten_by_something_else(proposal: Path) -> None:
     done = typed(PROPOSE.replace("world", "moon"))
     assert (done.exit_code, "never overwritten" in done.stderr) == (1, True)
     changed = card("acme", "-n acme -n more", "other")
-    assert (changed.exit_code, "founder.card exists" in changed.stderr) == (1, True)
+    assert (changed.exit_code, "founder.card already exists" in changed.stderr) == (1, True)
     assert proposal.read_bytes() == before
 
 

@@ -107,7 +107,8 @@ def test_keepers_end_their_issuer_and_nothing_below_it_goes_on(kept_by_three: Pa
     assert typed("remember more --home acme-1 --namespace acme").exit_code != 0
     assert "otters" in done("log --home acme-1 --namespace acme").stdout
     refused(
-        "org revoke acme --kind issuer --home acme-1 -o again", "cannot revoke any identity 'acme'"
+        "org revoke acme --kind issuer --home acme-1 -o again",
+        "cannot revoke any identity named 'acme'",
     )
 
 

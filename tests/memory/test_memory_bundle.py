@@ -324,4 +324,4 @@ def test_what_no_reader_would_take_is_not_written() -> None:
     for records in (long[: FILE_BYTES_MAX // len(long[0]) + 1], many):
         with pytest.raises(DeltaTooLarge, match="do not fit in one bundle") as refused:
             write_bundle(records, ())
-        assert "ids" in refused.value.hint
+        assert "by id" in refused.value.hint

@@ -61,7 +61,7 @@ def test_joiner_and_invite_say_where_a_node_belongs_and_two_cells_are_one_federa
         async with living(first) as one:
             asked = await joined(realm, one, "acme-2", "rhine/b")
             bound = await joined(realm, one, "acme-3", zone="hall-7", cell="rhine/c")
-            with pytest.raises(ConfigError, match="binds the cell to rhine/c"):
+            with pytest.raises(ConfigError, match="requires the cell rhine/c"):
                 await joined(realm, one, "acme-4", "rhine/b", cell="rhine/c")
             assert not (tmp_path / "acme-4").exists()
             assert asked.place == NodePlace("eu-west", "zone-1", "rhine/b")
@@ -91,7 +91,7 @@ def test_who_joins_a_full_cell_unasked_comes_into_a_further_one_of_its_cluster(
             for number in range(CROWD + 2 - NEWCOMERS_MAX + 1):
                 await one.call("revoke", name=f"crowd-{number}")
             assert (await joined(realm, one, "acme-4")).place.cell == "cell-1", "the revoked left"
-            with pytest.raises(NotPermitted, match="is no zone"):
+            with pytest.raises(NotPermitted, match="is not a valid zone"):
                 await impolite(realm, one)
 
     run(main)

@@ -47,7 +47,7 @@ def test_wrong_input_is_refused_with_a_hint(tiny: Path, tmp_path: Path) -> None:
         (("run", tiny, "--set", "speed=1"), "unknown setting speed"),
         (("run", tiny, "--set", "loss=1,2"), "is not in the form KEY=VALUE"),
         (("sweep", tiny, "--seeds", "9"), "a range A:B"),
-        (("measure", "engine", "--seeds", f"1:{2 + (1 << 64)}"), "of 64 bits"),
+        (("measure", "engine", "--seeds", f"1:{2 + (1 << 64)}"), "64-bit integers"),
         (("fleet", "--seed", 1 << 64), "is not in the range 0<=x<="),
         (("replay", case), "line 2: the case has version 0"),
         (("shrink", case), "line 2: the case has version 0"),
@@ -71,7 +71,7 @@ def test_a_sweep_sums_up_goes_on_and_runs_some_seeds_twice(tiny: Path, tmp_path:
     running = Sweep(tasks_of(str(tiny), SweepConfig(first=0, end=3)), rows)
     assert len(running.waiting) == 2
     rows.write_text("nothing\n" + lines[0] + "\n")
-    with pytest.raises(ConfigError, match="line 1: not a sweep row"):
+    with pytest.raises(ConfigError, match="line 1: not a result row"):
         Sweep([], rows)
 
 

@@ -258,7 +258,7 @@ def test_a_report_compares_the_two_histories_of_a_seed_and_counts_no_run_without
     rows = (sweep_row(1), sweep_row(1, turn=1, digest="another"), sweep_row(2, turn=1))
     text = report_of(read(write(tmp_path, *rows))).markdown
     assert "| P14 | same seed, same history | checked 1 times | 1 |" in text
-    assert "| P14 | two histories: " in text
+    assert "| P14 | histories differ: " in text
 
 
 def test_mutants_that_were_not_run_or_not_caught_say_so(tmp_path: Path) -> None:
@@ -407,7 +407,7 @@ def test_unknown_experiments_and_settings_are_refused_with_a_hint(tmp_path: Path
         (("detection", "--set", "loss=5"), "loss must be at least 0 and below 1"),
         (("detection", "--set", "loss=nan"), "loss must be at least 0 and below 1"),
         (("detection", "--set", "kills=32"), "kills must be below members"),
-        (("false-positives", "--set", "health=On"), "health is on or off, not 'On'"),
+        (("false-positives", "--set", "health=On"), "health must be on or off, not 'On'"),
         (("endurance", "--set", "liars=0.9"), "slow and liars together must be below 1"),
         (("partition", "--set", "inject_s=30"), "cut_s does not fit into inject_s"),
         (("engine", "--seeds", "4"), "a range A:B"),

@@ -55,7 +55,7 @@ def test_a_file_that_holds_other_things_than_rows_is_refused_and_left_alone(tiny
         for command in (("sweep", tiny, "--seeds", "0:1"), ("fleet", "--peers", 2)):
             done = simulate(*command, "--rows", path)
             assert (done.exit_code, path.read_bytes()) == (2, before), done.output
-            assert "line 1: not a sweep row" in done.stderr
+            assert "line 1: not a result row" in done.stderr
 
 
 def test_a_sweep_makes_the_folder_of_its_rows(tiny: Path) -> None:

@@ -140,7 +140,7 @@ def test_the_scenarios_that_come_with_hive_load_and_travel() -> None:
         ("[faults]\ncrash = true\n", "line 2: crash must be between 0 and 1"),
         ("[faults]\nloss = nan\n", "line 2: loss must be between 0 and 1"),
         ('exercises = "P1"\n', "line 1: exercises must be a list"),
-        ("exercises = [[1]]\n", "line 1: exercises names"),
+        ("exercises = [[1]]\n", "line 1: exercises has an unknown value"),
         ("residency = 3\n", "line 1: residency must be a table"),
         ("[residency]\n'commons/b' = [[1]]\n", "line 2: commons/b must be restricted"),
         ('[world]\nnodes = "many"\n', "line 2: nodes must be an integer"),
@@ -163,8 +163,8 @@ def test_the_scenarios_that_come_with_hive_load_and_travel() -> None:
             "line 2: commons/b must be restricted to one or more of",
         ),
         ('[residency]\n"Commons//b" = ["eu"]\n', "line 2: Commons//b is not a valid namespace"),
-        ('exercises = ["P99"]\n', "line 1: exercises names P99"),
-        ('about = ""\noccurs = ["bad luck"]\n', "line 2: occurs names bad luck"),
+        ('exercises = ["P99"]\n', "line 1: exercises has an unknown value P99"),
+        ('about = ""\noccurs = ["bad luck"]\n', "line 2: occurs has an unknown value bad luck"),
     ],
 )
 def test_a_wrong_scenario_is_refused_with_its_line(text: str, said: str, tmp_path: Path) -> None:
@@ -223,7 +223,7 @@ def test_a_damaged_case_is_refused_with_its_line(old: str, new: str, said: str) 
         ("faults", {"survivors": -1}, "survivors of Crash must not be negative"),
         ("faults", {"survivors": True}, "survivors of Crash cannot be True"),
         ("faults", {"mood": 1}, "Crash has no mood"),
-        ("faults", {}, "Crash lacks something"),
+        ("faults", {}, "Crash is incomplete"),
         ("faults", {"node": 1, "at_us": 10**15}, "faults and actions must occur within"),
         ("faults", {"node": 1, "for_us": 10**15}, "faults and actions must occur within"),
         (
@@ -232,7 +232,7 @@ def test_a_damaged_case_is_refused_with_its_line(old: str, new: str, said: str) 
             "clock drift must not",
         ),
         ("faults", {"kind": "OtherBuild", "node": 1, "floor": 3, "newest": 2}, "floor <= newest"),
-        ("faults", {"kind": "Weather", "disturbance": {"kind": "Loss"}}, "Loss lacks something"),
+        ("faults", {"kind": "Weather", "disturbance": {"kind": "Loss"}}, "Loss is incomplete"),
         ("faults", {"kind": "Weather", "disturbance": 3}, "disturbance of Weather cannot be 3"),
         (
             "faults",

@@ -137,7 +137,13 @@ def _costs(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_budget_left_permille", "gauge", "Lowest remaining budget of any contact.", left)
     totals = [count.bytes_count for _, count in core.shares.totals()]
     shares = {"guaranteed": core.shares.guaranteed_bytes, "largest": max(totals, default=0)}
-    yield by("hive_quota_bytes", "gauge", "Store usage, by organisation.", "share", shares)
+    yield by(
+        "hive_quota_bytes",
+        "gauge",
+        "Guaranteed and largest per-organisation store share.",
+        "share",
+        shares,
+    )
     yield one("hive_quota_orgs", "gauge", "Organisations with data in the store.", len(totals))
 
 
