@@ -1,0 +1,50 @@
+"""Decides requests: the table first, then the Cedar rules of every inherited policy."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from hive.policy import cedar
+from hive.policy.model import HOLD, EffectivePolicy, Request
+from hive.policy.regions import admits
+
+ALLOW: Final = "allow"
+APPROVAL: Final = "approval"
+DENY: Final = "deny"
+EFFECTS: Final = (ALLOW, APPROVAL, DENY)
+"""From the weakest to the strictest."""
+
+
+class Decision(NamedTuple):
+    """One of `EFFECTS`, and the policy and setting that caused it."""
+
+    effect: str
+    reason: str = ""
+
+
+ALLOWED: Final = Decision(ALLOW)
+
+
+@lru_cache(maxsize=8_192)
+def decide(effective: EffectivePolicy, request: Request) -> Decision:
+    """What the policies say. The caller checks the agent's capabilities."""
+    if not request.owner:
+        grant = {"recall": "readers", HOLD: "holders"}.get(request.action)
+        if grant is None:
+            return Decision(DENY, f"only the owners of {request.namespace} may change it")
+        if not any(request.org in names for names in effective.values(grant)):
+            return Decision(DENY, f"{request.org} is not among the {grant} of {request.namespace}")
+    decision = ALLOWED
+    for policy in effective.policies:
+        name = f"policy {policy.namespace}"
+        if not admits(policy.regions, request.region):
+            allowed = ", ".join(policy.regions)
+            return Decision(DENY, f"{name}: region {request.region!r} is outside {allowed}")
+        has_rules = policy.rules and request.action != HOLD
+        if has_rules and (reason := cedar.denial(policy.rules, request)):
+            return Decision(DENY, f"{name}: {reason}")
+        if (approval := policy.approval) and request.action in approval.actions:
+            needed = f"{approval.threshold} of {', '.join(approval.approvers)}"
+            decision = Decision(APPROVAL, f"{name}: {request.action} needs approval by {needed}")
+    return decision

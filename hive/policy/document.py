@@ -1,0 +1,297 @@
+"""Reads policy files: TOML with optional Cedar rules and tests. Every error names its line."""
+
+from __future__ import annotations
+
+import json
+import re
+import tomllib
+import unicodedata
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from difflib import get_close_matches
+from functools import lru_cache
+from typing import Any, Final, TypeAlias
+
+from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
+from hive.policy import cedar
+from hive.policy.decisions import EFFECTS, Decision, decide
+from hive.policy.model import (
+    ACTION_NAMES,
+    AGENT_ACTIONS,
+    HOLD,
+    WRITE_ACTIONS,
+    Approval,
+    EffectivePolicy,
+    Expectation,
+    Policy,
+    PolicyError,
+    Request,
+)
+from hive.trust.capability import covers_namespace
+
+SOURCE_BYTES_MAX: Final = 32 * 1024
+NAME_COUNT_MAX: Final = 16
+TEST_COUNT_MAX: Final = 64
+_DOT_COUNT_MAX: Final = 128
+"""Per line: `tomllib` takes quadratic time and memory for a dotted key."""
+_INVISIBLE: Final = re.compile(
+    r"[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]"
+)
+"""Characters that could show an approver something other than what the file says."""
+_NAME: Final = r"[^\s/*]{1,64}"
+
+
+def line_of(source: str, key: str, start: int = 1) -> int:
+    """The first line from `start` that sets a key or opens its table; else `start`."""
+    pattern = re.compile(rf"""[\s\["']*{re.escape(key)}[\s"']*[=\].]""")
+    lines = enumerate(source.split("\n")[start - 1 :], start)
+    return next((number for number, line in lines if pattern.match(line)), start)
+
+
+@dataclass(frozen=True, slots=True)
+class Value:
+    """A value of the file with its position. Each method returns it as one type, or raises."""
+
+    raw: Any
+    key: str
+    line: int
+    source: str
+
+    def invalid(self, expected: str) -> PolicyError:
+        """The error for a value of the wrong type or range."""
+        return PolicyError(f"invalid `{self.key}`", self.line, hint=f"expected {expected}")
+
+    def text(self, pattern: str = "(?s).*", expected: str = "text in quotes") -> str:
+        """A string that matches the pattern."""
+        raw = self.raw
+        if not isinstance(raw, str) or not re.fullmatch(pattern, raw) or _INVISIBLE.search(raw):
+            raise self.invalid(expected)
+        return raw
+
+    def choice(self, *choices: str) -> str:
+        """One of some words."""
+        return self.text("|".join(choices), f"one of {', '.join(choices)}")
+
+    def names(self, pattern: str, expected: str) -> tuple[str, ...]:
+        """A list of distinct strings. A single string is a list of one."""
+        items = self.raw if isinstance(self.raw, list) else [self.raw]
+        if len(items) > NAME_COUNT_MAX:
+            raise self.invalid(f"at most {NAME_COUNT_MAX} entries")
+        values = (Value(item, self.key, self.line, self.source) for item in items)
+        return tuple(dict.fromkeys(value.text(pattern, expected) for value in values))
+
+    def orgs(self) -> tuple[str, ...]:
+        """Organisation names. List the setting in `Policy.named_orgs` too."""
+        return self.names(_NAME, 'organisation names, such as ["bell"]')
+
+    def integer(self, lowest: int, highest: int) -> int:
+        """A whole number in a closed range."""
+        if type(self.raw) is not int or not lowest <= self.raw <= highest:
+            raise self.invalid(f"a whole number from {lowest} to {highest}")
+        return self.raw
+
+    def flag(self) -> bool:
+        """A boolean."""
+        if not isinstance(self.raw, bool):
+            raise self.invalid("true or false")
+        return self.raw
+
+    def table(self, readers: Mapping[str, Reader], *required: str) -> dict[str, Any]:
+        """A table with no unknown key, each value converted by its reader."""
+        if not isinstance(self.raw, dict):
+            raise self.invalid(f"a table with the keys {', '.join(readers)}")
+        found = {}
+        for key, raw in self.raw.items():
+            line = line_of(self.source, key, self.line)
+            if key not in readers:
+                raise PolicyError(f"unknown key {key[:64]!r}", line, hint=_key_hint(key, readers))
+            found[key] = readers[key](Value(raw, key, line, self.source))
+        for key in required:
+            if not found.get(key):
+                raise PolicyError(f"`{key}` is missing", self.line, hint=f"add `{key} = ...`")
+        return found
+
+    def tables(self, count_max: int) -> list[Value]:
+        """The entries of an array of tables."""
+        if not isinstance(self.raw, list) or len(self.raw) > count_max:
+            raise self.invalid(f"at most {count_max} [[{self.key}]] tables")
+        found, line = [], self.line
+        for raw in self.raw:
+            found.append(Value(raw, self.key, line, self.source))
+            line = line_of(self.source, self.key, line + 1)
+        return found
+
+
+Reader: TypeAlias = Callable[[Value], Any]
+
+
+def _key_hint(key: str, known: Mapping[str, Reader]) -> str:
+    if key in SETTINGS:
+        return "move it above the first [table] header"
+    close = get_close_matches(key[:64], known, 1)
+    return f"did you mean `{close[0]}`?" if close else f"the keys are {', '.join(known)}"
+
+
+def _namespace(value: Value) -> str:
+    name = value.text().removesuffix("/*").removesuffix("/")
+    if not is_namespace(name):
+        raise PolicyError(f"{name[:64]!r} is not a namespace", value.line, hint=GRAMMAR_HINT)
+    return name
+
+
+def _regions(value: Value) -> tuple[str, ...]:
+    expected = 'region names, each with an optional * at the end, such as ["eu-*"]'
+    regions = value.names(r"[^\s*?,]+\*?|\*", expected)
+    if not regions or any(len(each.encode()) > 64 for each in regions):
+        raise value.invalid(expected)
+    return regions
+
+
+def _approval(value: Value) -> Approval:
+    actions = ("write", *ACTION_NAMES.values())
+    readers: dict[str, Reader] = {
+        "approvers": lambda v: v.names(rf"{_NAME}(/\S{{1,64}})?", '"ORG" or "ORG/AGENT" entries'),
+        "threshold": lambda v: v.integer(1, NAME_COUNT_MAX),
+        "actions": lambda v: v.names("|".join(actions), f"any of {', '.join(actions)}"),
+    }
+    found = value.table(readers, "approvers")
+    count = len(found["approvers"])
+    if (threshold := found.get("threshold", count)) > count:
+        raise PolicyError(
+            f"{threshold} of {count} approvers can never be reached",
+            line_of(value.source, "threshold", value.line),
+            hint="lower the threshold or list more approvers",
+        )
+    named = found.get("actions", ())
+    named += WRITE_ACTIONS if "write" in named else ()
+    return Approval(found["approvers"], threshold, tuple(a for a in actions[1:] if a in named))
+
+
+SETTINGS: Final[dict[str, Reader]] = {
+    "namespace": _namespace,
+    "description": Value.text,
+    "regions": _regions,
+    "holders": Value.orgs,
+    "readers": Value.orgs,
+    "retention_days": lambda v: v.integer(1, 365_000),
+    "durability": lambda v: v.text(
+        r"local|audit|(quorum|regions):([1-9]|1[0-6])", "local, quorum:W, regions:R or audit"
+    ),
+    "owner_threshold": lambda v: v.integer(1, 256),
+    "approval": _approval,
+    "rules": Value.text,
+    "tests": lambda v: v.tables(TEST_COUNT_MAX),
+}
+"""The reader of each top-level key. Keys are the names of `Policy` fields."""
+
+_TEST: Final[dict[str, Reader]] = {
+    "name": Value.text,
+    "expect": lambda v: v.choice(*EFFECTS),
+    "action": lambda v: v.choice(*AGENT_ACTIONS, HOLD),
+    "namespace": _namespace,
+    "org": Value.text,
+    "agent": Value.text,
+    "region": Value.text,
+    "assertions": lambda v: v.names(".+", 'a list such as ["hipaa_compliant=true"]'),
+    "owner": Value.flag,
+    "cross_region": Value.flag,
+}
+
+
+def _expectation(value: Value, namespace: str) -> Expectation:
+    found = {"namespace": namespace, **value.table(_TEST, "action", "expect")}
+    name, expect = found.pop("name", found["action"]), found.pop("expect")
+    return Expectation(name, Request(**found), expect, value.line)
+
+
+def normalise(text: str) -> str:
+    """A file's text as it is proposed: NFC, Unix line ends, no byte order mark."""
+    return unicodedata.normalize("NFC", re.sub("\r\n?", "\n", text.removeprefix("\ufeff")))
+
+
+def _require_plain(source: str) -> None:
+    if len(source.encode("utf-8", "replace")) > SOURCE_BYTES_MAX:
+        hint = "split it into policies for sub-namespaces"
+        raise PolicyError(f"the policy is larger than {SOURCE_BYTES_MAX // 1024} KiB", hint=hint)
+    for number, line in enumerate(source.split("\n"), 1):
+        if found := _INVISIBLE.search(line):
+            raise PolicyError(f"control character {found[0]!a}", number, hint="remove it")
+        if line.count(".") > _DOT_COUNT_MAX:
+            raise PolicyError(f"more than {_DOT_COUNT_MAX} dots", number, hint="split the line")
+
+
+def _toml(source: str) -> dict[str, Any]:
+    hint = "a policy is a TOML file: see docs/policies.md"
+    try:
+        return tomllib.loads(source)
+    except RecursionError:
+        raise PolicyError("values are nested too deeply", hint=hint) from None
+    except ValueError as error:
+        problem, _, position = str(error).partition(" (at ")
+        found = re.match(r"line (\d+)", position)
+        line = int(found[1]) if found else source.rstrip().count("\n") + 1
+        raise PolicyError(problem[:200], line, hint=hint) from None
+
+
+@lru_cache(maxsize=256)
+def parse(source: str) -> Policy:
+    """The settings of a normalised file, without checking its rules; raises `PolicyError`."""
+    _require_plain(source)
+    found = Value(_toml(source), "policy", 1, source).table(SETTINGS, "namespace")
+    tests = tuple(_expectation(each, found["namespace"]) for each in found.pop("tests", ()))
+    return Policy(**found, tests=tests, source=source)
+
+
+def run_tests(policy: Policy) -> list[tuple[Expectation, Decision]]:
+    """Validates the rules, then decides each test by this policy alone."""
+    if policy.rules:
+        line = line_of(policy.source, "rules")
+        starts_below = re.search("""= *('''|\"\"\")$""", policy.source.split("\n")[line - 1])
+        cedar.validate(policy.rules, policy.namespace, line + bool(starts_below))
+    inside, outside = EffectivePolicy((policy,)), EffectivePolicy()
+    results = []
+    for test in policy.tests:
+        applies = covers_namespace(policy.namespace, test.request.namespace)
+        results.append((test, decide(inside if applies else outside, test.request)))
+    return results
+
+
+@lru_cache(maxsize=64)
+def check(source: str) -> Policy:
+    """Parses, validates and tests a policy, as every voter does; raises `PolicyError`."""
+    policy = parse(source)
+    for test, decision in run_tests(policy):
+        if decision.effect != test.expect:
+            raise PolicyError(
+                f"test {test.name!r} expects {test.expect} but gets {decision.effect}",
+                test.line,
+                hint=decision.reason or "nothing forbids the request: fix the policy or the test",
+            )
+    return policy
+
+
+def from_cedar(rules: str, namespace: str = "") -> str:
+    """The policy file for bare Cedar rules; by default, for the outermost namespace they name."""
+    _require_plain(rules)
+    namespace = namespace or min(cedar.namespaces_named(rules), key=len, default="")
+    if not namespace:
+        hint = 'write `resource in Hive::Namespace::"ORG/NAME"`, or pass --namespace'
+        raise PolicyError("the rules name no namespace", hint=hint)
+    cedar.validate(rules, namespace)
+    quoted = json.dumps(rules, ensure_ascii=False) if "'''" in rules else f"'''\n{rules}'''"
+    return f"namespace = {json.dumps(namespace)}\nrules = {quoted}\n"
+
+
+def from_settings(
+    residency: Mapping[str, tuple[str, ...]], retention_days: Mapping[str, int]
+) -> list[str]:
+    """One policy file for each prefix in a node's settings, outermost first."""
+    sources = []
+    for prefix in sorted({*residency, *retention_days}):
+        values = {
+            "namespace": prefix,
+            "regions": residency.get(prefix),
+            "retention_days": retention_days.get(prefix),
+        }
+        sources.append("".join(f"{k} = {json.dumps(v)}\n" for k, v in values.items() if v))
+    return sources

@@ -1,0 +1,145 @@
+"""One policy, and the effective policy of a namespace.
+
+To add a setting, add a field to `Policy` and its reader to `document.SETTINGS`. The log stores the
+file's text, so no format changes, and `show` and `diff` pick the field up. Read it with
+`EffectivePolicy.values`, or add a property that says how it is inherited.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field
+from functools import cached_property
+from typing import Any, Final
+
+from hive.errors import ConfigError
+from hive.memory.delta import Kind
+from hive.policy.regions import intersect
+from hive.trust.records import DAY_MS
+from hive.wire.ids import Inception
+
+ACTION_NAMES: Final[dict[int, str]] = {
+    Kind.MEMORY: "remember",
+    Kind.LINK: "link",
+    Kind.INVALIDATE: "invalidate",
+    Kind.ENTITY: "entity",
+    Kind.SUPERSEDE: "supersede",
+    Kind.FORGET: "forget",
+}
+WRITE_ACTIONS: Final = tuple(name for name in ACTION_NAMES.values() if name != "forget")
+"""What the action group `write` stands for."""
+AGENT_ACTIONS: Final = (*ACTION_NAMES.values(), "recall")
+HOLD: Final = "hold"
+"""A node stores the namespace. The table decides this; Cedar rules are about agents."""
+
+
+class PolicyError(ConfigError):
+    """A mistake at one line of a policy file."""
+
+    def __init__(self, problem: str, line: int = 1, *, hint: str = "") -> None:
+        super().__init__(f"line {line}: {problem}", hint=hint)
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A question for a policy."""
+
+    action: str
+    namespace: str
+    org: str = ""
+    agent: str = ""
+    region: str = ""
+    """Of the node that the agent uses."""
+    assertions: tuple[str, ...] = ()
+    owner: bool = True
+    """Whether the organisation owns the namespace."""
+    cross_region: bool = False
+    """Whether a node in another region answers."""
+
+
+@dataclass(frozen=True, slots=True)
+class Expectation:
+    """One of a policy's own tests."""
+
+    name: str
+    request: Request
+    expect: str
+    line: int
+
+
+@dataclass(frozen=True, slots=True)
+class Approval:
+    """`threshold` of `approvers` (`ORG` or `ORG/AGENT`) approve policy changes and `actions`."""
+
+    approvers: tuple[str, ...]
+    threshold: int
+    actions: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Policy:
+    """One policy file. A setting that the file leaves out is falsy."""
+
+    namespace: str
+    description: str = ""
+    regions: tuple[str, ...] = ()
+    holders: tuple[str, ...] = ()
+    readers: tuple[str, ...] = ()
+    retention_days: int = 0
+    durability: str = ""
+    owner_threshold: int = 0
+    approval: Approval | None = None
+    rules: str = ""
+
+    tests: tuple[Expectation, ...] = ()
+    source: str = ""
+    org_ids: Mapping[str, Inception] = field(default_factory=dict)
+    """The identity behind each of `named_orgs`, fixed when the policy was proposed."""
+
+    @property
+    def named_orgs(self) -> tuple[str, ...]:
+        """Every organisation that a setting names. A proposal must resolve them all."""
+        approvers = self.approval.approvers if self.approval else ()
+        names = (*self.holders, *self.readers, *(each.partition("/")[0] for each in approvers))
+        return tuple(dict.fromkeys(names))
+
+    def settings(self) -> dict[str, Any]:
+        """The settings that the file gives, as JSON values."""
+        hidden = ("namespace", "tests", "source", "org_ids")
+        return {name: value for name, value in asdict(self).items() if value and name not in hidden}
+
+
+@dataclass(frozen=True, eq=False)
+class EffectivePolicy:
+    """The policies of a namespace and its ancestors, outermost first. All of them apply."""
+
+    policies: tuple[Policy, ...] = ()
+
+    def values(self, setting: str) -> tuple[Any, ...]:
+        """What each policy that gives the setting says, outermost first."""
+        return tuple(value for each in self.policies if (value := getattr(each, setting)))
+
+    @cached_property
+    def regions(self) -> tuple[str, ...]:
+        """The patterns that every policy allows; empty means everywhere."""
+        return intersect(self.values("regions"))
+
+    @cached_property
+    def holders(self) -> tuple[Inception, ...]:
+        """The organisations that any policy lets store the namespace."""
+        return tuple(each.org_ids[name] for each in self.policies for name in each.holders)
+
+    @cached_property
+    def readers(self) -> tuple[Inception, ...]:
+        """The organisations that any policy lets read the namespace."""
+        return tuple(each.org_ids[name] for each in self.policies for name in each.readers)
+
+    @cached_property
+    def retention_ms(self) -> int:
+        """The shortest retention; 0 means unlimited."""
+        return int(min(self.values("retention_days"), default=0)) * DAY_MS
+
+    @cached_property
+    def durability(self) -> tuple[str, ...]:
+        """The durability classes that a write must meet, all of them."""
+        return tuple(dict.fromkeys(self.values("durability")))

@@ -1,0 +1,164 @@
+"""Every approved policy version, and which of them bind a namespace in an epoch.
+
+Each version gets the next epoch number. A namespace's epoch is the highest among its own and its
+ancestors' versions, or 1 without any. A version is *prepared* once approved and *active* once no
+writer can ignore it. Of overlapping namespaces only one is prepared at a time, so a namespace has
+at most two epochs in force. Old versions stay, because a delta is judged by the epochs it names.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from hive.policy.decisions import ALLOWED, EFFECTS, Decision, decide
+from hive.policy.epochs import FIRST_EPOCH
+from hive.policy.model import EffectivePolicy, Policy, Request
+from hive.policy.regions import intersect
+from hive.trust.capability import REGION_COUNT_MAX, covers_namespace
+from hive.wire.clock import HLC_AHEAD_MS_MAX
+from hive.wire.ids import Inception
+
+CACHED_COUNT_MAX: Final = 4_096
+STALE_AFTER_MS: Final = 60_000 + 2 * HLC_AHEAD_MS_MAX
+"""How long after an activation a delta of the previous epoch may be dated: clocks differ."""
+
+
+def overlaps(one: str, other: str) -> bool:
+    """Whether one prefix covers the other."""
+    return covers_namespace(one, other) or covers_namespace(other, one)
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """An approved policy. `activated_at_ms` is 0 while it is prepared."""
+
+    epoch: int
+    policy: Policy
+    activated_at_ms: int = 0
+
+
+class NamespacePolicy:
+    """The versions that ever applied to one namespace, oldest first. Immutable."""
+
+    def __init__(self, versions: tuple[Version, ...] = ()) -> None:
+        self.versions = versions
+        self._history = (FIRST_EPOCH, *(each.epoch for each in versions))
+        is_changing = bool(versions) and not versions[-1].activated_at_ms
+        self.epochs = self._history[-2:] if is_changing else self._history[-1:]
+        """The active epoch, followed by the prepared one during a change."""
+        self._effective: dict[int, EffectivePolicy] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self.versions)
+
+    def at(self, epoch: int) -> EffectivePolicy:
+        """The effective policy in one of this namespace's epochs."""
+        if epoch not in self._effective:
+            newest = {v.policy.namespace: v.policy for v in self.versions if v.epoch <= epoch}
+            self._effective[epoch] = EffectivePolicy(tuple(newest[name] for name in sorted(newest)))
+        return self._effective[epoch]
+
+    @cached_property
+    def active(self) -> EffectivePolicy:
+        """Use this for what cannot be undone, such as erasing."""
+        return self.at(self.epochs[0])
+
+    @cached_property
+    def in_force(self) -> tuple[EffectivePolicy, ...]:
+        """The active and the prepared policy. A request must satisfy each."""
+        return tuple(map(self.at, self.epochs))
+
+    @cached_property
+    def regions(self) -> tuple[str, ...]:
+        """The region patterns in force; empty means everywhere."""
+        return intersect(each.regions for each in self.in_force)
+
+    @cached_property
+    def holders(self) -> tuple[Inception, ...]:
+        """The further holders in force."""
+        return tuple(org for org in self.active.holders if org in self.in_force[-1].holders)
+
+    @cached_property
+    def sets_residency(self) -> bool:
+        """Whether policy has replaced the node's `residency` setting and the signed regions."""
+        return any(each.activated_at_ms and each.policy.regions for each in self.versions)
+
+    def signed_regions(self, epochs: tuple[int, ...]) -> tuple[str, ...] | None:
+        """The regions in a header of these epochs; None if no policy had set any by then."""
+        if not any(each.policy.regions for each in self.versions if each.epoch <= epochs[-1]):
+            return None
+        return self.at(epochs[-1]).regions[:REGION_COUNT_MAX]
+
+    def was_holder(self, org: bytes | None) -> bool:
+        """Whether any version made the organisation a holder."""
+        return any(org in self.at(epoch).holders for epoch in self._history)
+
+    def had(self, epochs: tuple[int, ...]) -> bool:
+        """Whether these epochs were ever in force together."""
+        if not epochs or epochs[0] not in self._history:
+            return False
+        first = self._history.index(epochs[0])
+        return epochs == self._history[first : first + len(epochs)]
+
+    def is_stale(self, epoch: int, stamp_ms: int) -> bool:
+        """Whether the epoch had been replaced well before this time."""
+        ended_ms = next((each.activated_at_ms for each in self.versions if each.epoch > epoch), 0)
+        return 0 < ended_ms < stamp_ms - STALE_AFTER_MS
+
+    def decide(self, request: Request, epochs: tuple[int, ...] = ()) -> Decision:
+        """The strictest decision of these epochs; by default, of those in force."""
+        strictest = ALLOWED
+        for epoch in epochs or self.epochs:
+            decision = decide(self.at(epoch), request)
+            if EFFECTS.index(decision.effect) > EFFECTS.index(strictest.effect):
+                strictest = decision
+        return strictest
+
+
+UNGOVERNED: Final = NamespacePolicy()
+
+
+class PolicyTable:
+    """What a node enforces. Only the governance log changes it."""
+
+    __slots__ = ("_by_namespace", "_by_prefix", "approved", "prefixes", "revision", "versions")
+
+    def __init__(self, versions: Iterable[Version] = ()) -> None:
+        self.revision = 0
+        self.approved: dict[bytes, None] = {}
+        """The `write_digest` of every approved write."""
+        self.replace(versions)
+
+    def replace(self, versions: Iterable[Version]) -> None:
+        """Installs all versions, in epoch order."""
+        self.versions = tuple(versions)
+        self.prefixes = tuple(sorted({each.policy.namespace for each in self.versions}))
+        self._by_prefix: dict[str, NamespacePolicy] = {}
+        self._by_namespace: dict[str, NamespacePolicy] = {}
+        self.revision += 1
+
+    @property
+    def newest_epoch(self) -> int:
+        """The highest epoch of any namespace."""
+        return self.versions[-1].epoch if self.versions else FIRST_EPOCH
+
+    def of(self, namespace: str) -> NamespacePolicy:
+        """The policy of a namespace; falsy if it has none. Cheap enough to call per delta."""
+        if not self.versions:
+            return UNGOVERNED
+        found = self._by_namespace.get(namespace)
+        if found is None:
+            if len(self._by_namespace) >= CACHED_COUNT_MAX:
+                self._by_namespace.clear()
+            found = self._by_namespace[namespace] = self._resolve(namespace)
+        return found
+
+    def _resolve(self, namespace: str) -> NamespacePolicy:
+        prefix = max((p for p in self.prefixes if covers_namespace(p, namespace)), default="")
+        if prefix not in self._by_prefix:
+            above = (v for v in self.versions if covers_namespace(v.policy.namespace, prefix))
+            self._by_prefix[prefix] = NamespacePolicy(tuple(above))
+        return self._by_prefix[prefix]
