@@ -19,9 +19,10 @@ from pathlib import Path
 
 from hive.errors import ConfigError
 from hive.node.config import cache_folder
-from hive.search.fulltext import terms
+from hive.search.analysis import terms
+from hive.search.backend import Entry
 from hive.search.hnsw import VectorsConfig
-from hive.search.index import Entry, SearchIndex
+from hive.search.index import SearchIndex
 from hive.search.models import MINILM, WORDLLAMA, make_embedder, require_installed
 
 from .fixtures.docstrings import Docstring, docstrings

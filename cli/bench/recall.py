@@ -17,8 +17,10 @@ import hnswlib
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.search.backend import Entry
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.index import VECTORS_DIRECTORY, Entry, SearchIndex, SearchIndexConfig
+from hive.search.hnsw import VectorsConfig
+from hive.search.index import VECTORS_DIRECTORY, SearchIndex, SearchIndexConfig, index_version
 from hive.search.vectors import VectorIndex
 from hive.wire.randomness import Stream
 
@@ -27,6 +29,8 @@ from .fixtures.docstrings import docstrings
 NEAREST = 10
 BIG, RARE = "bench/big", "bench/rare"
 RARE_EVERY = 100
+GRAPHED = SearchIndexConfig(exact_rows_max=10_000, vectors=VectorsConfig(exact_items_max=10_000))
+"""Lower thresholds than a node uses, so that the HNSW path is measured."""
 P95_GOAL_MS = 20.0
 RATIO_GOAL = 0.8
 RECALL_GOAL = 0.99
@@ -108,7 +112,7 @@ def measure(memories_count: int = 100_000, queries_count: int = 500) -> RecallRe
         directory = Path(name)
         rebuild_s = _timed(lambda: _build(directory, embedder, texts))
         started = time.perf_counter()
-        projection = SearchIndex(directory, StaticEmbedder())
+        projection = SearchIndex(directory, StaticEmbedder(), GRAPHED)
         projection.search(queries[0], [BIG], NEAREST)
         restart_s = time.perf_counter() - started
         hybrid = _latency(lambda q: projection.search(q, [BIG, RARE], NEAREST), queries)
@@ -116,7 +120,9 @@ def measure(memories_count: int = 100_000, queries_count: int = 500) -> RecallRe
         rare = _latency(lambda q: projection.search(q, [RARE], NEAREST), queries)
         found = min(len(projection.search(q, [RARE], NEAREST).hits) for q in queries)
         projection.close()
-        ours, bare, recalled = _against_bare(directory, embedder.name, embedder.embed(queries))
+        ours, bare, recalled = _against_bare(
+            directory, index_version(embedder), embedder.embed(queries)
+        )
     return RecallReport(
         memories_count, rebuild_s, restart_s, hybrid, exact, rare, found, ours, bare, recalled
     )
@@ -135,7 +141,7 @@ def memories(count: int, queries_count: int) -> tuple[list[str], list[str]]:
 
 
 def _build(directory: Path, embedder: StaticEmbedder, texts: Sequence[str]) -> None:
-    projection = SearchIndex(directory, embedder, SearchIndexConfig())
+    projection = SearchIndex(directory, embedder, GRAPHED)
     projection.feed(
         Entry(row, row.to_bytes(32, "big"), BIG if row % RARE_EVERY else RARE, text)
         for row, text in enumerate(texts, 1)
@@ -161,7 +167,7 @@ def _against_bare(
     directory: Path, stamp: str, vectors: NDArray[np.int8]
 ) -> tuple[float, float, float]:
     """Queries per second of ours and of bare hnswlib, and recall@10 against the scan."""
-    config = SearchIndexConfig().vectors
+    config = GRAPHED.vectors
     saved = directory / VECTORS_DIRECTORY
     index = VectorIndex.load(saved, stamp, vectors.shape[1], config, lambda _: None)
     bare = hnswlib.Index(space="ip", dim=vectors.shape[1])

@@ -14,9 +14,11 @@ from ..output import FAILED
 from ..session import Session
 
 BENCHES: Final[dict[str, str]] = {
+    "context": "Measure how much neighbouring memories improve recall.",
     "flood": "Measure one organisation's write latency while another floods the node.",
     "fuzz": "Fuzz a live node with datagrams and frames, and report uncaught errors.",
     "ingest": "Measure ingress of single and batched deltas against raw signature verification.",
+    "latency": "Measure recall through the client on a running node, beside chromadb.",
     "network": "Run all network benchmarks and compare them with baselines and goals.",
     "node": "Measure the memory and CPU use of an idle node with 10^4 memories.",
     "peers": "Measure per-peer memory and idle traffic for 1,000 peers in one process.",
@@ -28,8 +30,10 @@ BENCHES: Final[dict[str, str]] = {
 """Every benchmark is `bench/<name>.py` with a function `measure` whose arguments have defaults."""
 
 LEAST: Final[dict[str, dict[str, int]]] = {
+    "context": {"queries_count": 100},
     "flood": {"writes_count": 4},
     "ingest": {"deltas_count": 64, "rounds_count": 1},
+    "latency": {"memories_count": 1, "queries_count": 1},
     "peers": {"peer_count": 2, "cell_count": 1, "cluster_count": 1, "quiet_s": 1, "pace": 1},
     "recall": {"memories_count": 10_200, "queries_count": 1},
     "storage": {"memory_count": 1},

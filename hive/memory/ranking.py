@@ -1,33 +1,41 @@
-"""Scores of recall in integers: fixed-point idf and reciprocal rank fusion, ties by id.
+"""Ranking rules that need no index: weights, fair pages, rank fusion and fixed-point idf.
 
-Every number here is an integer, so that the same lists give the same order on every machine.
-Reciprocal rank fusion after Cormack, Clarke and Büttcher (SIGIR 2009), weighted; the defaults
-were tuned on one half of the known-item set of `cli/bench/quality.py`, which reports the other.
+Every number is an integer, so the same input gives the same order on every machine.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import lru_cache
+from typing import NamedTuple
 
 from hive.errors import ConfigError
 
 SCORE_SCALE = 10**6
 LOG2_FRACTION_BITS = 16
+FIRST_PAGE_COUNT = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RankingConfig:
-    """How the list of words and the list of vectors become one."""
+    """How word matches and vector similarity combine into one score."""
 
     rank_offset: int = 10
-    """Added to each rank (first = 1); more of it flattens the head of a list. 1..1000."""
+    """The constant k of reciprocal rank fusion (`fuse`). 1..1000."""
     words_weight: int = 10
-    """Weight of the list by words. 0..1000."""
+    """Weight of BM25. 0..1000."""
     vectors_weight: int = 7
-    """Weight of the list by vectors; the default embedder is the weaker judge. 0..1000."""
+    """Weight of cosine similarity. 0..1000."""
     candidates_count: int = 100
-    """Entries taken from each list; more costs time and seldom changes the first ten."""
+    """Rows that an approximate search takes by words, and again by vectors. 1..10000."""
+    all_terms_percent: int = 25
+    """Bonus for containing every query term, relative to the best BM25 score. 0..100."""
+    context_percent: int = 30
+    """What a term in a neighbouring memory counts, relative to one in the memory. 0..100."""
+    similarity_percent_min: int = 10
+    """The cosine similarity that a hit needs if no word matches. 0..100."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.rank_offset <= 1000:
@@ -38,6 +46,42 @@ class RankingConfig:
             raise ConfigError("at least one ranking weight must be positive")
         if not 1 <= self.candidates_count <= 10_000:
             raise ConfigError("candidates_count must be between 1 and 10000")
+        for name in ("all_terms_percent", "context_percent", "similarity_percent_min"):
+            if not 0 <= getattr(self, name) <= 100:
+                raise ConfigError(f"{name} must be between 0 and 100")
+
+
+class Candidate(NamedTuple):
+    """A scored match. `is_strong` must not depend on what other organisations wrote."""
+
+    delta_id: bytes
+    score: int
+    org: bytes
+    is_strong: bool
+
+
+def fair_page(ranked: Sequence[Candidate], count: int) -> list[Candidate]:
+    """Picks `count` of the candidates (best first) so that no organisation can flood the page.
+
+    Organisations take turns while they have strong matches, each in its own order. The rest
+    follow by score. If one organisation would still fill the first page, the last place on it goes
+    to the best match of another. A hit that moves down has its score lowered to fit the order.
+    """
+    last_strong = {each.org: rank for rank, each in enumerate(ranked) if each.is_strong}
+    taken = Counter[bytes]()
+    turns = []
+    for rank, each in enumerate(ranked):
+        turns.append(taken[each.org] if rank <= last_strong.get(each.org, -1) else len(ranked))
+        taken[each.org] += 1
+    page = [ranked[rank] for rank in sorted(range(len(ranked)), key=turns.__getitem__)]
+    other = next((rank for rank, each in enumerate(page) if each.org != page[0].org), 0)
+    if other > (last := min(count, FIRST_PAGE_COUNT) - 1) > 0:
+        page.insert(last, page.pop(other))
+    del page[count:]
+    for rank in range(1, len(page)):
+        if page[rank].score > page[rank - 1].score:
+            page[rank] = page[rank]._replace(score=page[rank - 1].score)
+    return page
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +119,7 @@ def _fused(item: bytes, words_rank: int, vectors_rank: int, config: RankingConfi
     return Fused(item, score, words_rank, vectors_rank)
 
 
+@lru_cache(maxsize=1_024)
 def log2_fixed(value: int) -> int:
     """floor(log2(value) · 2^16) for value ≥ 1, to within one unit, by repeated squaring."""
     exponent = value.bit_length() - 1

@@ -18,7 +18,7 @@ from hive.custody import outside
 from hive.errors import ConfigError
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.policy.rules import CapabilityRules
-from hive.search.models import EMBEDDERS, WORDLLAMA, cache_directory
+from hive.search.models import EMBEDDERS, RERANK_COUNT_MAX, WORDLLAMA, cache_directory
 from hive.transport.addresses import parse_address, parse_seed
 
 PRESETS: Final = ("lan", "internet")
@@ -98,10 +98,19 @@ class NodeConfig:
     prefixes nest, all rules apply. Set the same rules on every node before anyone writes there:
     nodes refuse deltas signed under different rules."""
     embedder: str = WORDLLAMA
-    """What gives memories their vectors: `wordllama`, or `minilm` of the extra `[minilm]`: better
-    and a hundred times slower, no answer `exact`. A change makes all vectors anew."""
+    """The embedding model: `wordllama`, or with the `[minilm]` extra `minilm` or `multilingual`.
+    Changing it rebuilds the search index."""
+    rerank_count: int = 0
+    """How many of the best hits a cross-encoder reorders, 0 to 100. Needs the `[minilm]` extra."""
+    model_directory: str = ""
+    """A directory with the optional models, absolute or relative to the home. If empty, they are
+    downloaded from the Hugging Face hub on first use."""
     log_level: str = "info"
     """The lowest level logged to stderr: `debug`, `info`, `warning` or `error`."""
+
+    def model_folder(self, home: Path) -> Path | None:
+        """`model_directory` as a path, if it is set."""
+        return home / Path(self.model_directory).expanduser() if self.model_directory else None
 
     def __post_init__(self) -> None:
         if self.network not in PRESETS:
@@ -110,6 +119,10 @@ class NodeConfig:
             )
         if self.embedder not in EMBEDDERS:
             raise ConfigError(f"unknown embedder {self.embedder!r}", hint=f"one of {EMBEDDERS}")
+        if not 0 <= self.rerank_count <= RERANK_COUNT_MAX:
+            raise ConfigError(
+                f"rerank_count is {self.rerank_count}", hint=f"use 0 to {RERANK_COUNT_MAX}"
+            )
         if self.log_level not in LEVELS:
             raise ConfigError(f"unknown log_level {self.log_level!r}", hint=f"one of {LEVELS}")
         for port in (self.udp_port, self.tls_port):

@@ -59,7 +59,7 @@ from hive.protocol.config import PeerPorts
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import Address
 from hive.protocol.peer import Peer
-from hive.search.models import make_embedder, require_installed
+from hive.search.models import make_embedder, make_reranker, require_installed
 from hive.store.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.contexts import TlsContexts
@@ -120,7 +120,11 @@ class Node:
         self.leaf = NodeCertificate(home.leaf, core, self.desk, log)
         self.acquaintances = PeerCache(home, settings.bootstrap, log)
         self.kin = OrgPeers(self.peer, store, self.acquaintances)
-        self.projector = Indexer(store, self._open_projection, self._projection_failed)
+        reranker = make_reranker(
+            settings.rerank_count, cache_folder(), settings.model_folder(home.path)
+        )
+        self.indexer = Indexer(store, self._open_projection, self._projection_failed, reranker)
+        self.projector = self.indexer  # the released name
         self.driver = Driver(
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
@@ -138,7 +142,8 @@ class Node:
         """Vectors and words, loaded only where something is searched or a daemon runs."""
         from hive.search.index import SearchIndex
 
-        made = make_embedder(self.settings.embedder, cache_folder())
+        folder = self.settings.model_folder(self.home.path)
+        made = make_embedder(self.settings.embedder, cache_folder(), folder)
         opened = SearchIndex(self.home.recall, *made)
         if not is_made_from(opened, self.store):
             self.log.write("warning", "projection_rebuilt", reason="it belongs to another store")
@@ -415,7 +420,9 @@ async def running(
 ) -> AsyncIterator[Node]:
     """Opens a home and runs its peer; online it also listens. Closes everything at the end."""
     log = log or Log(level=settings.log_level)
-    require_installed(settings.embedder)
+    require_installed(
+        settings.embedder, settings.model_folder(home.path), reranks=settings.rerank_count > 0
+    )
     keyring = await trio.to_thread.run_sync(home.open_keyring, passphrase)
     store = await trio.to_thread.run_sync(home.open_store, settings)
     try:

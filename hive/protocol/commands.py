@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from hive.memory.authoring import Draft
+from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.log import Held
 from hive.protocol.refusals import Refusal
 from hive.wire.ids import DeltaId, Inception
@@ -33,6 +34,9 @@ class Recall:
     prefix: str
     count: int
     is_exact: bool = False
+    filter: RecallFilter = NO_FILTER
+    is_keyword: bool = False
+    """Match only memories that contain every word of `text`."""
 
 
 @dataclass(frozen=True, slots=True)

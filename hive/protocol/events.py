@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, NewType, TypeAlias
 
+from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.run import Run
 from hive.protocol.commands import Answer, Command
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, Verify
@@ -273,6 +274,8 @@ class Search:
     namespaces: tuple[str, ...]
     count: int
     is_exact: bool
+    filter: RecallFilter = NO_FILTER
+    is_keyword: bool = False
 
 
 @dataclass(frozen=True, slots=True)

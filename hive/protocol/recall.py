@@ -43,7 +43,15 @@ class RecallHandler:
         namespaces = self._readable(leaf, command.prefix, now)
         if not namespaces or not command.text.strip():
             return [Reply(request, Recalled((), namespaces, command.is_exact))]
-        search = Search(request, command.text, namespaces, command.count, command.is_exact)
+        search = Search(
+            request,
+            command.text,
+            namespaces,
+            command.count,
+            command.is_exact,
+            command.filter,
+            command.is_keyword,
+        )
         self._asked.put(request, (command, search))
         return [search]
 
@@ -80,6 +88,8 @@ class RecallHandler:
         hits: list[Hit] = []
         changed: Effects = []
         for identifier, score in event.hits:
+            if len(hits) == command.count:
+                break
             held = self._core.pending.held(identifier)
             if held is None or held.state is not State.LIVE or not held.delta.body:
                 continue
@@ -94,5 +104,5 @@ class RecallHandler:
             wider = replace(search, count=min(4 * search.count, SOUGHT_COUNT_MAX))
             self._asked.put(event.request, (command, wider))
             return [wider]
-        answer = Recalled(tuple(hits[: command.count]), search.namespaces, event.is_exact)
+        answer = Recalled(tuple(hits), search.namespaces, event.is_exact)
         return [*changed, Reply(event.request, answer)]

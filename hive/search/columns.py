@@ -8,17 +8,23 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import TypeVar
 
 import numpy as np
+import simsimd
 from numpy.typing import NDArray
 
+from hive.memory.filters import RecallFilter
+from hive.search.backend import NO_ATTRIBUTES, Attributes
+from hive.search.catalogue import Catalogue
+from hive.search.postings import Postings
 from hive.search.snapshots import Chunk, SnapshotBroken
 
 DELTA_ID_BYTES = 32
 CAPACITY_MIN = 16
-# small enough for the cache, and for BLAS not to wake (and wait for) a second thread: 13x
-SCAN_ROWS = 256
+SCAN_ROWS = 16_384
+"""Vectors gathered at a time when only some slots are compared."""
 FORGOTTEN_TERM = 0
 
 Scalar = TypeVar("Scalar", bound=np.generic)
@@ -37,6 +43,19 @@ class Columns:
         self._live = np.zeros(CAPACITY_MIN, dtype=np.bool_)
         self._ends = np.zeros(CAPACITY_MIN, dtype=np.int64)
         self._terms = np.zeros(CAPACITY_MIN, dtype=np.uint32)
+        self.catalogue = Catalogue()
+        self._postings = Postings()
+
+    @property
+    def postings(self) -> Postings:
+        """The inverted index of `terms`, brought up to date."""
+        self._postings.update(self.terms, self.ends)
+        return self._postings
+
+    @property
+    def ids(self) -> NDArray[np.bytes_]:
+        """Delta ids for comparing and sorting. To read one, use `delta_id`."""
+        return self._ids[: self.count].view(f"S{DELTA_ID_BYTES}")[:, 0]
 
     @property
     def rows(self) -> NDArray[np.int64]:
@@ -78,12 +97,19 @@ class Columns:
         return int(self._ends[self.count - 1]) if self.count else 0
 
     def append(
-        self, row_id: int, delta_id: bytes, vector: NDArray[np.int8], terms: NDArray[np.uint32]
+        self,
+        row_id: int,
+        delta_id: bytes,
+        vector: NDArray[np.int8],
+        terms: NDArray[np.uint32],
+        attributes: Attributes = NO_ATTRIBUTES,
     ) -> int:
         """Adds a row newer than all others; returns its slot."""
         slot, start = self.count, self._terms_count
         end = start + len(terms)
         self._reserve(slot + 1, end)
+        target = self._slot_of(attributes.target) if attributes.target else None
+        self.catalogue.append(delta_id, attributes, target)
         self._rows[slot] = row_id
         self._ids[slot] = np.frombuffer(delta_id, dtype=np.uint8)
         self._vectors[slot] = vector
@@ -101,6 +127,14 @@ class Columns:
         self._vectors[slot] = 0
         self._live[slot] = False
         self.live_count -= 1
+        self.catalogue.forget(slot)
+
+    def matching(self, filter: RecallFilter) -> NDArray[np.bool_]:
+        """The live memories that pass the filter."""
+        live = self.live
+        if filter.hidden:
+            live = live & ~np.isin(self.ids, np.array(sorted(filter.hidden)))
+        return self.catalogue.matching(live, filter)
 
     def without_forgotten(self) -> Columns:
         """The same rows in new slots. The newest stays in any case: it tells how far this goes."""
@@ -112,6 +146,7 @@ class Columns:
         made._vectors, made._live = self.vectors[kept], self.live[kept]
         made._ends = np.cumsum(self.lengths[kept])
         made._terms = self.terms[np.repeat(kept, self.lengths)]
+        made.catalogue = self.catalogue.compacted(kept)
         return made
 
     def delta_id(self, slot: int) -> bytes:
@@ -125,26 +160,28 @@ class Columns:
         return terms
 
     def dots(self, vector: NDArray[np.int8], first: int = 0) -> NDArray[np.int32]:
-        """Inner products with every slot from `first` on, exact; 0 for those before.
-
-        BLAS works in 32-bit floats, yet every partial sum is an integer of at most
-        127 · 127 · dimensions < 2^24, so nothing is ever rounded whatever its order of addition.
-        """
-        query = vector.astype(np.float32)
+        """Exact inner products with every slot from `first` on; 0 for the slots before."""
         found = np.zeros(self.count, dtype=np.int32)
-        for start in range(first, self.count, SCAN_ROWS):
-            block = self.vectors[start : start + SCAN_ROWS].astype(np.float32)
-            found[start : start + SCAN_ROWS] = block @ query
+        if first < self.count:
+            found[first:] = _inner_products(self.vectors[first:], vector)
+        return found
+
+    def dots_among(self, vector: NDArray[np.int8], wanted: NDArray[np.bool_]) -> NDArray[np.int32]:
+        """Exact inner products with the wanted slots; 0 for the others."""
+        found, slots = np.zeros(self.count, dtype=np.int32), np.flatnonzero(wanted)
+        for start in range(0, len(slots), SCAN_ROWS):
+            some = slots[start : start + SCAN_ROWS]
+            found[some] = _inner_products(self._vectors[some], vector)
         return found
 
     def chunks(self) -> Iterator[Chunk]:
         """What `from_bytes` reads back."""
         header = json.dumps([self.dimensions, self.count, self._terms_count]).encode()
         yield len(header).to_bytes(4, "little") + header
-        for column in (self.rows, self._ids[: self.count], self.vectors, self.live):
-            yield np.ascontiguousarray(column).tobytes()
-        yield self.ends.tobytes()
-        yield self.terms.tobytes()
+        ids = self._ids[: self.count]
+        for column in (self.rows, ids, self.vectors, self.live, self.ends, self.terms):
+            yield column.ravel().data
+        yield self.catalogue.to_bytes(self.live)
 
     @classmethod
     def from_bytes(cls, content: memoryview, dimensions: int) -> Columns:
@@ -163,7 +200,13 @@ class Columns:
         columns._ends = reader.take(np.int64, count)
         columns._terms = reader.take(np.uint32, terms_count)
         columns.live_count = int(np.count_nonzero(columns._live))
+        columns.catalogue = Catalogue.from_bytes(reader.rest())
         return columns
+
+    def _slot_of(self, delta_id: bytes) -> int | None:
+        prefixes = self._ids[: self.count].view(np.uint64)[:, 0]
+        slots = np.flatnonzero(prefixes == np.frombuffer(delta_id, dtype=np.uint64)[0]).tolist()
+        return max((slot for slot in slots if self.delta_id(slot) == delta_id), default=None)
 
     def _reserve(self, count: int, terms_count: int) -> None:
         if count > len(self._rows):
@@ -175,6 +218,14 @@ class Columns:
             self._ends = _grown(self._ends, capacity)
         if terms_count > len(self._terms):
             self._terms = _grown(self._terms, terms_count + terms_count // 2)
+
+
+@dataclass(frozen=True, slots=True)
+class Candidates:
+    """The columns of one namespace and its visible slots."""
+
+    columns: Columns
+    visible: NDArray[np.bool_]
 
 
 class Places:
@@ -239,6 +290,14 @@ class _Reader:
         column = np.frombuffer(self._content, dtype=scalar, count=count, offset=self._offset)
         self._offset += column.nbytes
         return column.copy()
+
+    def rest(self) -> memoryview:
+        return self._content[self._offset :]
+
+
+def _inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArray[np.float64]:
+    """simsimd sums 8-bit products in integers, so the result is the same on every CPU."""
+    return np.asarray(simsimd.cdist(np.ascontiguousarray(vector)[None], vectors, "dot")).ravel()
 
 
 def _grown(column: NDArray[Scalar], capacity: int) -> NDArray[Scalar]:

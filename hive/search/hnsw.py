@@ -24,7 +24,7 @@ from hive.search.snapshots import SnapshotBroken, sync_file
 class VectorsConfig:
     """When a graph is made, and how good and dear it is."""
 
-    exact_items_max: int = 10_000
+    exact_items_max: int = 200_000
     """Items of one namespace that are scanned; above it a graph serves. 0..10^7 items."""
     graph_links: int = 16
     """hnswlib's M: links of an item; more costs memory and time, raises recall. 4..64."""

@@ -1,16 +1,16 @@
-"""The search index: vectors and full text, rebuildable from the store.
+"""The local search index: the default `SearchBackend`.
 
-Rows are added in ascending order, off the ingest path; one lock separates updates from queries. The
-columns' snapshot is authoritative: the caller replays from `last_row`, and the full-text index is
-adjusted to match. `forget` syncs a tombstone before it returns.
+Each namespace has columns of vectors, hashed terms and attributes. They are the only saved state
+besides HNSW graphs; after a restart the indexer replays the store from `last_row`. Forgotten row
+ids go to a synced tombstone log until a snapshot covers them. One lock serialises all access.
 
-Exact search scans the permitted rows in integers and is the default for small collections and
-in-memory indexes. Large ones use approximate search. Results are never marked exact if the
-embedder's vectors vary between machines.
+Word scores are always exact. Vectors are scanned exactly too, except in namespaces large enough
+to have an HNSW graph. Without a directory the index lives in memory.
 """
 
 from __future__ import annotations
 
+import shutil
 import threading
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -20,36 +20,52 @@ from pathlib import Path
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.errors import ConfigError, StateError, StoreError
-from hive.memory.ranking import Fused, RankingConfig, fuse
-from hive.search.columns import Columns
-from hive.search.embedders.static import Embedder
-from hive.search.fulltext import (
-    Candidates,
-    FullTextConfig,
-    FullTextIndex,
-    discard_index,
-    query_terms,
-    score_terms,
-    terms,
-)
+from hive.errors import ConfigError, StateError
+from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.ranking import Candidate, RankingConfig
+from hive.search.analysis import ANALYSER_VERSION, analyse_query, terms
+from hive.search.backend import Entry, Query, split_source
+from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.hnsw import VectorsConfig
+from hive.search.scoring import STRONG_SIMILARITY, UNIT, Corpus, Part, WordScores
+from hive.search.snapshots import sync_directory
 from hive.search.tombstones import TombstoneLog
-from hive.search.vectors import Near, VectorIndex, best, merged
+from hive.search.vectors import VectorIndex
 
 FORGOTTEN_LOG = "forgotten"
 VECTORS_DIRECTORY = "vectors"
 WORDS_DIRECTORY = "words"
+"""The full-text index of snapshot formats 1 and 2. It is deleted on opening."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FullTextConfig:
+    """Limits of word search."""
+
+    query_terms_max: int = 64
+    """Terms of a query that count. 1..1024."""
+    writer_bytes: int = 15_000_000
+    """For `legacy.fulltext` only: the memory of tantivy's writer."""
+    pending_rows_max: int = 2_048
+    """For `legacy.fulltext` only: rows between automatic commits."""
+
+    def __post_init__(self) -> None:
+        if not 1 <= self.query_terms_max <= 1024:
+            raise ConfigError("query_terms_max must be between 1 and 1024")
+        if not 3_000_000 <= self.writer_bytes <= 10**9:
+            raise ConfigError("writer_bytes must be between 3000000 and 1000000000")
+        if not 1 <= self.pending_rows_max <= 10**6:
+            raise ConfigError("pending_rows_max must be between 1 and 1000000")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SearchIndexConfig:
-    """Bounds of the projection; parts have their own."""
+    """Settings of the search index."""
 
     vectors: VectorsConfig = field(default_factory=VectorsConfig)
     words: FullTextConfig = field(default_factory=FullTextConfig)
     ranking: RankingConfig = field(default_factory=RankingConfig)
-    exact_rows_max: int = 10_000
+    exact_rows_max: int = 200_000
     """Rows in the allowed namespaces up to which every search is exact. 0..10^7 rows."""
     feed_rows_max: int = 32
     """Rows added while the lock is held once; more is faster and delays a search. 1..4096."""
@@ -59,16 +75,6 @@ class SearchIndexConfig:
             raise ConfigError("exact_rows_max must be between 0 and 10000000")
         if not 1 <= self.feed_rows_max <= 4096:
             raise ConfigError("feed_rows_max must be between 1 and 4096")
-
-
-@dataclass(frozen=True, slots=True)
-class Entry:
-    """One memory as the store holds it: its sequential row, its delta and its text."""
-
-    row_id: int
-    delta_id: bytes
-    namespace: str
-    text: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,12 +98,12 @@ class Hits:
 
 
 class SearchIndex:
-    """Vectors and words of one node; every method is safe from several threads."""
+    """Implements `SearchBackend`, which documents the methods."""
 
     def __init__(
         self, directory: Path | None, embedder: Embedder, config: SearchIndexConfig | None = None
     ) -> None:
-        """Opens what is saved; what is broken is discarded and named in `notices`."""
+        """Opens the saved index. A damaged or outdated one is discarded; see `notices`."""
         self._directory = directory
         self._embedder = embedder
         self._config = config or SearchIndexConfig()
@@ -105,7 +111,7 @@ class SearchIndex:
         self._notices: list[str] = []
         self._unsaved_count = 0
         self._closed = False
-        self._words: FullTextIndex | None = None
+        self._cached: tuple[object, Corpus] | None = None
         if directory is None:
             self._forgotten = TombstoneLog(None)
             self._vectors = VectorIndex(embedder.dimensions, self._config.vectors)
@@ -114,62 +120,91 @@ class SearchIndex:
 
     @property
     def notices(self) -> tuple[str, ...]:
-        """What was found broken at open and is being rebuilt, for the operator's log."""
+        """Why saved files were discarded on opening, for the node's log."""
         return tuple(self._notices)
 
     @property
     def last_row(self) -> int:
-        """The newest row held; after opening, the caller feeds every row above it."""
         with self._lock:
             return self._vectors.last_row
 
     @property
     def last_delta(self) -> bytes | None:
-        """The delta in that row, forgotten or not: it tells whose rows these are."""
+        """The id in `last_row`, which identifies the store that the index was built from."""
         with self._lock:
             return self._vectors.delta_in(self._vectors.last_row)
 
     @property
     def unsaved_count(self) -> int:
-        """Rows fed or forgotten since the last snapshot: the tail that a restart replays."""
         return self._unsaved_count
 
+    # Writing.
+
     def feed(self, entries: Iterable[Entry]) -> int:
-        """Adds rows in ascending order; rows at or below `last_row` are skipped. Counts added."""
         remaining = iter(entries)
         added_count = 0
         while batch := list(islice(remaining, self._config.feed_rows_max)):
             vectors = self._embedder.embed([entry.text for entry in batch])
-            row_terms = [terms(entry.text) for entry in batch]
+            row_terms = [terms(_keyword_text(entry)) for entry in batch]
             with self._lock:
-                added_count += self._add(batch, vectors, row_terms)
+                self._require_open()
+                added_count += sum(map(self._add, batch, vectors, row_terms))
         return added_count
 
     def grow_graphs(self, count_max: int) -> int:
-        """Brings so many rows, some 0.5 ms each, into the graph of their namespace, and counts
-        them; 0 where no graph lacks any. Until then these rows are compared one by one."""
         with self._lock:
-            self._usable()
+            self._require_open()
             return self._vectors.grow_graphs(count_max)
 
     def flush(self) -> None:
-        """Makes rows fed of late visible to approximate search; exact search sees them anyway."""
-        with self._lock:
-            self._usable()
-            self._commit_words()
+        """Only checks that the index is open: rows are searchable as soon as they are fed."""
+        self._require_open()
 
     def forget(self, row_ids: Sequence[int]) -> None:
-        """Hides rows at once and durably, and overwrites their vectors and terms."""
         with self._lock:
-            self._usable()
+            self._require_open()
+            self._forget(row_ids)  # first, so that they disappear even if the disk is full
             self._forgotten.append(row_ids)
-            self._forget(row_ids)
-            self._commit_words()
+
+    def snapshot(self) -> None:
+        with self._lock:
+            self._require_open()
+            self._save()
+
+    def purge(self) -> None:
+        """Forgotten rows are already zeroed in memory, so a snapshot replaces every trace."""
+        self.snapshot()
+        if self._directory is not None:
+            sync_directory(self._directory / VECTORS_DIRECTORY)
+
+    def close(self) -> None:
+        with self._lock:
+            if not self._closed:
+                self._save()
+                self._closed = True
+
+    # Reading.
 
     def still_found(self, row_ids: Sequence[int]) -> list[int]:
-        """Those of these rows that a search may find."""
         with self._lock:
             return [row_id for row_id in row_ids if self._vectors.is_live(row_id)]
+
+    def query(self, query: Query) -> tuple[list[Candidate], bool]:
+        wanted = analyse_query(query.text, self._config.words.query_terms_max)
+        vector = None if query.is_keyword else self._embedder.embed([query.text])[0]
+        with self._lock:
+            corpus = self._corpus(query.namespaces, query.filter)
+            if corpus is None or query.count < 1:
+                return [], True
+            words = corpus.score_words(wanted, with_context=not query.is_keyword)
+            if vector is None:
+                similarities, is_exact = np.zeros(len(corpus.visible), dtype=np.int32), True
+                eligible = words.has_all
+            else:
+                similarities, is_exact = self._similarities(corpus, query, vector, words)
+                is_similar = corpus.visible & (similarities >= self._similarity_min(query.text))
+                eligible = is_similar | (words.scores > 0) | (words.matched > 0)
+            return corpus.candidates(words, similarities, eligible, query.count), is_exact
 
     def search(
         self,
@@ -180,204 +215,167 @@ class SearchIndex:
         *,
         only_rows: Sequence[int] | NDArray[np.int64] | None = None,
     ) -> Hits:
-        """The `count` best memories of these namespaces, best first.
+        """The plain ranking with each hit's rank by words and by vectors, for evaluation.
 
-        `only_rows` narrows further (a question about the past) and makes the search exact.
+        Unlike `query` it has no relevance threshold. `only_rows` makes the search exact.
         """
+        query = Query(text, tuple(namespaces), count, exact or only_rows is not None)
+        wanted = analyse_query(text, self._config.words.query_terms_max)
         vector = self._embedder.embed([text])[0]
-        wanted = query_terms(text, self._config.words.query_terms_max)
-        allowed = list(dict.fromkeys(namespaces))
         with self._lock:
-            self._usable()
-            small = self._vectors.live_count(allowed) <= self._config.exact_rows_max
-            if self._words is None or exact or small or only_rows is not None:
-                return self._exact(vector, wanted, allowed, count, only_rows)
-            return self._approximate(self._words, vector, wanted, allowed, count)
+            corpus = self._corpus(query.namespaces, NO_FILTER)
+            if corpus is None or count < 1 or not (wanted.terms or vector.any()):
+                return Hits((), self._embedder.is_reproducible)
+            if only_rows is not None:
+                corpus = corpus.restricted(np.asarray(only_rows, dtype=np.int64))
+            words = corpus.score_words(wanted, with_context=True)
+            similarities, is_exact = self._similarities(corpus, query, vector, words)
+            scores = corpus.combine(words, similarities)
+            depth = max(count, self._config.ranking.candidates_count)
+            by_words = corpus.ranks(words.scores, words.scores > 0, depth)
+            by_vectors = corpus.ranks(similarities.astype(np.int64), corpus.visible, depth)
+            hits = []
+            for at, id in corpus.best(scores, corpus.visible, count):
+                part, slot = corpus.locate(at)
+                ranks = by_words.get(at, 0), by_vectors.get(at, 0)
+                row = int(part.columns.rows[slot])
+                hits.append(Hit(row, id, part.namespace, int(scores[at]), *ranks))
+            return Hits(tuple(hits), is_exact)
 
-    def snapshot(self) -> None:
-        """Saves all that changed, so that a restart replays only what comes after."""
+    def select(
+        self,
+        namespaces: Sequence[str],
+        filter: RecallFilter,
+        count: int,
+        before: tuple[int, bytes] | None = None,
+    ) -> list[bytes]:
+        found: list[tuple[int, bytes]] = []
         with self._lock:
-            self._usable()
-            self._save()
+            for part in self._parts(namespaces, filter):
+                stamps, ids, wanted = part.columns.catalogue.stamps, part.columns.ids, part.visible
+                if before is not None:
+                    wanted &= (stamps < before[0]) | (
+                        (stamps == before[0]) & (ids < np.bytes_(before[1]))
+                    )
+                slots = np.flatnonzero(wanted)
+                if len(slots) > count:
+                    slots = slots[stamps[slots] >= np.partition(stamps[slots], -count)[-count]]
+                found += [
+                    (int(stamps[slot]), part.columns.delta_id(slot)) for slot in slots.tolist()
+                ]
+        return [id for _, id in sorted(found, reverse=True)[:count]]
 
-    def purge(self) -> None:
-        """Makes the full-text index anew, so that no trace of forgotten rows is on the disk.
-
-        Takes seconds for 10^5 rows and holds the lock: for a quiet moment after a forget.
-        """
+    def counts(self, namespaces: Sequence[str], filter: RecallFilter) -> dict[str, int]:
         with self._lock:
-            self._usable()
-            if self._directory is not None and self._words is not None:
-                self._save()
-                self._words.close()
-                self._words = None
-                discard_index(self._directory / WORDS_DIRECTORY)
-                self._words = self._open_words(self._directory / WORDS_DIRECTORY)
+            parts = self._parts(namespaces, filter)
+        found = {part.namespace: int(np.count_nonzero(part.visible)) for part in parts}
+        return dict.fromkeys(namespaces, 0) | found
 
-    def close(self) -> None:
-        """Saves and releases everything; closing twice is fine."""
+    def versions(self, row_id: int) -> list[bytes]:
         with self._lock:
-            if self._closed:
-                return
-            self._save()
-            if self._words is not None:
-                self._words.close()
-            self._closed = True
+            if (place := self._vectors.locate(row_id)) is None:
+                return []
+            columns, slot = place
+            return list(map(columns.delta_id, columns.catalogue.versions(columns.live, slot)))
 
-    # -- opening and saving
+    # The rest runs under the lock.
 
     def _open(self, directory: Path) -> None:
         directory.mkdir(parents=True, exist_ok=True)
-        directory.chmod(0o700)  # the words of all memories: tantivy lets everybody read its files
+        directory.chmod(0o700)
+        if (directory / WORDS_DIRECTORY).exists():
+            shutil.rmtree(directory / WORDS_DIRECTORY)
         self._forgotten = TombstoneLog(directory / FORGOTTEN_LOG)
         self._vectors = VectorIndex.load(
             directory / VECTORS_DIRECTORY,
-            self._embedder.name,
+            index_version(self._embedder),
             self._embedder.dimensions,
             self._config.vectors,
             self._notices.append,
         )
-        self._words = self._open_words(directory / WORDS_DIRECTORY)
         self._forget(self._forgotten.rows())
-        self._words.commit()
-
-    def _open_words(self, directory: Path) -> FullTextIndex:
-        try:
-            words = FullTextIndex(directory, self._config.words)
-        except StoreError as error:
-            self._notices.append(f"full-text index discarded, to be rebuilt: {error}")
-            discard_index(directory)
-            words = FullTextIndex(directory, self._config.words)
-        if words.last_row() > self._vectors.last_row:
-            words.remove_newer(self._vectors.last_row)
-        words.add(self._vectors.live_above(words.last_row()))
-        words.commit()
-        return words
 
     def _save(self) -> None:
-        if self._directory is None or self._words is None:
-            return
-        self._commit_words()
-        self._vectors.snapshot(self._directory / VECTORS_DIRECTORY, self._embedder.name)
-        self._forgotten.keep_above(self._vectors.last_row)
-        self._unsaved_count = 0
+        if self._directory is not None:
+            self._cached = None  # a snapshot may compact the columns
+            self._vectors.snapshot(
+                self._directory / VECTORS_DIRECTORY, index_version(self._embedder)
+            )
+            self._forgotten.keep_above(self._vectors.last_row)
+            self._unsaved_count = 0
 
-    def _commit_words(self) -> None:
-        """Commits the full-text index; what a full disk refused before is given once more."""
-        if self._words is None:
-            return
-        if self._words.is_behind:
-            self._words.begin_again()
-            self._words.add(self._vectors.live_above(self._words.last_row()))
-            self._words.remove(self._forgotten.rows())
-        self._words.commit()
-
-    def _usable(self) -> None:
+    def _require_open(self) -> None:
         if self._closed:
-            raise StateError("the recall index is closed")
+            raise StateError("the search index is closed")
 
-    # -- adding and forgetting
-
-    def _add(
-        self, batch: list[Entry], vectors: NDArray[np.int8], row_terms: list[NDArray[np.uint32]]
-    ) -> int:
-        self._usable()
-        added: list[tuple[int, str, list[int]]] = []
-        for entry, vector, held in zip(batch, vectors, row_terms, strict=True):
-            if entry.row_id <= self._vectors.last_row or entry.row_id in self._forgotten:
-                continue
-            self._vectors.append(entry.namespace, entry.row_id, entry.delta_id, vector, held)
-            added.append((entry.row_id, entry.namespace, held.tolist()))
-        self._unsaved_count += len(added)
-        if self._words is not None and not self._words.is_behind:
-            self._words.add(added)
-        return len(added)
+    def _add(self, entry: Entry, vector: NDArray[np.int8], row_terms: NDArray[np.uint32]) -> bool:
+        if entry.row_id <= self._vectors.last_row or entry.row_id in self._forgotten:
+            return False
+        self._cached = None
+        self._vectors.append(
+            entry.namespace, entry.row_id, entry.delta_id, vector, row_terms, entry.attributes
+        )
+        self._unsaved_count += 1
+        return True
 
     def _forget(self, row_ids: Sequence[int]) -> None:
+        self._cached = None
         for row_id in row_ids:
             self._vectors.forget(row_id)
-        if self._words is not None and not self._words.is_behind:
-            self._words.remove(row_ids)
         self._unsaved_count += len(row_ids)
 
-    # -- searching
-
-    def _exact(
-        self,
-        vector: NDArray[np.int8],
-        wanted: list[int],
-        namespaces: list[str],
-        count: int,
-        only_rows: Sequence[int] | NDArray[np.int64] | None,
-    ) -> Hits:
-        held = [
-            (name, Candidates(columns, _visible(columns, only_rows)))
-            for name in namespaces
+    def _parts(self, namespaces: Sequence[str], filter: RecallFilter) -> list[Part]:
+        self._require_open()
+        return [
+            Part(name, columns, columns.matching(filter))
+            for name in dict.fromkeys(namespaces)
             if (columns := self._vectors.columns(name)) is not None and columns.live_count
         ]
-        depth = self._depth(count)
-        near: list[Near] = []
-        if vector.any():
-            near = merged(
-                (
-                    best(name, each, each.columns.dots(vector), depth, score_min=None)
-                    for name, each in held
-                ),
-                depth,
-            )
-        scores = score_terms([each for _, each in held], wanted)
-        worded = merged(
-            (
-                best(name, each, score, depth, score_min=1)
-                for (name, each), score in zip(held, scores, strict=True)
-            ),
-            depth,
-        )
-        # every row was compared; other machines agree where they have the same vectors
-        return Hits(self._fused(worded, near, count), exact=self._embedder.is_reproducible)
 
-    def _approximate(
-        self,
-        words: FullTextIndex,
-        vector: NDArray[np.int8],
-        wanted: list[int],
-        namespaces: list[str],
-        count: int,
-    ) -> Hits:
-        depth = self._depth(count)
-        near = self._vectors.nearest(vector, namespaces, depth)
-        every = all(name in namespaces for name in self._vectors.namespaces)
-        rows = words.search(wanted, None if every else namespaces, depth)
-        worded = [each for row, _ in rows if (each := self._vectors.find(row)) is not None]
-        return Hits(self._fused(worded, near, count), exact=False)
+    def _corpus(self, namespaces: tuple[str, ...], filter: RecallFilter) -> Corpus | None:
+        """What a query may see, reused while the scope and the index stay the same."""
+        self._require_open()
+        if self._cached is None or self._cached[0] != (namespaces, filter):
+            if not (parts := self._parts(namespaces, filter)):
+                return None
+            self._cached = (namespaces, filter), Corpus(parts, self._config.ranking)
+        return self._cached[1]
 
-    def _depth(self, count: int) -> int:
-        return max(count, self._config.ranking.candidates_count)
+    def _similarity_min(self, text: str) -> int:
+        if isinstance(self._embedder, StaticEmbedder) and not self._embedder.recognises(text):
+            return STRONG_SIMILARITY
+        return max(1, UNIT * self._config.ranking.similarity_percent_min // 100)
 
-    def _fused(self, worded: list[Near], near: list[Near], count: int) -> tuple[Hit, ...]:
-        known = {each.delta_id: each for each in (*worded, *near)}
-        fused = fuse(
-            [each.delta_id for each in worded],
-            [each.delta_id for each in near],
-            self._config.ranking,
-        )
-        return tuple(_hit(each, known[each.item_id]) for each in fused[: max(0, count)])
+    def _similarities(
+        self, corpus: Corpus, query: Query, vector: NDArray[np.int8], words: WordScores
+    ) -> tuple[NDArray[np.int32], bool]:
+        """Inner products by position, and whether every node would compute the same."""
+        is_small = self._vectors.live_count(query.namespaces) <= self._config.exact_rows_max
+        if is_small or query.is_exact or query.filter != NO_FILTER:
+            scanned = [part.columns.dots(vector) for part in corpus.parts]
+            return np.concatenate(scanned), self._embedder.is_reproducible
+        depth = max(query.count, self._config.ranking.candidates_count)
+        by_words = np.zeros_like(corpus.visible)
+        by_words[list(corpus.ranks(words.scores, words.scores > 0, depth))] = True
+        found = []
+        for part, offset in zip(corpus.parts, corpus.offsets, strict=False):
+            span = slice(offset, offset + part.columns.count)
+            orgs = corpus.orgs[span]
+            # In a graph that organisations share, one could crowd the others off the shortlist.
+            is_shared = orgs.min() != orgs.max()
+            near = None if is_shared else self._vectors.shortlist(part.namespace, vector, depth)
+            if near is None or np.count_nonzero(near & part.visible) < query.count:
+                found.append(part.columns.dots(vector))
+            else:
+                found.append(part.columns.dots_among(vector, near | by_words[span]))
+        return np.concatenate(found), False
 
 
-def _hit(fused: Fused, near: Near) -> Hit:
-    return Hit(
-        near.row_id,
-        near.delta_id,
-        near.namespace,
-        fused.score,
-        fused.words_rank,
-        fused.vectors_rank,
-    )
+def index_version(embedder: Embedder) -> str:
+    """Names what produced an index's vectors and terms. A change causes a rebuild."""
+    return f"{embedder.name}, {ANALYSER_VERSION}"
 
 
-def _visible(
-    columns: Columns, only_rows: Sequence[int] | NDArray[np.int64] | None
-) -> NDArray[np.bool_]:
-    if only_rows is None:
-        return columns.live
-    return columns.live & np.isin(columns.rows, np.asarray(only_rows, dtype=np.int64))
+def _keyword_text(entry: Entry) -> str:
+    name, _ = split_source(entry.attributes.source)
+    return " ".join((entry.text, name, *entry.attributes.tags))

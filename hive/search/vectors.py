@@ -18,8 +18,8 @@ from pathlib import Path
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.columns import Columns, Places
-from hive.search.fulltext import Candidates
+from hive.search.backend import NO_ATTRIBUTES, Attributes
+from hive.search.columns import Candidates, Columns, Places
 from hive.search.hnsw import HnswGraph, VectorsConfig
 from hive.search.snapshots import (
     SnapshotBroken,
@@ -30,9 +30,9 @@ from hive.search.snapshots import (
 )
 
 MANIFEST = "manifest"
-FORMAT = 2
-FORMATS_READ = (1, FORMAT)
-"""Of the first every graph was whole, and whoever reads only that takes each for whole."""
+FORMAT = 3
+FORMATS_READ = (FORMAT,)
+"""A snapshot in any other format is discarded, and the index is rebuilt from the store."""
 FORGOTTEN_MIN = 1_024
 """Forgotten rows of a namespace that are not worth the trouble of making its columns anew."""
 Notice = Callable[[str], None]
@@ -114,12 +114,13 @@ class VectorIndex:
         delta_id: bytes,
         vector: NDArray[np.int8],
         terms: NDArray[np.uint32],
+        attributes: Attributes = NO_ATTRIBUTES,
     ) -> None:
         """Adds a row newer than `last_row`; `grow_graphs` then brings it into the graph."""
         held = self._namespaces.get(namespace)
         if held is None:
             held = self._admit(namespace, _Namespace(Columns(self._dimensions)))
-        slot = held.columns.append(row_id, delta_id, vector, terms)
+        slot = held.columns.append(row_id, delta_id, vector, terms, attributes)
         self._places.append(row_id, held.number, slot)
         held.saved = None
         self.last_row = row_id
@@ -165,6 +166,22 @@ class VectorIndex:
             return None
         name, held = self._numbered[place[0]]
         return _near(name, held.columns, place[1], 0) if held.columns.live[place[1]] else None
+
+    def locate(self, row_id: int) -> tuple[Columns, int] | None:
+        """The columns and slot of a row, forgotten or not."""
+        place = self._places.find(row_id)
+        return None if place is None else (self._numbered[place[0]][1].columns, place[1])
+
+    def shortlist(
+        self, namespace: str, vector: NDArray[np.int8], count: int
+    ) -> NDArray[np.bool_] | None:
+        """The graph's nearest slots and those not in the graph yet; None if it cannot answer."""
+        held = self._namespaces[namespace]
+        if held.graph is None or (nearest := held.graph.propose(vector, count)) is None:
+            return None
+        found = np.zeros(held.columns.count, dtype=np.bool_)
+        found[nearest] = found[held.graphed_count :] = True
+        return found
 
     def delta_in(self, row_id: int) -> bytes | None:
         """The delta of a row, forgotten or not; None where the row is not held."""

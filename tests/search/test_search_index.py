@@ -2,7 +2,6 @@ from __future__ import annotations
 
 import os
 import resource
-import shutil
 import signal
 import subprocess
 import sys
@@ -12,14 +11,12 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-import tantivy
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from numpy.typing import NDArray
 
-from hive.errors import ConfigError, StateError, StoreError
+from hive.errors import ConfigError, StateError
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.fulltext import terms
 from hive.search.hnsw import VectorsConfig
 from hive.search.index import Entry, Hits, SearchIndex, SearchIndexConfig
 from hive.search.tombstones import TombstoneLog
@@ -179,7 +176,7 @@ def killed(directory: Path, code: str) -> None:
 import pathlib, sys
 sys.path.insert(0, {str(Path(__file__).parent)!r})
 from test_search_index import *
-p = Projection(pathlib.Path({str(directory)!r}), EMBEDDER, APPROXIMATE)
+p = SearchIndex(pathlib.Path({str(directory)!r}), EMBEDDER, APPROXIMATE)
 feed = lambda first, last: p.feed(entries(first, last))
 {code}
 print("ready", flush=True); input()
@@ -243,15 +240,14 @@ def test_what_is_forgotten_after_a_full_disk_tore_a_record_stays_forgotten(tmp_p
     assert TombstoneLog(tmp_path / "forgotten").rows() == [1, 2, 3]
 
 
-@pytest.mark.parametrize("part", ["words", "vectors"])
 @pytest.mark.parametrize("damage", ["flip", "remove"])
-def test_broken_files_are_named_and_rebuilt(tmp_path: Path, part: str, damage: str) -> None:
+def test_broken_files_are_named_and_rebuilt(tmp_path: Path, damage: str) -> None:
     projection = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
     projection.feed(entries(1, 60))
     before, quick = answers(projection), projection.search(TOPICS[2], ["n"], 10)
     projection.close()
     victim = max(
-        (p for p in (tmp_path / part).iterdir() if p.suffix in (".columns", ".term")),
+        (p for p in (tmp_path / "vectors").iterdir() if p.suffix == ".columns"),
         key=lambda p: p.stat().st_size,
     )
     content = bytearray(victim.read_bytes())
@@ -260,45 +256,13 @@ def test_broken_files_are_named_and_rebuilt(tmp_path: Path, part: str, damage: s
     if damage == "remove":
         victim.unlink()
     again = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
-    assert any(notice.startswith(part) for notice in again.notices)
-    assert again.last_row == (0 if part == "vectors" else 60)
+    assert again.notices
+    assert again.last_row == 0
     again.feed(entries(again.last_row + 1, 60))
     again.flush()
     assert answers(again) == before
     assert len(again.search(TOPICS[2], ["n"], 10).hits) == len(quick.hits)
     again.close()
-
-
-def test_losing_the_whole_directory_of_words_costs_no_replay(tmp_path: Path) -> None:
-    projection = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
-    projection.feed(entry(row, "a" if row % 2 else "b") for row in range(1, 51))
-    projection.close()
-    shutil.rmtree(tmp_path / "words")
-    again = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
-    assert again.last_row == 50
-    worded = [hit for hit in again.search("note", ["a", "b"], 50).hits if hit.words_rank]
-    assert len(worded) == 50
-    again.close()
-
-
-def test_purge_leaves_no_term_of_a_forgotten_memory_on_the_disk(tmp_path: Path) -> None:
-    projection = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
-    projection.feed(entries(1, 40))
-    projection.feed([entry(41, text="xylophone quartz secret")])
-    projection.snapshot()
-    assert holding(tmp_path, "xylophone") == 1
-    projection.forget([41])
-    projection.purge()
-    assert holding(tmp_path, "xylophone") == 0
-    assert 41 not in rows(projection.search("xylophone", ["n"], 50))
-    assert len(projection.search("note", ["n"], 50).hits) == 40
-    projection.close()
-
-
-def holding(directory: Path, word: str) -> int:
-    """How many documents on the disk hold a word, deleted ones included."""
-    searcher = tantivy.Index.open(str(directory / "words")).searcher()
-    return searcher.doc_freq("terms", f"{int(terms(word)[0]):08x}")
 
 
 def test_searches_and_feeds_of_several_threads_do_not_disturb_each_other(tmp_path: Path) -> None:
@@ -376,24 +340,3 @@ def test_no_answer_is_exact_where_vectors_differ_between_machines() -> None:
     projection = SearchIndex(None, Mirrored())
     projection.feed(entries(1, 10))
     assert not any(found.exact for found in answers(projection))
-
-
-def test_words_that_a_full_disk_refused_are_found_once_there_is_room(tmp_path: Path) -> None:
-    projection = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
-    projection.feed(entries(1, 60))
-    projection.flush()
-    projection.feed([entry(61, text="an otter"), entry(62, text="a badger")])
-    soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (16, hard))
-    try:
-        for _ in range(2):
-            with pytest.raises(StoreError):
-                projection.flush()
-        assert rows(projection.search(TOPICS[0], ["n"], 10))
-        projection.feed([entry(63, text="a heron")])
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
-    projection.forget([1, 62])
-    for row, text in ((61, "otter"), (63, "heron")):
-        best = projection.search(text, ["n"], 1).hits[0]
-        assert (best.row_id, best.words_rank) == (row, 1)

@@ -404,16 +404,11 @@ def hurt(path: Path, damage: str) -> None:
     path.write_bytes(b"" if damage == "empty" else content[: -5 if damage == "cut" else None])
 
 
-def test_a_snapshot_of_the_first_format_is_read_and_none_is_written(
+def test_a_snapshot_of_the_first_format_is_discarded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Who knows only the first takes every saved graph for whole, and these may not be."""
     with monkeypatch.context() as before:
         before.setattr(vectors_module, "FORMAT", 1)
         index_of(GRAPHED, ["a"], 100).snapshot(tmp_path, "s")
     loaded, notices = load(tmp_path, GRAPHED)
-    assert (loaded.last_row, notices) == (100, [])
-    loaded.snapshot(tmp_path, "s")
-    with monkeypatch.context() as before:
-        before.setattr(vectors_module, "FORMATS_READ", (1,))
-        assert load(tmp_path, GRAPHED)[0].last_row == 0
+    assert (loaded.last_row, len(notices)) == (0, 1)

@@ -6,81 +6,88 @@ index is loaded on first use.
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final
+from functools import lru_cache, partial
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
-from hive.errors import MalformedFrame, StoreError
-from hive.memory.bodies import parse_body_untrusted, searchable_text
-from hive.memory.log import Held, State
+from hive.errors import ConfigError, StoreError
+from hive.memory.authority import org_in
+from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.ranking import fair_page
 from hive.node import clocks
 from hive.protocol.ports import Row, StoreReader
+from hive.search.backend import Query, SearchBackend
+from hive.search.entries import entry_of
+from hive.search.reranking import Reranker, rerank
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
-    from hive.search.index import Entry, SearchIndex
+    from hive.search.index import SearchIndex
 
 FEED_ROWS: Final = 256
 ERASED_ROWS: Final = 4_096
-"""Looked at together at the start."""
+"""Page size when the store's erased rows are compared with the index."""
 FEW_ROWS: Final = 4
-"""Fed at once while somebody waits for an answer: each takes some 100 µs of the interpreter."""
+"""Background batch size while a client is waiting for an answer."""
 GIVE_WAY_S: Final = 0.005
-"""Between two such steps; less the longer the tail is, so that no search is ever far behind."""
+"""The pause between such batches."""
 TAIL_COUNT: Final = 8_192
-"""From this tail on; the next search feeds all of it, some 50 µs a short text."""
+"""With a longer backlog the pause shrinks, so that the index cannot fall far behind."""
 BEHIND_COUNT: Final = 256
-"""With a longer tail more comes in than such steps take."""
+"""A longer backlog makes the driver slow down bulk replication."""
 GRAPHED_ROWS: Final = 32
-"""Brought into graphs at once, some 0.5 ms each, while nobody waits: a search that comes waits for
-them, and more at once are no faster."""
+"""Rows added to an HNSW graph per step. A search waits for at most one step."""
 FORGOTTEN_ROWS: Final = 128
-"""Taken out at once, some 2 ms each where a graph holds them: a search waits for no more."""
+"""Rows removed per step. A search waits for at most one step."""
 GATHER_S: Final = 0.1
-"""New rows are fed together, away from the moment in which they spread; a search waits for none."""
+"""Background indexing starts this long after a write, to batch rows and let gossip go first."""
 RETRY_S: Final = 2
-"""Between two tries to put on disk what it did not take."""
 UNSAVED_S: Final = 60
-"""At least, between a snapshot for which the disk had no room and the next try."""
+"""The pause after a failed snapshot or a model that could not be loaded."""
 SAVE_AFTER_ROWS: Final = 5_000
 SAVE_SHARE: Final = 50
-"""A snapshot waits so many times as long as the one before took: while the graph is written, 1 ms
-for each thousand rows, nothing else of the node runs. What a crash leaves unsaved is fed again."""
+"""The pause between snapshots, as a multiple of the time that the last one took."""
+
+Result = TypeVar("Result")
 
 
 class Indexer:
-    """One projection and how far it has followed the store."""
+    """Keeps one `SearchBackend` in step with the store and runs queries in worker threads."""
 
     def __init__(
         self,
         reader: StoreReader,
-        make: Callable[[], SearchIndex],
+        make: Callable[[], SearchBackend],
         failed: Callable[[str], None] = lambda reason: None,
+        reranker: Reranker | None = None,
     ) -> None:
-        """`make` opens the projection, once, at its first use and in a worker thread."""
+        """`make` opens the index on first use, in a worker thread. `failed` logs errors."""
+        self._reranker = reranker
+        self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
         self._reader = reader
         self._make = make
         self._failed = failed
         self._unforgotten: list[int] = []
-        self._projection: SearchIndex | None = None
+        self._projection: SearchBackend | None = None
         self._opening = threading.Lock()
         self._is_started = False
         self.is_behind = False
         """Whether the tail was long when the background looked last."""
         self._begin: Callable[[], None] = lambda: None
         self._row = Row(0)
-        self._erased_row = Row(0)
         self._save_at_us = 0
         self._graphed_count = 0
         self._wake = trio.Event()
         self._lock = trio.Lock()
 
     @property
-    def projection(self) -> SearchIndex:
-        """The projection, opened where it is not yet."""
+    def projection(self) -> SearchBackend:
+        """The index, opened if necessary."""
         with self._opening:
             if self._projection is None:
                 made = self._make()
@@ -90,17 +97,17 @@ class Indexer:
 
     @property
     def followed_row(self) -> Row | None:
-        """How far the projection has followed the store; None while nothing of it is loaded."""
+        """The last row indexed; None until the index is opened."""
         return None if self._projection is None else self._row
 
     def start(self) -> None:
-        """Follows the store from now on, not only from the first search."""
+        """Starts background indexing without waiting for the first search."""
         if not self._is_started:
             self._is_started = True
             self._begin()
 
     def begun_by(self, begin: Callable[[], None]) -> None:
-        """Whoever has tasks says how `run` begins: once somebody wants it, which may be never."""
+        """Sets the callback that spawns `run` when indexing is first needed."""
         self._begin = begin
         if self._is_started:
             begin()
@@ -110,27 +117,20 @@ class Indexer:
         self._wake.set()
 
     async def run(self, is_awaited: Callable[[], bool]) -> None:
-        """Follows the store; what a full disk refused is tried again.
-
-        `is_awaited` tells whether somebody waits for an answer of this node: that goes first.
-        """
+        """Indexes in the background, yielding to clients while `is_awaited()` is true."""
         while True:
             self._wake = trio.Event()
             try:
                 await self._follow(is_awaited)
-            except (OSError, StoreError) as error:
+            except (OSError, StoreError, ConfigError) as error:
                 self._failed(str(error))
-                await trio.sleep(RETRY_S)
+                await trio.sleep(UNSAVED_S if isinstance(error, ConfigError) else RETRY_S)
                 continue
             await self._wake.wait()
             await trio.sleep(GATHER_S)
 
     async def catch_up(self) -> None:
-        """Feeds everything up to what is the store's last row now; saves on the way.
-
-        Writers may be faster for as long as they like: neither a search nor a snapshot waits for
-        them to rest.
-        """
+        """Indexes up to the store's current last row; later writes do not prolong it."""
         self.start()
         async with self._lock:
             projection = await trio.to_thread.run_sync(lambda: self.projection)
@@ -139,8 +139,7 @@ class Indexer:
                 await self._advance(projection, FEED_ROWS)
 
     async def _follow(self, is_awaited: Callable[[], bool]) -> None:
-        """The same in the background, graphs and what the disk did not forget at first included: a
-        search need not wait for all of it, nor does a writer."""
+        """Works off pending removals, new rows and graph building, in that order."""
         projection = await trio.to_thread.run_sync(lambda: self.projection)
         while True:
             await self.forget([])
@@ -152,7 +151,7 @@ class Indexer:
                 return
 
     async def _feed_background(
-        self, projection: SearchIndex, tail: int, is_awaited: Callable[[], bool]
+        self, projection: SearchBackend, tail: int, is_awaited: Callable[[], bool]
     ) -> None:
         count = FEED_ROWS
         if is_awaited():
@@ -161,25 +160,25 @@ class Indexer:
         async with self._lock:
             await self._advance(projection, count)
 
-    async def _grow_graphs(self, projection: SearchIndex, is_awaited: Callable[[], bool]) -> bool:
-        """Whether there was anything to bring into a graph."""
+    async def _grow_graphs(self, projection: SearchBackend, is_awaited: Callable[[], bool]) -> bool:
+        """Returns whether there was any work."""
         count = GRAPHED_ROWS
         if is_awaited():
             await trio.sleep(GATHER_S)
             count = FEW_ROWS
         grown_count = await trio.to_thread.run_sync(projection.grow_graphs, count)
         self._graphed_count += grown_count
-        if self._graphed_count > SAVE_AFTER_ROWS:
+        if max(self._graphed_count, projection.unsaved_count) > SAVE_AFTER_ROWS:
             await self._save(projection)
         return grown_count > 0
 
-    async def _advance(self, projection: SearchIndex, count: int) -> None:
+    async def _advance(self, projection: SearchBackend, count: int) -> None:
         await trio.to_thread.run_sync(self._feed_some, count)
         if projection.unsaved_count > SAVE_AFTER_ROWS:
             await self._save(projection)
 
-    async def _save(self, projection: SearchIndex) -> None:
-        """A disk without room for a snapshot stops neither a search nor what follows the store."""
+    async def _save(self, projection: SearchBackend) -> None:
+        """Takes a snapshot if one is due. A failure is logged and retried later."""
         began_us = clocks.read().monotonic_us
         if began_us < self._save_at_us:
             return
@@ -199,13 +198,13 @@ class Indexer:
         if not held:
             self._row = last
             return
-        entries = [entry for each in held if (entry := _entry(each)) is not None]
+        entries = [entry for each in held if (entry := entry_of(each, self._org_of)) is not None]
         if entries:
             self.projection.feed(entries)
         self._row = Row(held[-1].row)
 
     async def forget(self, rows: list[int]) -> None:
-        """Takes erased rows out of every index; what the disk refused is remembered for `run`."""
+        """Removes erased rows from the index. If that fails, `run` retries."""
         self._unforgotten += rows
         if not self._unforgotten:
             return
@@ -227,7 +226,7 @@ class Indexer:
         self.projection.forget(rows)
 
     def close(self) -> None:
-        """Saves what the disk takes; what it does not take is rebuilt from the store."""
+        """Saves the index. Whatever cannot be saved is rebuilt from the store."""
         if self._projection is None:
             return
         try:
@@ -235,47 +234,121 @@ class Indexer:
         except (OSError, StoreError) as error:
             self._failed(str(error))
 
-    async def forget_erased(self) -> None:
-        """Takes out what was erased while nobody told the projections (a crash, a restore).
+    async def purge(self) -> None:
+        """Removes every trace of the store's erased rows from the index's files.
 
-        That is little of all that ever was; and what is still to be fed comes without its body.
+        Raises `StoreError` if that could not be completed.
         """
-        while rows := self._reader.erased_rows(self._erased_row, ERASED_ROWS):
+        async with self._lock:  # no row that was read before its erasure is still being fed
+            await self.forget_erased()
+            try:
+                await trio.to_thread.run_sync(lambda: self.projection.purge())
+            except OSError as error:
+                raise _unwritable(error) from error
+
+    async def forget_erased(self) -> None:
+        """Removes erased rows that the index was not told about, as after a crash or restore."""
+        last = Row(0)
+        while rows := self._reader.erased_rows(last, ERASED_ROWS):
             try:
                 found = await trio.to_thread.run_sync(self._still_found, rows)
             except OSError as error:
                 raise StoreError(f"the recall index cannot be opened: {error}") from error
             await self.forget(found)
-            self._erased_row = rows[-1]
+            last = rows[-1]
 
     def _still_found(self, rows: Sequence[Row]) -> list[int]:
         return self.projection.still_found(rows)
 
     async def search(
-        self, text: str, namespaces: tuple[str, ...], count: int, is_exact: bool
+        self,
+        text: str,
+        namespaces: tuple[str, ...],
+        count: int,
+        is_exact: bool,
+        filter: RecallFilter = NO_FILTER,
+        is_keyword: bool = False,
     ) -> tuple[tuple[tuple[DeltaId, int], ...], bool]:
-        """Ids and scores, best first, and whether the search was exact."""
-        try:
-            await self.catch_up()
-        except OSError as error:
-            raise StoreError(f"the recall index cannot be written: {error}") from error
+        """Ids and scores, best first, and whether every node would give the same answer."""
+        reranker = None if is_keyword or is_exact else self._reranker
 
-        def ask() -> tuple[tuple[tuple[DeltaId, int], ...], bool]:
+        def ask(index: SearchBackend) -> tuple[tuple[tuple[DeltaId, int], ...], bool]:
+            depth = max(count, reranker.depth) if reranker else count
+            found, exact = index.query(Query(text, namespaces, depth, is_exact, filter, is_keyword))
+            if reranker:
+                found, exact = rerank(reranker, text, fair_page(found, depth), self._text), False
+            return tuple(
+                (DeltaId(hit.delta_id), hit.score) for hit in fair_page(found, count)
+            ), exact
+
+        # The caller drops erased hits, so a search need not wait for a bulk removal.
+        return await self._read(ask, removals_max=FORGOTTEN_ROWS)
+
+    async def select(
+        self,
+        namespaces: Sequence[str],
+        filter: RecallFilter,
+        count: int,
+        before: tuple[int, bytes] | None = None,
+    ) -> list[DeltaId]:
+        """Matching memories, newest first, starting below the (hlc, id) `before`."""
+        ids = await self._read(lambda index: index.select(namespaces, filter, count, before))
+        return list(map(DeltaId, ids))
+
+    async def counts(
+        self, namespaces: Sequence[str], filter: RecallFilter = NO_FILTER
+    ) -> dict[str, int]:
+        """The number of matching memories in each namespace."""
+        return await self._read(lambda index: index.counts(namespaces, filter))
+
+    async def versions(self, id: DeltaId) -> list[DeltaId]:
+        """The versions of a memory that are not erased, oldest first and current last."""
+        if (held := self._reader.delta(id)) is None:
+            return []
+        return list(map(DeltaId, await self._read(lambda index: index.versions(held.row))))
+
+    async def _read(
+        self, read: Callable[[SearchBackend], Result], removals_max: int = sys.maxsize
+    ) -> Result:
+        """Runs `read` in a worker thread once the index reflects all acknowledged writes."""
+        await trio.lowlevel.checkpoint()  # lets the task of a just-acknowledged forget start
+        if 0 < len(self._unforgotten) <= removals_max:
             try:
-                self.projection.flush()
-            except StoreError as error:  # a full disk: only the newest words of many are missed
+                await self.forget([])
+            except StoreError as error:  # `run` retries; a full disk must not stop reads
                 self._failed(str(error))
-            found = self.projection.search(text, namespaces, count, is_exact)
-            return tuple((DeltaId(hit.delta_id), hit.score) for hit in found.hits), found.exact
+        self.start()
+        last = self._reader.last_row()
 
-        return await trio.to_thread.run_sync(ask)
+        def feed_and_read() -> Result:
+            while self._row < last:
+                self._feed_some(FEED_ROWS)
+            return read(self.projection)
+
+        try:
+            if self._projection is None or last - self._row > FEED_ROWS:
+                await self.catch_up()
+            if self._row >= last:
+                return await trio.to_thread.run_sync(read, self.projection)
+            async with self._lock:  # a short backlog shares the query's thread switch
+                return await trio.to_thread.run_sync(feed_and_read)
+        except OSError as error:
+            raise _unwritable(error) from error
+
+    def _text(self, id: bytes) -> str:
+        held = self._reader.delta(DeltaId(id))
+        entry = entry_of(held, self._org_of) if held else None
+        return entry.text if entry else ""
+
+
+def _unwritable(error: OSError) -> StoreError:
+    return StoreError(f"cannot write the search index: {error}", hint="check the free disk space")
 
 
 def is_made_from(projection: SearchIndex, reader: StoreReader) -> bool:
-    """Whether the rows of a saved projection are those of this store.
+    """Whether a saved index was built from this store.
 
-    Where an older store took the place of the one that was followed, its next rows have numbers
-    that the projection holds already: what is remembered from then on would never be found.
+    A restored, older store reuses row numbers, and the index would skip those rows.
     """
     last = Row(projection.last_row)
     if not last:
@@ -284,16 +357,3 @@ def is_made_from(projection: SearchIndex, reader: StoreReader) -> bool:
     if held and held[0].row == last:
         return held[0].delta.id == projection.last_delta
     return reader.erased_rows(Row(last - 1), 1) == (last,)
-
-
-def _entry(held: Held) -> Entry | None:
-    if held.state is not State.LIVE or not held.delta.body:
-        return None
-    from hive.search.index import Entry
-
-    header = held.delta.header
-    try:
-        text = searchable_text(parse_body_untrusted(header.kind, held.delta.body))
-    except MalformedFrame:
-        return None
-    return Entry(held.row, held.delta.id, header.namespace, text) if text else None

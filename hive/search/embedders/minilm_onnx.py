@@ -1,7 +1,8 @@
-"""Builds the MiniLM encoder (Wang et al. 2020) as an ONNX graph with 8-bit weights.
+"""Converts MiniLM weights in safetensors format to an ONNX graph with 8-bit weights.
 
-Six BERT layers with mean pooling, one text at a time. Weights are scaled per column to ±63, so sums
-of two products fit 16 bits on any processor.
+The graph is a BERT encoder followed by mean pooling, or by the classifier of a cross-encoder. It
+takes one input at a time, so it needs no padding or mask. Weights are scaled per output column to
+±63: the sum of two products then fits 16 bits, and CPUs without VNNI do not saturate.
 """
 
 from __future__ import annotations
@@ -14,7 +15,6 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-LAYERS: Final = 6
 HEADS: Final = 12
 WIDTH: Final = 384
 HEAD_WIDTH: Final = WIDTH // HEADS
@@ -24,6 +24,7 @@ ROW_MAX: Final = 127
 OPSET: Final = 20
 IR_VERSION: Final = 9
 INPUT: Final = "ids"
+SEGMENTS: Final = "segments"
 OUTPUT: Final = "mean"
 
 Floats = NDArray[np.float32]
@@ -31,21 +32,28 @@ Tensors = Callable[[str], Floats]
 
 
 def build(weights: Path) -> bytes:
-    """The graph's bytes: input `ids` [pieces], output `mean` [384]; needs the package `onnx`."""
-    return _Graph(tensors(weights)).encoder()
+    """The serialised graph. Its input is `ids`, and for a cross-encoder also `segments`."""
+    _, names = _header(weights)
+    layer_count = sum(name.endswith("intermediate.dense.bias") for name in names)
+    return _Graph(tensors(weights), "classifier.weight" in names).encoder(layer_count)
+
+
+def _header(weights: Path) -> tuple[int, dict[str, Any]]:
+    with weights.open("rb") as file:
+        size = int.from_bytes(file.read(8), "little")
+        entries = json.loads(file.read(size))
+    return size, {name.removeprefix("bert."): entry for name, entry in entries.items()}
 
 
 def tensors(weights: Path) -> Tensors:
     """Looks tensors up by name in a safetensors file of 32-bit floats."""
-    with weights.open("rb") as file:
-        header_bytes = int.from_bytes(file.read(8), "little")
-        header: dict[str, Any] = json.loads(file.read(header_bytes))
+    header_bytes, header = _header(weights)
 
     def tensor(name: str) -> Floats:
         entry = header[name]
         shape = tuple(entry["shape"])
         offset = 8 + header_bytes + entry["data_offsets"][0]
-        return np.array(np.memmap(weights, "<f4", "r", offset, shape))
+        return np.asarray(np.memmap(weights, "<f4", "c", offset, shape))
 
     return tensor
 
@@ -53,27 +61,34 @@ def tensors(weights: Path) -> Tensors:
 class _Graph:
     """Nodes and constants as they are added; every method names the value it made."""
 
-    def __init__(self, tensor: Tensors) -> None:
+    def __init__(self, tensor: Tensors, is_cross_encoder: bool) -> None:
         import onnx
 
         self._onnx = onnx
         self._tensor = tensor
+        self._is_cross_encoder = is_cross_encoder
         self._nodes: list[Any] = []
         self._constants: list[Any] = []
 
-    def encoder(self) -> bytes:
+    def encoder(self, layer_count: int) -> bytes:
         onnx = self._onnx
         state = self._embedding()
-        for layer in range(LAYERS):
+        for layer in range(layer_count):
             state = self._layer(state, f"encoder.layer.{layer}")
         axis = self._constant("axis", np.array([0], dtype=np.int64))
+        inputs, width = [INPUT], WIDTH
+        if self._is_cross_encoder:
+            inputs, width = [INPUT, SEGMENTS], 1
+            first = self._add("Gather", [state, axis], "first")
+            pooled = self._add("Tanh", [self._linear(first, ["pooler.dense"])], "pooled")
+            state = self._linear(pooled, ["classifier"])
         self._add("ReduceMean", [state, axis], OUTPUT, keepdims=0)
         kinds, value = onnx.TensorProto, onnx.helper.make_tensor_value_info
         graph = onnx.helper.make_graph(
             self._nodes,
             "minilm",
-            [value(INPUT, kinds.INT64, ["pieces"])],
-            [value(OUTPUT, kinds.FLOAT, [WIDTH])],
+            [value(name, kinds.INT64, ["pieces"]) for name in inputs],
+            [value(OUTPUT, kinds.FLOAT, [width])],
             self._constants,
         )
         opset = onnx.helper.make_opsetid("", OPSET)
@@ -82,7 +97,7 @@ class _Graph:
         return encoded
 
     def _embedding(self) -> str:
-        """Pieces by 8-bit rows, positions and the one kind of sentence."""
+        """The sum of token, position and segment embeddings."""
         rows, scales = quantised(self._tensor("embeddings.word_embeddings.weight"), 1, ROW_MAX)
         table = self._constant("words", rows)
         scale = self._constant("words.scale", scales)
@@ -91,10 +106,16 @@ class _Graph:
         factors = self._add("Gather", [scale, INPUT], "words.factors")
         words = self._add("Mul", [floats, factors], "words.scaled")
         places = self._tensor("embeddings.position_embeddings.weight")
-        kind = self._tensor("embeddings.token_type_embeddings.weight")[0]
+        segments = self._tensor("embeddings.token_type_embeddings.weight")
+        if self._is_cross_encoder:
+            table = self._constant("segments.table", segments)
+            used = self._add("Gather", [table, SEGMENTS], "segments.used")
+            words = self._add("Add", [words, used], "words.segmented")
+        else:
+            places = places + segments[0]
         zero = self._constant("zero", np.array([0], dtype=np.int64))
         length = self._add("Shape", [INPUT], "length")
-        table = self._constant("places", places + kind)
+        table = self._constant("places", places)
         near = self._add("Slice", [table, zero, length], "places.used")
         return self._normal(self._add("Add", [words, near], "embedded"), "embeddings.LayerNorm")
 
@@ -170,4 +191,5 @@ def quantised(matrix: Floats, axis: int, largest: int) -> tuple[NDArray[np.int8]
     """8-bit integers and the factor of each row (axis 1) or column (axis 0)."""
     scales = np.abs(matrix).max(axis=axis, keepdims=True) / np.float32(largest)
     scales = np.where(scales == 0, np.float32(1), scales).astype(np.float32)
-    return np.rint(matrix / scales).astype(np.int8), scales
+    scaled = matrix / scales
+    return np.rint(scaled, out=scaled).astype(np.int8), scales

@@ -88,6 +88,12 @@ class StaticEmbedder:
                 vectors[row] = normalised(_weighted_sum(table, counts))
         return vectors
 
+    def recognises(self, text: str) -> bool:
+        """False if the text falls apart into tiny pieces, as ids and random letters do."""
+        _, vocabulary = self._loaded or self._load()
+        characters = sum(map(len, _WORD.findall(text)))
+        return characters > 2 * len(vocabulary.pieces(text))
+
     def _load(self) -> tuple[NDArray[np.int8], Vocabulary]:
         with self._loading:
             if self._loaded is None:

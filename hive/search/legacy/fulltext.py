@@ -1,10 +1,4 @@
-"""Full-text search: exact integer BM25, and tantivy for large collections.
-
-Terms are 32-bit hashes of lower-cased, stemmed words. `score_terms` takes its statistics from the
-permitted rows only, so every peer ranks alike. `FullTextIndex` proposes candidates from tantivy,
-whose statistics cover the whole node. On open its checksums are verified and it is brought in line
-with the columns.
-"""
+"""A tantivy index of hashed terms, and BM25 by scanning. Replaced by `postings` and `scoring`."""
 
 from __future__ import annotations
 
@@ -13,7 +7,6 @@ import shutil
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -21,9 +14,11 @@ import numpy as np
 import tantivy
 from numpy.typing import NDArray
 
-from hive.errors import ConfigError, StoreError
+from hive.errors import StoreError
 from hive.memory.ranking import inverse_document_frequency
-from hive.search.columns import FORGOTTEN_TERM, Columns
+from hive.search.analysis import query_terms, terms  # noqa: F401 (released names)
+from hive.search.columns import FORGOTTEN_TERM, Candidates
+from hive.search.index import FullTextConfig
 from hive.store.errors import fault_of
 
 TERM_CHARACTERS_MAX = 40
@@ -34,59 +29,6 @@ SATURATION_TENTHS = 22
 LENGTH_FREE_TENTHS = 3
 LENGTH_TENTHS = 9
 SATURATION_BITS = 12
-
-_analyzer = (
-    tantivy.TextAnalyzerBuilder(tantivy.Tokenizer.simple())
-    .filter(tantivy.Filter.remove_long(TERM_CHARACTERS_MAX))
-    .filter(tantivy.Filter.lowercase())
-    .filter(tantivy.Filter.stemmer("English"))
-    .build()
-)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FullTextConfig:
-    """Bounds of the full-text index."""
-
-    writer_bytes: int = 15_000_000
-    """Memory of tantivy's writer; less means more small segments. 3·10^6..10^9 bytes."""
-    pending_rows_max: int = 2_048
-    """Rows added before a commit happens by itself; until then the index misses them. 1..10^6."""
-    query_terms_max: int = 64
-    """Terms of a query that count, in the order of the query. 1..1024."""
-
-    def __post_init__(self) -> None:
-        if not 3_000_000 <= self.writer_bytes <= 10**9:
-            raise ConfigError("writer_bytes must be between 3000000 and 1000000000")
-        if not 1 <= self.pending_rows_max <= 10**6:
-            raise ConfigError("pending_rows_max must be between 1 and 1000000")
-        if not 1 <= self.query_terms_max <= 1024:
-            raise ConfigError("query_terms_max must be between 1 and 1024")
-
-
-def terms(text: str) -> NDArray[np.uint32]:
-    """The terms of a text, in order; any text is fine, none raises."""
-    clean = text.encode("utf-8", "replace")
-    stems: list[str] = _analyzer.analyze(clean.decode())
-    return np.array([_hash(stem) for stem in stems], dtype=np.uint32)
-
-
-def query_terms(text: str, count_max: int) -> list[int]:
-    """The different terms of a query, in order, at most `count_max`."""
-    return list(dict.fromkeys(terms(text).tolist()))[:count_max]
-
-
-def _hash(stem: str) -> int:
-    # 0 marks a forgotten term
-    return zlib.crc32(stem.encode()) or 1
-
-
-@dataclass(frozen=True, slots=True)
-class Candidates:
-    """The columns of one namespace and the slots of it that may be found."""
-
-    columns: Columns
-    visible: NDArray[np.bool_]
 
 
 def score_terms(candidates: Sequence[Candidates], wanted: Sequence[int]) -> list[NDArray[np.int64]]:
@@ -261,7 +203,7 @@ class FullTextIndex:
     def _writing(self) -> tantivy.IndexWriter:
         if self._writer is None:
             try:
-                self._writer = self._index.writer(self._config.writer_bytes, 1)
+                self._writer = self._index.writer(max(self._config.writer_bytes, 15_000_000), 1)
             except ValueError as error:
                 raise StoreError(
                     f"the full-text index cannot be written: {error}",

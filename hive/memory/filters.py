@@ -1,0 +1,37 @@
+"""The conditions that narrow a recall or a listing. They apply before ranking."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecallFilter:
+    """A memory must meet every condition that is set. Times are Unix milliseconds."""
+
+    orgs: tuple[bytes, ...] = ()
+    """Written by an agent of any of these organisations (inception ids)."""
+    authors: tuple[bytes, ...] = ()
+    """Written by any of these agents (inception ids)."""
+    tags: tuple[str, ...] = ()
+    """Has all of these tags."""
+    kinds: tuple[str, ...] = ()
+    """Has any of these kinds."""
+    source: str | None = None
+    """Has this source; `notes.md` also matches `notes.md:12`."""
+    since_ms: int | None = None
+    """Created at or after this time: the memory's `created_at`, or else its timestamp."""
+    until_ms: int | None = None
+    """Created at or before this time."""
+    as_of_ms: int | None = None
+    """Ignore memories, updates and invalidations with a later timestamp."""
+    valid_at_ms: int | None = None
+    """Valid at this time: `valid_from` is inclusive and `valid_until` exclusive."""
+    include_superseded: bool = False
+    """Also match versions that an update replaced."""
+    hidden: frozenset[bytes] = frozenset()
+    """Ids of deltas to treat as never written."""
+
+
+NO_FILTER: Final = RecallFilter()

@@ -1,0 +1,133 @@
+"""The interface between the node's indexer and a search index.
+
+A backend stores entries, applies filters and scores candidates. Reading the log, reranking and
+sharing a page between organisations happen in the indexer, so every backend gets them.
+This module imports nothing heavy.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Final, Protocol
+
+from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.ranking import Candidate
+
+_NUMBERED_SOURCE: Final = re.compile(r"(.+)[:#]([0-9]{1,18})", re.DOTALL)
+
+
+class Role(IntEnum):
+    """What an entry does. It affects only a target of its own namespace and organisation."""
+
+    MEMORY = 0
+    SUPERSEDE = 1
+    """A memory that replaces its target."""
+    INVALIDATE = 2
+    """Ends its target's validity at `valid_until_ms`. It is never a result itself."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Attributes:
+    """What filters and context ranking need to know of an entry. A validity bound of 0 is open."""
+
+    org: bytes = b""
+    author: bytes = b""
+    hlc: int = 0
+    created_at_ms: int = 0
+    valid_from_ms: int = 0
+    valid_until_ms: int = 0
+    source: str = ""
+    tags: tuple[str, ...] = ()
+    kind: str = ""
+    role: Role = Role.MEMORY
+    target: bytes = b""
+
+
+NO_ATTRIBUTES: Final = Attributes()
+
+
+def split_source(source: str) -> tuple[str, int | None]:
+    """Splits `notes.md:12` or `chat#12` into its name and position."""
+    match = _NUMBERED_SOURCE.fullmatch(source)
+    return (match[1], int(match[2])) if match else (source, None)
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One row of the store, ready for indexing. `text` includes the title."""
+
+    row_id: int
+    delta_id: bytes
+    namespace: str
+    text: str
+    attributes: Attributes = NO_ATTRIBUTES
+
+
+@dataclass(frozen=True, slots=True)
+class Query:
+    """A search of namespaces that the caller may read."""
+
+    text: str
+    namespaces: tuple[str, ...]
+    count: int
+    is_exact: bool = False
+    filter: RecallFilter = NO_FILTER
+    is_keyword: bool = False
+    """Require every word of the query, and use neither vectors nor context."""
+
+
+class SearchBackend(Protocol):
+    """An index that can be rebuilt from the store. Methods block and are thread-safe.
+
+    They raise `StoreError` or `OSError` when storage fails.
+    """
+
+    @property
+    def last_row(self) -> int:
+        """The newest row indexed. After opening, the indexer feeds every row above it."""
+
+    @property
+    def unsaved_count(self) -> int:
+        """Changes since the last `snapshot`; always 0 if the backend commits as it goes."""
+
+    def feed(self, entries: Iterable[Entry]) -> int:
+        """Adds entries in row order, skipping known and forgotten rows. Returns the count added."""
+
+    def forget(self, row_ids: Sequence[int]) -> None:
+        """Durably removes rows from all results, including rows that are not fed yet."""
+
+    def still_found(self, row_ids: Sequence[int]) -> list[int]:
+        """Those of the rows that are indexed and not forgotten."""
+
+    def query(self, query: Query) -> tuple[list[Candidate], bool]:
+        """The best `count` matches of *each* organisation, best first, and whether it is exact."""
+
+    def select(
+        self,
+        namespaces: Sequence[str],
+        filter: RecallFilter,
+        count: int,
+        before: tuple[int, bytes] | None = None,
+    ) -> list[bytes]:
+        """Ids of matching memories in descending (hlc, id) order, starting below `before`."""
+
+    def counts(self, namespaces: Sequence[str], filter: RecallFilter) -> dict[str, int]:
+        """The number of matching memories in each namespace."""
+
+    def versions(self, row_id: int) -> list[bytes]:
+        """Ids of all versions of a memory, oldest first and current last."""
+
+    def grow_graphs(self, count_max: int) -> int:
+        """Does background work for up to `count_max` rows. Returns 0 when none is left."""
+
+    def snapshot(self) -> None:
+        """Saves the index, so that a restart replays only later rows."""
+
+    def purge(self) -> None:
+        """Removes everything derived from the bodies of forgotten rows from storage."""
+
+    def close(self) -> None:
+        """Saves and releases the index."""

@@ -1,0 +1,255 @@
+"""The attributes of one namespace's rows, in columns: filters, versions and neighbours.
+
+Updates and invalidations are stored as edges to their targets and evaluated for each query.
+Results therefore do not depend on arrival order, and an earlier `as_of` sees the earlier state.
+Tags, kinds and sources ("labels") are stored as 64-bit hashes.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from array import array
+from bisect import bisect_left
+from collections.abc import Iterable
+from typing import Final, TypeAlias
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.memory.filters import RecallFilter
+from hive.search.backend import Attributes, Role, split_source
+
+Mask: TypeAlias = NDArray[np.bool_]
+Integers: TypeAlias = NDArray[np.int64]
+
+NONE: Final = -1
+FOREVER: Final = 2**63 - 1
+CONVERSATION_GAP_MS: Final = 30 * 60_000
+"""Memories of a source without positions are neighbours only if created this close together."""
+GENERIC_SOURCES: Final = frozenset(
+    {"", "agent", "api", "assistant", "claude", "cli", "hook", "import", "mcp", "system", "user"}
+)
+"""These name a channel rather than a document, so their memories are unrelated."""
+INSERT_COUNT_MAX: Final = 32
+"""With more new rows than this, sorting all rows again is faster than inserting each."""
+
+# Rows of the table. Those from _CREATED on come from the body, and `forget` clears them.
+_AUTHOR, _HLC, _ID, _ROLE, _CREATED, _FROM, _UNTIL, _THREAD, _POSITION, _TARGET = range(10)
+_FIELD_COUNT: Final = _TARGET + 1
+_READING_ORDER: Final = [_THREAD, _POSITION, _CREATED, _HLC, _ID]
+
+
+class Catalogue:
+    """Attributes by slot, parallel to `Columns`. The caller holds the lock."""
+
+    def __init__(self) -> None:
+        self._count = 0
+        self._table: Integers = np.zeros((_FIELD_COUNT, 0), dtype=np.int64)
+        self._authors: list[tuple[bytes, bytes]] = []
+        """(organisation, agent), indexed by the _AUTHOR column."""
+        self._author_numbers: dict[tuple[bytes, bytes], int] = {}
+        self._labels = array("q")
+        self._label_slots = array("q")
+        self._revisions: dict[bytes, list[int]] = {}
+        """Slots of updates and invalidations by target id. The target may arrive later."""
+        self._order: Integers = np.zeros(0, dtype=np.int64)
+        self._ordered_count = 0
+
+    @property
+    def stamps(self) -> Integers:
+        """The hybrid logical clock value of each slot."""
+        return self._column(_HLC)
+
+    def append(self, delta_id: bytes, row: Attributes, target_slot: int | None) -> None:
+        """Adds the next slot. `target_slot` is that of `row.target`, if it has arrived."""
+        slot = self._count
+        if slot == self._table.shape[1]:
+            self._table = np.pad(self._table, ((0, 0), (0, 4 + slot // 4)))
+        author = self._author_numbers.setdefault((row.org, row.author), len(self._authors))
+        if author == len(self._authors):
+            self._authors.append((row.org, row.author))
+        name, position = split_source(row.source)
+        is_threaded = position is not None or name.lower() not in GENERIC_SOURCES
+        self._table[:, slot] = (
+            author,
+            min(row.hlc, FOREVER),
+            int.from_bytes(delta_id[:7]),
+            row.role,
+            min(row.created_at_ms or row.hlc >> 16, FOREVER),
+            min(row.valid_from_ms or -FOREVER, FOREVER),
+            min(row.valid_until_ms or FOREVER, FOREVER),
+            # The author is part of the key, so nobody can insert rows into another's document.
+            _hash((row.org + row.author).hex(), name) if is_threaded else NONE,
+            NONE if position is None else position,
+            NONE,
+        )
+        self._count += 1
+        labels = [_hash("tag", tag) for tag in row.tags]
+        labels += [_hash("source", each) for each in dict.fromkeys((row.source, name)) if each]
+        labels += [_hash("kind", row.kind)] if row.kind else []
+        self._labels.extend(labels)
+        self._label_slots.extend([slot] * len(labels))
+        for revision in self._revisions.get(delta_id, ()):
+            self._link(revision, slot)
+        if row.target:
+            self._revisions.setdefault(row.target, []).append(slot)
+        if target_slot is not None:
+            self._link(slot, target_slot)
+
+    def forget(self, slot: int) -> None:
+        """Clears everything that came from the row's body."""
+        if self._table[_THREAD, slot] != NONE:
+            self._order, self._ordered_count = self._order[:0], 0
+        self._table[_CREATED:, slot] = NONE
+        first, end = (bisect_left(self._label_slots, each) for each in (slot, slot + 1))
+        self._labels[first:end] = array("q", [0] * (end - first))
+
+    def matching(self, live: Mask, filter: RecallFilter) -> Mask:
+        """The live memories that pass the filter."""
+        if filter.as_of_ms is not None:
+            live = live & (self.stamps >> 16 <= filter.as_of_ms)
+        found: Mask = live & (self._column(_ROLE) != Role.INVALIDATE.value)
+        if self._revisions and not filter.include_superseded:
+            found[self._targets(live, Role.SUPERSEDE)] = False
+        if filter.orgs or filter.authors:
+            allowed = [
+                (not filter.orgs or org in filter.orgs)
+                and (not filter.authors or author in filter.authors)
+                for org, author in self._authors
+            ]
+            found &= np.array(allowed, dtype=np.bool_)[self._column(_AUTHOR)]
+        for tag in filter.tags:
+            found &= self._labelled("tag", [tag])
+        if filter.kinds:
+            found &= self._labelled("kind", filter.kinds)
+        if filter.source:
+            found &= self._labelled("source", [filter.source])
+        if filter.since_ms is not None:
+            found &= self._column(_CREATED) >= filter.since_ms
+        if filter.until_ms is not None:
+            found &= self._column(_CREATED) <= filter.until_ms
+        if filter.valid_at_ms is not None:
+            has_ended = self._column(_UNTIL) <= filter.valid_at_ms
+            found &= (self._column(_FROM) <= filter.valid_at_ms) & ~has_ended
+            found[self._targets(live & has_ended, Role.INVALIDATE)] = False
+        return found
+
+    def org_numbers(self, numbers: dict[bytes, int]) -> NDArray[np.int32]:
+        """Each slot's organisation as its value in `numbers`, to which new ones are added."""
+        by_author = [numbers.setdefault(org, len(numbers)) for org, _ in self._authors]
+        return np.array(by_author, dtype=np.int32)[self._column(_AUTHOR)]
+
+    def neighbours(self, visible: Mask) -> tuple[Integers, Integers]:
+        """Pairs (earlier, later) of consecutive visible slots with the same author and source."""
+        self._update_order()
+        order = self._order[visible[self._order]]
+        threads, created = self._column(_THREAD)[order], self._column(_CREATED)[order]
+        is_numbered = self._column(_POSITION)[order[:-1]] != NONE
+        is_close = np.abs(created[1:] - created[:-1]) <= CONVERSATION_GAP_MS
+        is_pair = (threads[1:] == threads[:-1]) & (is_numbered | is_close)
+        return order[:-1][is_pair], order[1:][is_pair]
+
+    def versions(self, live: Mask, slot: int) -> list[int]:
+        """The live slots connected to this one by updates, oldest first and current last."""
+        targets, roles = self._column(_TARGET), self._column(_ROLE)
+        is_current: dict[int, bool] = {}
+        reached = [slot] if roles[slot] != Role.INVALIDATE else []
+        for each in reached:
+            if each != NONE and each not in is_current:
+                newer = np.flatnonzero(targets == each)
+                newer = newer[live[newer] & (roles[newer] == Role.SUPERSEDE.value)]
+                is_current[each] = not len(newer)
+                reached += [*newer.tolist(), int(targets[each]) if live[each] else NONE]
+        return sorted(
+            (each for each in is_current if live[each]),
+            key=lambda each: (is_current[each], *self._table[[_HLC, _ID], each].tolist()),
+        )
+
+    def compacted(self, kept: Mask) -> Catalogue:
+        """A copy with only the kept slots, renumbered."""
+        moved = np.append(np.where(kept, np.cumsum(kept) - 1, NONE), NONE)  # NONE maps to NONE
+        made = Catalogue()
+        made._table = np.ascontiguousarray(self._table[:, : self._count][:, kept])
+        made._table[_TARGET] = moved[made._table[_TARGET]]
+        made._count = made._table.shape[1]
+        made._authors, made._author_numbers = list(self._authors), dict(self._author_numbers)
+        slots = moved[np.array(self._label_slots)]
+        made._labels.frombytes(np.array(self._labels)[slots != NONE].tobytes())
+        made._label_slots.frombytes(slots[slots != NONE].tobytes())
+        made._revisions = {id: moved[each].tolist() for id, each in self._revisions_in(kept)}
+        return made
+
+    def to_bytes(self, live: Mask) -> bytes:
+        """The snapshot that `from_bytes` reads."""
+        arrays = (self._table[:, : self._count], self._labels, self._label_slots)
+        authors = [(org.hex(), author.hex()) for org, author in self._authors]
+        revisions = {target.hex(): slots for target, slots in self._revisions_in(live)}
+        header = json.dumps([self._count, authors, revisions]).encode()
+        return b"".join([len(header).to_bytes(4), header, *(each.tobytes() for each in arrays)])
+
+    @classmethod
+    def from_bytes(cls, content: memoryview) -> Catalogue:
+        """Reads a snapshot whose checksum the caller has verified."""
+        made, end = cls(), 4 + int.from_bytes(content[:4])
+        made._count, authors, revisions = json.loads(bytes(content[4:end]))
+        table, labels = np.split(
+            np.frombuffer(content[end:], np.int64), [_FIELD_COUNT * made._count]
+        )
+        made._table = table.reshape(_FIELD_COUNT, -1).copy()
+        made._labels, made._label_slots = (array("q", x.tobytes()) for x in np.split(labels, 2))
+        made._authors = [(bytes.fromhex(org), bytes.fromhex(author)) for org, author in authors]
+        made._author_numbers = {each: number for number, each in enumerate(made._authors)}
+        made._revisions = {bytes.fromhex(target): slots for target, slots in revisions.items()}
+        return made
+
+    def _column(self, field: int) -> Integers:
+        return self._table[field, : self._count]
+
+    def _link(self, revision: int, target: int) -> None:
+        """Records the edge if one organisation wrote both rows (`hive.memory.authority`)."""
+        one, other = (self._authors[self._table[_AUTHOR, slot]] for slot in (revision, target))
+        has_authority = one[0] == other[0] != b""
+        if has_authority and self._table[_ROLE, target] != Role.INVALIDATE:
+            self._table[_TARGET, revision] = target
+
+    def _targets(self, among: Mask, role: Role) -> Integers:
+        targets = self._column(_TARGET)
+        slots = np.flatnonzero(among & (targets != NONE) & (self._column(_ROLE) == role.value))
+        return targets[slots]
+
+    def _revisions_in(self, kept: Mask) -> list[tuple[bytes, list[int]]]:
+        return [
+            (target, left)
+            for target, slots in self._revisions.items()
+            if (left := [slot for slot in slots if kept[slot]])
+        ]
+
+    def _labelled(self, field: str, values: Iterable[str]) -> Mask:
+        is_wanted = np.isin(np.array(self._labels), [_hash(field, value) for value in values])
+        found = np.zeros(self._count, dtype=np.bool_)
+        found[np.array(self._label_slots)[is_wanted]] = True
+        return found
+
+    def _update_order(self) -> None:
+        """Keeps the slots that have a source sorted in reading order."""
+
+        def key(slot: int) -> list[int]:
+            fields = self._table[:, slot].tolist()
+            return [fields[field] for field in _READING_ORDER]
+
+        first, self._ordered_count = self._ordered_count, self._count
+        added = np.flatnonzero(self._column(_THREAD)[first:] != NONE) + first
+        if len(added) > INSERT_COUNT_MAX:
+            slots = np.concatenate((self._order, added))
+            keys = [self._column(field)[slots] for field in reversed(_READING_ORDER)]
+            self._order = slots[np.lexsort(keys)]
+            return
+        for slot in added.tolist():
+            at = bisect_left(self._order, key(slot), key=key)
+            self._order = np.concatenate((self._order[:at], [slot], self._order[at:]))
+
+
+def _hash(field: str, value: str) -> int:
+    content = f"{field}:{value}".encode("utf-8", "replace")
+    return int.from_bytes(hashlib.blake2b(content, digest_size=8).digest(), signed=True)

@@ -1,0 +1,47 @@
+"""Converts stored deltas to index entries."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from hive.errors import MalformedFrame
+from hive.memory.bodies import InvalidateBody, content_of, parse_body_untrusted, searchable_text
+from hive.memory.log import Held, State
+from hive.search.backend import Attributes, Entry, Role
+
+
+def entry_of(held: Held, org_of: Callable[[bytes], bytes | None]) -> Entry | None:
+    """The entry of a readable memory, update or invalidation; None for any other delta."""
+    if held.state is not State.LIVE or not held.delta.body:
+        return None
+    header = held.delta.header
+    try:
+        body = parse_body_untrusted(header.kind, held.delta.body)
+    except MalformedFrame:
+        return None  # ingress only hashes bodies, so this may be a newer version or garbage
+    if isinstance(body, InvalidateBody):
+        attributes = Attributes(
+            org=org_of(header.leaf) or b"",
+            author=header.author,
+            hlc=header.hlc,
+            valid_until_ms=body.valid_until_ms or header.hlc >> 16,
+            role=Role.INVALIDATE,
+            target=body.target,
+        )
+    elif (content := content_of(body)) is not None:
+        attributes = Attributes(
+            org=org_of(header.leaf) or b"",
+            author=header.author,
+            hlc=header.hlc,
+            created_at_ms=content.created_at_ms,
+            valid_from_ms=content.valid_from_ms,
+            valid_until_ms=content.valid_until_ms,
+            source=content.source,
+            tags=content.tags,
+            kind=content.kind,
+            role=Role.SUPERSEDE if content.supersedes else Role.MEMORY,
+            target=content.supersedes or b"",
+        )
+    else:
+        return None
+    return Entry(held.row, held.delta.id, header.namespace, searchable_text(body), attributes)

@@ -1,0 +1,92 @@
+"""An in-memory inverted index over the term column of one namespace.
+
+New rows form a small sorted segment, and small segments are merged into larger ones, so a write
+is searchable at once without a commit. Nothing here is saved: it is rebuilt from the column.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+from numpy.typing import NDArray
+
+SEGMENT_TERMS_MAX: Final = 1 << 18
+"""Bounds the time and temporary memory of one merge."""
+SEGMENT_TERMS_MIN: Final = 1 << 10
+MERGE_RATIO: Final = 8
+FREQUENCY_MAX: Final = 255
+
+
+@dataclass(frozen=True, slots=True)
+class _Segment:
+    """Postings of the slots from `first_slot` on. Those of `terms[i]` begin at `starts[i]`."""
+
+    first_slot: int
+    size: int
+    terms: NDArray[np.uint32]
+    starts: NDArray[np.intp]
+    slots: NDArray[np.int32]
+    frequencies: NDArray[np.uint8]
+
+
+class Postings:
+    """Maps a term to the slots that contain it. Callers mask out forgotten slots."""
+
+    def __init__(self) -> None:
+        self._segments: list[_Segment] = []
+        self._count = 0
+
+    def update(self, terms: NDArray[np.uint32], ends: NDArray[np.int64]) -> None:
+        """Indexes the slots appended since the last call; `ends[slot]` is an offset in `terms`."""
+        while self._count < len(ends):
+            first = self._count
+            start = int(ends[first - 1]) if first else 0
+            end = max(first + 1, int(ends.searchsorted(start + SEGMENT_TERMS_MAX, "right")))
+            stop = int(ends[end - 1])
+            while self._should_merge(stop - start):
+                merged = self._segments.pop()
+                first, start = merged.first_slot, start - merged.size
+            lengths = np.diff(ends[first:end], prepend=start)
+            self._segments.append(_build(first, terms[start:stop], lengths))
+            self._count = end
+
+    def lookup(
+        self, wanted: NDArray[np.uint32]
+    ) -> Iterator[tuple[int, NDArray[np.int32], NDArray[np.uint8]]]:
+        """Yields (index in `wanted`, slots, term frequencies), once per segment with the term."""
+        for segment in self._segments:
+            starts = segment.starts[segment.terms.searchsorted(wanted)].tolist()
+            stops = segment.starts[segment.terms.searchsorted(wanted, "right")].tolist()
+            for number, (start, stop) in enumerate(zip(starts, stops, strict=True)):
+                if start < stop:
+                    yield number, segment.slots[start:stop], segment.frequencies[start:stop]
+
+    def _should_merge(self, size: int) -> bool:
+        limit = min(max(SEGMENT_TERMS_MIN, MERGE_RATIO * size), SEGMENT_TERMS_MAX - size)
+        return bool(self._segments) and self._segments[-1].size <= limit
+
+
+def _build(first_slot: int, terms: NDArray[np.uint32], lengths: NDArray[np.int64]) -> _Segment:
+    slots = np.arange(first_slot, first_slot + len(lengths), dtype=np.uint64).repeat(lengths)
+    keys = np.sort(terms.astype(np.uint64) << 32 | slots)
+    bounds = _run_bounds(keys)
+    keys = keys[bounds[:-1]]
+    starts = _run_bounds(keys >> 32)
+    return _Segment(
+        first_slot,
+        len(terms),
+        (keys[starts[:-1]] >> 32).astype(np.uint32),
+        starts,
+        keys.astype(np.int32),
+        np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX).astype(np.uint8),
+    )
+
+
+def _run_bounds(values: NDArray[np.integer]) -> NDArray[np.intp]:
+    """The start of each run of equal values, followed by the array's length."""
+    is_bound = np.ones(len(values) + 1, dtype=np.bool_)
+    is_bound[1:-1] = values[1:] != values[:-1]
+    return is_bound.nonzero()[0]

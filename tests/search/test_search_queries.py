@@ -1,0 +1,275 @@
+"""What a query finds: terms, filters, versions, context and fairness."""
+
+import hashlib
+import itertools
+import zlib
+from collections import Counter
+
+import numpy as np
+import pytest
+
+from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.ranking import Candidate, fair_page
+from hive.search import index as index_module
+from hive.search import postings, vectors
+from hive.search.analysis import terms
+from hive.search.backend import Attributes, Entry, Query, Role
+from hive.search.embedders.static import StaticEmbedder
+from hive.search.hnsw import VectorsConfig
+from hive.search.index import SearchIndex, SearchIndexConfig
+
+EMBEDDER = StaticEmbedder()
+GRAPHED = SearchIndexConfig(exact_rows_max=0, vectors=VectorsConfig(exact_items_max=0))
+FILLER = [
+    f"The {thing} {state}."
+    for thing in ("fence", "ladder", "carpet", "mirror", "bucket", "stove")
+    for state in ("was cleaned", "needs paint", "is in the shed", "got sold", "looks old")
+]
+HASHES = [hashlib.sha256(bytes([n])).hexdigest() for n in range(20)]
+LONG = ", which took the whole night crew much longer than anybody had planned"
+
+
+def id_of(text):
+    return hashlib.sha256(text.encode()).digest()
+
+
+def memory(text, at=1, org=b"acme", namespace="n", **attributes):
+    return namespace, text, Attributes(org=org, hlc=at << 16, **attributes)
+
+
+def update(text, old, at, **attributes):
+    return memory(text, at, role=Role.SUPERSEDE, target=id_of(old), **attributes)
+
+
+class Memories:
+    """An index whose memories are named by their text."""
+
+    def __init__(self, items, directory=None, config=None):
+        self.index, self.texts, self.rows = SearchIndex(directory, EMBEDDER, config), {}, {}
+        self.add(*items)
+
+    def add(self, *items):
+        for item in items:
+            namespace, text, attributes = memory(item) if isinstance(item, str) else item
+            self.texts[id_of(text)], self.rows[text] = text, self.index.last_row + 1
+            self.index.feed([Entry(self.rows[text], id_of(text), namespace, text, attributes)])
+
+    def scored(self, text, is_keyword=False, **filter):
+        query = Query(text, ("n",), 10, False, RecallFilter(**filter), is_keyword)
+        hits = fair_page(self.index.query(query)[0], 10)
+        return [(self.texts[hit.delta_id], hit.score) for hit in hits]
+
+    def find(self, text, **options):
+        return [found for found, _ in self.scored(text, **options)]
+
+    def versions(self, text):
+        return [self.texts[id] for id in self.index.versions(self.rows[text])]
+
+
+@pytest.mark.parametrize("is_keyword", [False, True])
+@pytest.mark.parametrize(
+    ("query", "wanted", "decoys"),
+    [
+        ("OPS-3812", "See https://t.example/OPS-3812" + LONG, ["OPS-3821 done", "DEV-3812 ops"]),
+        ("3.7.2", "Shipped v3.7.2" + LONG, ["3.2.7", "7.3.2", "3.7.20", "3.7 and 7.2"]),
+        ("2023-05-11", "Down at 2023-05-11T08:00" + LONG, ["On 2023-11-05"]),
+        ("10.0.3.1", "Moved to 10.0.3.1:8080" + LONG, ["10.0.1.3"]),
+        ("C++", "Ported to C++17" + LONG, ["Uses C", "Uses C#"]),
+        ("c#", "Ported to C#" + LONG, ["Uses C", "Uses C++"]),
+        ("max_size", "Raised max_size" + LONG, ["size max"]),
+        (HASHES[0], f"Built {HASHES[0]}", [f"Built {each}" for each in HASHES[1:]]),
+        (HASHES[0][:8], f"Built {HASHES[0]}", [f"Built {each}" for each in HASHES[1:]]),
+        ("fenetre", "La fenêtre est cassée", ["La porte est ouverte"]),
+        ("Lodz STRASSE", "Eine Straße in Łódź", []),
+        ("достопримечательность", "Главная достопримечательность", ["Главная площадь"]),
+        ("Kafka", "昨天日志已经迁移到Kafka上面了", ["明天不上班"]),
+        ("泵", "三号泵已经修好", ["三号门已经修好"]),
+        ("ステーション", "駅前のステーションで充電する予定です", ["ステーキとクッション"]),
+        ("กุญแจ", "ฉันวางกุญแจไว้บนโต๊ะ", ["วันนี้ฝนตกหนัก"]),
+        ("서울", "내일 서울에서 만나요", ["내일 부산에서 만나요"]),
+        ("to be", "To be continued", []),
+    ],
+)
+def test_the_memory_with_the_exact_term_ranks_first(query, wanted, decoys, is_keyword):
+    texts = enumerate([*decoys, wanted, *FILLER])
+    memories = Memories(memory(text, source=f"notes:{n}") for n, text in texts)
+    found = memories.find(query, is_keyword=is_keyword)
+    assert (found if is_keyword else found[:1]) == [wanted]
+
+
+def test_an_identifier_counts_inside_a_question():
+    wanted = "OPS-3812 is about the crane" + LONG
+    memories = Memories([*FILLER, wanted, "OPS-3821 closed", "OPS-1832 closed"])
+    assert memories.find("why was OPS-3812 closed?")[0] == wanted
+
+
+def test_an_acronym_is_not_a_stop_word():
+    memories = Memories(["IT budget", "A budget"])
+    assert memories.find("the IT budget", is_keyword=True) == ["IT budget"]
+
+
+def test_tags_and_source_names_are_searchable():
+    notes = [memory("Call Jo", tags=("pension",)), memory("Vegan", source="staff/Mara Lind.md:3")]
+    memories = Memories([*FILLER, *notes])
+    assert memories.find("pension")[0] == "Call Jo"
+    assert memories.find("Mara Lind")[0] == "Vegan"
+
+
+def test_nonsense_finds_nothing_but_a_synonym_does():
+    memories = Memories([*FILLER, "The doctor comes on Monday"])
+    assert memories.find("zzkw brrp") == memories.find("?!") == []
+    assert memories.find("physician")[0] == "The doctor comes on Monday"
+    assert memories.find("physician", is_keyword=True) == []
+
+
+def test_stems_are_fixed():
+    stems = [b"add", b"organiz", b"internal", b"emergenc"]
+    assert terms("added organization internal emergency").tolist() == list(map(zlib.crc32, stems))
+
+
+def test_another_analyser_rebuilds_the_index(tmp_path, monkeypatch):
+    Memories(FILLER, tmp_path).index.close()
+    monkeypatch.setattr(index_module, "ANALYSER_VERSION", "another stemmer")
+    again = SearchIndex(tmp_path, EMBEDDER)
+    assert (again.last_row, len(again.notices)) == (0, 1)
+
+
+def test_postings_equal_a_scan_across_segment_merges(monkeypatch):
+    monkeypatch.setattr(postings, "SEGMENT_TERMS_MAX", 60)
+    monkeypatch.setattr(postings, "SEGMENT_TERMS_MIN", 2)
+    draw, rows, index = np.random.default_rng(1), [], postings.Postings()
+    for _ in range(60):
+        for _ in range(draw.choice((1, 1, 9))):
+            rows.append(draw.integers(9, size=draw.choice((0, 1, 3, 5, 70))))
+        flat = np.array(list(itertools.chain(*rows)), dtype=np.uint32)
+        index.update(flat, np.cumsum(list(map(len, rows))))
+        found = Counter()
+        for term, slots, counts in index.lookup(np.arange(10, dtype=np.uint32)):
+            found.update({(term, s): int(c) for s, c in zip(slots, counts, strict=True)})
+        assert found == Counter((term, slot) for slot, row in enumerate(rows) for term in row)
+
+
+@pytest.mark.parametrize(
+    ("filter", "wanted", "others"),
+    [
+        ({"orgs": (b"bell", b"x")}, {"org": b"bell"}, {}),
+        ({"authors": (b"ann",)}, {"author": b"ann"}, {}),
+        ({"tags": ("a", "b")}, {"tags": ("b", "a")}, {"tags": ("a",)}),
+        ({"kinds": ("fact", "x")}, {"kind": "fact"}, {"tags": ("fact",)}),
+        ({"source": "a.md"}, {"source": "a.md:4"}, {"source": "aa.md:4"}),
+        ({"since_ms": 5}, {"at": 5}, {"at": 9, "created_at_ms": 4}),
+        ({"until_ms": 5}, {"at": 9, "created_at_ms": 5}, {"at": 6}),
+        ({"as_of_ms": 5}, {"at": 5}, {"at": 6, "created_at_ms": 1}),
+        ({"valid_at_ms": 5}, {"valid_from_ms": 5}, {"valid_until_ms": 5}),
+        ({"valid_at_ms": 5}, {"valid_until_ms": 2**64 - 1}, {"valid_from_ms": 2**64 - 1}),
+    ],
+)
+def test_filtered_out_memories_have_no_influence(filter, wanted, others):
+    one = memory("We replaced the pump" + LONG, **wanted)
+    memories = Memories([one, *(memory(f"pump {n}", **others) for n in range(30))])
+    assert memories.scored("pump", **filter) == Memories([one]).scored("pump") != []
+    assert memories.index.counts(["n", "x"], RecallFilter(**filter)) == {"n": 1, "x": 0}
+
+
+VERSIONS = [memory("bus 1", 10), update("bus 2", "bus 1", 20), update("bus 3", "bus 2", 30)]
+
+
+@pytest.mark.parametrize("items", list(itertools.permutations(VERSIONS)))
+def test_updates_hide_old_versions_in_any_order_across_compaction(items, tmp_path, monkeypatch):
+    monkeypatch.setattr(vectors, "FORGOTTEN_MIN", 0)
+    memories = Memories([*FILLER[:5], *items[:2]], tmp_path)
+    memories.index.forget(range(1, 6))
+    memories.index.close()
+    memories.index = SearchIndex(tmp_path, EMBEDDER)
+    memories.add(items[2])
+    assert memories.find("bus") == ["bus 3"]
+    assert [memories.find("bus", as_of_ms=at) for at in (9, 19, 20)] == [[], ["bus 1"], ["bus 2"]]
+    assert memories.find("bus", hidden=frozenset([id_of("bus 3")])) == ["bus 2"]
+    everything = sorted(memories.find("bus", include_superseded=True))
+    assert memories.versions("bus 2") == everything == ["bus 1", "bus 2", "bus 3"]
+    memories.index.forget([memories.rows["bus 1"]])
+    assert memories.find("bus", as_of_ms=19) == []
+
+
+@pytest.mark.parametrize("step", [1, -1])
+@pytest.mark.parametrize("role", [Role.SUPERSEDE, Role.INVALIDATE])
+@pytest.mark.parametrize("where", [{}, {"org": b"bell"}, {"namespace": "other"}])
+def test_only_the_same_organisation_and_namespace_may_amend(step, role, where):
+    change = memory("", 20, role=role, target=id_of("bus"), valid_until_ms=15, **where)
+    memories = Memories([memory("bus", 10, author=b"colleague"), change][::step])
+    assert memories.find("bus", valid_at_ms=15) == (["bus"] if where else [])
+    assert memories.find("bus", valid_at_ms=15, as_of_ms=19) == ["bus"]
+
+
+def test_select_pages_through_equal_timestamps():
+    stamps = {id_of(text): n // 9 << 16 for n, text in enumerate(FILLER)}
+    index = Memories(memory(t, n // 9, namespace="ab"[n % 2]) for n, t in enumerate(FILLER)).index
+    seen = []
+    while page := index.select(["a", "b"], NO_FILTER, 4, seen[-1] if seen else None):
+        seen += [(stamps[id], id) for id in page]
+    assert seen == sorted(((at, id) for id, at in stamps.items()), reverse=True)
+
+
+QUESTION, ANSWER = "Which vendor handles the quarterly audit?", "Norvik, since spring."
+
+
+@pytest.mark.parametrize(
+    ("question", "answer", "helps"),
+    [
+        ({"source": "chat#1"}, {"source": "chat#2", "at": 10**9}, True),
+        ({"source": "chat"}, {"source": "chat", "at": 2}, True),
+        ({"source": "chat"}, {"source": "chat", "at": 10**9}, False),
+        ({"source": "chat#1"}, {"source": "mail#2"}, False),
+        ({"source": "chat#1"}, {"source": "chat#2", "author": b"other"}, False),
+        ({"source": "chat#1", "namespace": "private"}, {"source": "chat#2"}, False),
+        ({"source": "user"}, {"source": "user"}, False),
+        ({}, {}, False),
+    ],
+)
+def test_only_neighbours_of_one_source_help(question, answer, helps):
+    memories = Memories([memory(QUESTION, **question), *FILLER, memory(ANSWER, **answer)])
+    found = memories.find("audit vendor")
+    assert found[:2] == [QUESTION, ANSWER] if helps else ANSWER not in found
+
+
+def test_a_forgotten_neighbour_is_as_if_never_written_in_any_order():
+    texts = [*FILLER, QUESTION, ANSWER, *HASHES]
+    items = [memory(text, source=f"chat:{n}") for n, text in enumerate(texts)]
+    query, memories = "audit vendor of the old stove", Memories([])
+    for item in sorted(items, key=lambda item: id_of(item[1])):
+        memories.add(item)
+        memories.find(query)
+    assert memories.scored(query) == Memories(items).scored(query)
+    memories.index.forget([memories.rows[QUESTION]])
+    assert memories.scored(query) == Memories(i for i in items if i[1] != QUESTION).scored(query)
+
+
+@pytest.mark.parametrize("config", [None, GRAPHED])
+@pytest.mark.parametrize(
+    ("answer", "rank"), [("The audit vendor is Norvik", 2), ("Norvik sent an audit" + LONG, 10)]
+)
+def test_a_flood_does_not_bury_another_organisation(config, answer, rank):
+    flood = [memory(f"{QUESTION} {n}", org=b"bell") for n in range(300)]
+    memories = Memories([answer, *FILLER, *flood], config=config)
+    memories.index.grow_graphs(1_000)
+    assert memories.find(QUESTION).index(answer) + 1 == rank
+
+
+def test_two_floods_leave_room_for_a_third_organisation():
+    orgs = [b"a"] * 20 + [b"b"] * 20 + [b"c"]
+    page = fair_page([Candidate(bytes([n]), 99 - n, org, True) for n, org in enumerate(orgs)], 5)
+    assert b"".join(hit.org for hit in page) == b"abcab"
+    assert all(a.score >= b.score for a, b in itertools.pairwise(page))
+
+
+def test_purged_files_do_not_depend_on_what_was_forgotten(tmp_path):
+    def files(word, at):
+        secret = update(word, word * 2, 1, tags=(word,), kind=word, source=word, created_at_ms=at)
+        index = Memories(FILLER, tmp_path / word).index
+        index.feed([Entry(99, bytes(32), *secret)])
+        index.snapshot()
+        index.forget([99])
+        index.purge()
+        return sorted(path.read_bytes() for path in (tmp_path / word).rglob("*") if path.is_file())
+
+    assert files("walrus", 5) == files("quartz", 6)
