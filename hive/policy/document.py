@@ -135,7 +135,7 @@ def _key_hint(key: str, known: Mapping[str, Reader]) -> str:
 def _namespace(value: Value) -> str:
     name = value.text().removesuffix("/*").removesuffix("/")
     if not is_namespace(name):
-        raise PolicyError(f"{name[:64]!r} is not a namespace", value.line, hint=GRAMMAR_HINT)
+        raise PolicyError(f"{name[:64]!r} is not a valid namespace", value.line, hint=GRAMMAR_HINT)
     return name
 
 
