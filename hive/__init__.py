@@ -30,10 +30,12 @@ from hive.errors import (
 )
 
 if TYPE_CHECKING:
+    from hive.client.async_client import AsyncClient
     from hive.client.client import Client, connect
     from hive.node.home import initialise
 
 __all__ = [
+    "AsyncClient",
     "Client",
     "ConfigError",
     "DeltaTooLarge",
@@ -57,6 +59,7 @@ __all__ = [
 ]
 
 _LAZY: Final = {
+    "AsyncClient": "hive.client.async_client",
     "Client": "hive.client.client",
     "connect": "hive.client.client",
     "initialise": "hive.node.home",

@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from hive.client.client import Client, Remote
+from hive.client.client import Client
+from hive.client.remote import Remote
 from hive.errors import HiveError
 from hive.node.home import Home
 

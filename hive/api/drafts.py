@@ -9,6 +9,7 @@ from hive.api.arguments import Item
 from hive.api.results import Written
 from hive.errors import ConfigError, DeltaTooLarge, MalformedFrame, NotPermitted, Refused
 from hive.memory.authoring import Draft
+from hive.memory.authority import has_authority
 from hive.memory.bodies import (
     NAME_TEXT_BYTES_MAX,
     PPM,
@@ -114,6 +115,16 @@ def require_sayable(draft: Draft) -> None:
         ) from None
 
 
+def require_authority(core: Core, leaf: RecordId, held: Held, action: str) -> None:
+    """Raises `NotPermitted` if another organisation wrote the delta, as every peer would rule."""
+    header = held.delta.header
+    if not has_authority(core.trust, leaf, header.namespace, header):
+        raise NotPermitted(
+            f"cannot {action} {held.delta.id.hex()[:12]}: another organisation wrote it",
+            hint="only the organisation that wrote a memory can change or forget it",
+        )
+
+
 def require_forgettable(core: Core, agent: Inception, leaf: RecordId, held: Held) -> None:
     """Raises `NotPermitted` where this agent of this node may not forget a delta."""
     header, chain = held.delta.header, core.trust.chain_of(leaf)
@@ -129,6 +140,7 @@ def require_forgettable(core: Core, agent: Inception, leaf: RecordId, held: Held
         raise NotPermitted(
             "a forget cannot be forgotten", hint="it is kept as proof of the deletion"
         )
+    require_authority(core, leaf, held, "forget")
 
 
 def written(delta: Delta) -> Written:

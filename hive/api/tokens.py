@@ -44,7 +44,7 @@ def new_token() -> str:
 
 def token_hash(token: str) -> str:
     """What is stored in place of a token; its first `ID_DIGITS` are the token's public id."""
-    return hashlib.sha256(token.encode("utf-8", "replace")).hexdigest()
+    return hashlib.sha256(token.strip().encode("utf-8", "replace")).hexdigest()
 
 
 def is_expired(token: StoredToken) -> bool:

@@ -13,6 +13,7 @@ import trio
 
 from hive.api.service import Api
 from hive.client.faults import closed, closed_early
+from hive.client.requests import AS_OPERATOR, Credentials
 from hive.custody.passphrase import Passphrase
 from hive.node.home import Home
 from hive.node.logs import Log
@@ -22,7 +23,12 @@ from hive.node.node import running
 class Embedded:
     """Runs a node in a thread of its own until closed, at the latest when the program ends."""
 
-    def __init__(self, home: Home, passphrase: Passphrase | None) -> None:
+    holds_store = True
+
+    def __init__(
+        self, home: Home, passphrase: Passphrase | None, credentials: Credentials = AS_OPERATOR
+    ) -> None:
+        self._credentials = credentials
         self._home = home
         self._passphrase = passphrase
         self._ready = threading.Event()
@@ -64,14 +70,18 @@ class Embedded:
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs a verb in the node's thread."""
-        assert self._api is not None
         assert self._token is not None
         try:
-            return trio.from_thread.run(self._api.call, verb, arguments, trio_token=self._token)
+            return trio.from_thread.run(self._call, verb, arguments, trio_token=self._token)
         except trio.RunFinishedError:
             raise closed() from self._failure
         except trio.Cancelled:  # of the node's own run, which nobody outside knows
             raise closed_early() from None
+
+    async def _call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        assert self._api is not None
+        caller = self._api.identify(self._credentials.token, self._credentials.agent)
+        return await self._api.call(verb, arguments, caller)
 
     def close(self) -> None:
         """Stops the node and waits until everything is on disk."""

@@ -24,3 +24,19 @@ def forked() -> StateError:
         "this client was connected by another process",
         hint="connect separately in each process, after forking",
     )
+
+
+def silent() -> TransportError:
+    """The node did not respond in time."""
+    return TransportError(
+        "the node is not responding",
+        hint="see node.log; if the node is hung, kill its process (node.pid): acknowledged writes "
+        "are already on disk",
+    )
+
+
+def lost(reason: str) -> TransportError:
+    """The connection broke; a request that was sent may have completed."""
+    return TransportError(
+        f"lost the connection to the node: {reason}", hint="check that the node is running"
+    )

@@ -1,6 +1,7 @@
-"""What the client's verbs take besides their texts and ids, and the answers they give.
+"""The keyword arguments and results of the clients' typed methods.
 
-All are plain dictionaries. Ids are hexadecimal; times are milliseconds since 1970.
+A test compares the options with the operations' declarations, which a client cannot import without
+loading the whole node.
 """
 
 from __future__ import annotations
@@ -8,58 +9,91 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypedDict
 
-from hive.api.results import ChainRecord, Entry, Forgotten, Hit, Recollection, Written
-
-__all__ = [
-    "ChainRecord",
-    "Entry",
-    "ForgetOptions",
-    "Forgotten",
-    "Hit",
-    "MemoryOptions",
-    "Place",
-    "RecallOptions",
-    "Recollection",
-    "Written",
-]
+from hive.api.arguments import Filters, HistoryFilters, MemoryChanges, MemoryFields
+from hive.api.results import ChainRecord as ChainRecord
+from hive.api.results import Entry as Entry
+from hive.api.results import Forgotten as Forgotten
+from hive.api.results import Hit as Hit
+from hive.api.results import Recollection as Recollection
+from hive.api.results import Written as Written
 
 
-class Place(TypedDict, total=False):
-    """Who writes where; without them the home's own agent and namespace."""
+class Acting(TypedDict, total=False):
+    """The agent to act as; by default the caller, or the home's agent."""
 
     agent: str | None
+
+
+class Place(Acting, total=False):
+    """Who writes where."""
+
     namespace: str | None
 
 
-class MemoryOptions(Place, total=False):
-    """What may be said of a memory besides its text."""
+class MemoryOptions(Place, MemoryFields, total=False):
+    """Options of `remember`."""
 
-    source: str
-    tags: Sequence[str]
     parents: Sequence[str]
-    """Ids of memories that this one rests on."""
-    valid_from_ms: int
-    valid_until_ms: int
     once: bool
-    """Whether the same, where this agent wrote it there of late, is given instead of written."""
 
 
-class RecallOptions(TypedDict, total=False):
-    """Who asks, and how much."""
+class UpdateOptions(Acting, MemoryChanges, total=False):
+    """Options of `update`."""
 
-    agent: str | None
+    if_current: bool
+
+
+class SearchOptions(Acting, HistoryFilters, total=False):
+    """Options of `search`."""
+
     prefix: str
-    """Only this namespace and those below it."""
     count: int
-    """At most so many hits: 1 to 1,000, 10 where it is absent."""
+    budget_tokens: int | None
+
+
+class RecallOptions(SearchOptions, total=False):
+    """Options of `recall`."""
+
     exact: bool
-    """Asks for the answer that every node gives which holds the same; takes longer."""
 
 
-class ForgetOptions(TypedDict, total=False):
-    """Who forgets, and why."""
+class PageOptions(Acting, total=False):
+    """Options of `history`."""
 
-    agent: str | None
+    count: int
+    cursor: str
+
+
+class ListOptions(PageOptions, HistoryFilters, total=False):
+    """Options of `list`."""
+
+    prefix: str
+
+
+class ChangesOptions(PageOptions, total=False):
+    """Options of `changes`."""
+
+    prefix: str
+    wait_s: float
+    from_start: bool
+
+
+class TaxonomyOptions(Acting, total=False):
+    """Options of `taxonomy`."""
+
+    prefix: str
+    depth: int
+
+
+class ForgetOptions(Acting, total=False):
+    """Options of `forget`."""
+
     reason: str
     dry_run: bool
-    """Whether the targets are only named."""
+
+
+class ForgetMatchingOptions(ForgetOptions, Filters, total=False):
+    """Options of `forget_matching`."""
+
+    prefix: str
+    contains: str

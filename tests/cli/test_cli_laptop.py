@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hive.client import client
+from hive.client import remote
 from tests.cli.shell import Laptop
 
 
@@ -452,7 +452,7 @@ def test_a_node_that_hangs_does_not_hang_who_stops_it(laptop: Laptop) -> None:
 def test_who_asks_a_node_that_hangs_is_told_so(
     laptop: Laptop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(client, "SILENCE_S", 0.2)
+    monkeypatch.setattr(remote, "SILENCE_S", 0.2)
     with socket.socket(socket.AF_UNIX) as hung:
         hung.bind(str(laptop.home / "control.sock"))
         hung.listen()
@@ -463,7 +463,7 @@ def test_who_asks_a_node_that_hangs_is_told_so(
 def test_an_answer_is_waited_for_as_long_as_the_node_lives(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(client, "SILENCE_S", 0.2)
+    monkeypatch.setattr(remote, "SILENCE_S", 0.2)
     refusal = {"error": {"type": "ConfigError", "message": "unknown operation", "hint": ""}}
     path = tmp_path / "control.sock"
 
@@ -484,7 +484,7 @@ def test_an_answer_is_waited_for_as_long_as_the_node_lives(
         listening.listen()
         server = threading.Thread(target=serve, args=(listening,))
         server.start()
-        with closing(client.Remote(path)) as link:
+        with closing(remote.Remote(path)) as link:
             assert link.call("compact", {}) == {"is": "done"}
         server.join()
 

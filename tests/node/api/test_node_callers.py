@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from node_processes import Process
 
-from hive.client.client import SILENCE_S, Remote
+from hive.client.remote import SILENCE_S, Remote
 from hive.errors import ConfigError, StateError, TransportError
 from hive.node import clocks
 from hive.node.home import Home, initialise

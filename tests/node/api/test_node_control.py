@@ -17,7 +17,7 @@ import trio.testing
 from hive.api.errors import from_plain, to_plain
 from hive.api.operation import DECLARED, Operation
 from hive.api.service import Api
-from hive.client.client import Remote
+from hive.client.remote import Remote
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, NotPermitted, Refused, ResourceError, StoreError
 from hive.node.home import Home, initialise

@@ -1,0 +1,202 @@
+"""The asynchronous client, for asyncio and trio."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol, Self, Unpack, cast
+
+import anyio
+
+from hive.api import results
+from hive.client import shapes
+from hive.client.client import PAGE_COUNT, Client, connect
+from hive.client.faults import closed, forked, silent
+from hive.client.pool import SocketPool
+from hive.client.requests import Credentials, is_url
+from hive.node.home import Home
+
+if TYPE_CHECKING:
+    from hive.custody.passphrase import Passphrase
+
+
+class _AsyncLink(Protocol):
+    async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]: ...
+
+    async def aclose(self) -> None: ...
+
+
+class _ThreadLink:
+    """Reaches an embedded node, which has its own event loop, through worker threads."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+
+    async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        run = partial(self._client.call, verb, **arguments)
+        return await anyio.to_thread.run_sync(run, abandon_on_cancel=True)
+
+    async def aclose(self) -> None:
+        await anyio.to_thread.run_sync(self._client.close)
+
+
+class AsyncClient:
+    """Takes the arguments of `connect`; use it in an `async with` block. Tasks may share it.
+
+    Cancelling a call leaves the client usable, but a cancelled write may still complete.
+    """
+
+    def __init__(
+        self,
+        home: Path | str,
+        passphrase: Passphrase | None = None,
+        patience_s: float | None = None,
+        *,
+        opens_store: bool = True,
+        token: str | None = None,
+        agent: str | None = None,
+        ca_file: Path | str | None = None,
+    ) -> None:
+        self._home, self._patience_s, self._ca_file = home, patience_s, ca_file
+        self._credentials = Credentials(token, agent)
+        self._connect = partial(
+            connect, home, passphrase, opens_store=opens_store, token=token, agent=agent
+        )
+        self._link: _AsyncLink | None = None
+        self._opening = anyio.Lock()
+        self._is_closed = False
+        self._process = os.getpid()
+
+    async def __aenter__(self) -> Self:
+        await self._opened()
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.aclose()
+
+    async def _opened(self) -> _AsyncLink:
+        async with self._opening:
+            if self._is_closed:
+                raise closed()
+            self._link = self._link or await self._open()
+            return self._link
+
+    async def _open(self) -> _AsyncLink:
+        if is_url(self._home):
+            from hive.client.http import AsyncHttpLink, http_options
+
+            url, token = str(self._home), self._credentials.token
+            return AsyncHttpLink(http_options(url, token, self._patience_s, self._ca_file))
+        client = await anyio.to_thread.run_sync(self._connect)
+        if client.is_embedded:
+            return _ThreadLink(client)
+        client.close()
+        return SocketPool(Home(Path(self._home)).socket, self._credentials)
+
+    async def aclose(self) -> None:
+        """Closes the connections; an embedded node first saves its state."""
+        self._is_closed = True
+        with anyio.CancelScope(shield=True):
+            async with self._opening:
+                if self._link is not None and os.getpid() == self._process:
+                    await self._link.aclose()
+
+    @property
+    def is_embedded(self) -> bool:
+        """Whether this process holds the store itself."""
+        return isinstance(self._link, _ThreadLink)
+
+    async def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
+        """Runs any operation by name, connecting first if needed; raises a `HiveError`."""
+        if os.getpid() != self._process:
+            raise forked()
+        link = self._link or await self._opened()
+        with anyio.move_on_after(self._patience_s):
+            return await link.call(verb, arguments)
+        raise silent()
+
+    async def remember(self, text: str, **more: Unpack[shapes.MemoryOptions]) -> results.Written:
+        """Stores a memory; it is durable on return."""
+        return cast("results.Written", await self.call("remember", text=text, **more))
+
+    async def remember_many(
+        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.Place]
+    ) -> list[str]:
+        """Stores up to 4,096 memories and returns their ids in order.
+
+        After a `TransportError` some may be stored; the `remembered` operation tells which.
+        """
+        done = await self.call("remember_many", items=list(items), **more)
+        return list(done["ids"])
+
+    async def recall(self, text: str, **more: Unpack[shapes.RecallOptions]) -> results.Recollection:
+        """Finds memories by meaning and by words, best first."""
+        return cast("results.Recollection", await self.call("recall", text=text, **more))
+
+    async def search(self, text: str, **more: Unpack[shapes.SearchOptions]) -> results.Recollection:
+        """Finds memories that contain every word of the query."""
+        return cast("results.Recollection", await self.call("search", text=text, **more))
+
+    async def get(self, id: str, **more: Unpack[shapes.Acting]) -> results.Memory:
+        """The current version of a memory."""
+        return cast("results.Memory", await self.call("get", id=id, **more))
+
+    async def update(self, id: str, **more: Unpack[shapes.UpdateOptions]) -> results.Updated:
+        """Writes a new version with the given fields replaced."""
+        return cast("results.Updated", await self.call("update", id=id, **more))
+
+    async def history(self, id: str, **more: Unpack[shapes.PageOptions]) -> results.Page:
+        """One page of a memory's versions, the current one first."""
+        return cast("results.Page", await self.call("history", id=id, **more))
+
+    async def forget(
+        self, ids: Sequence[str], **more: Unpack[shapes.ForgetOptions]
+    ) -> results.Forgotten:
+        """Erases memories, with all their versions, on every node."""
+        wanted = ids if isinstance(ids, str) else list(ids)  # the node rejects a bare string
+        return cast("results.Forgotten", await self.call("forget", ids=wanted, **more))
+
+    async def forget_matching(
+        self, **more: Unpack[shapes.ForgetMatchingOptions]
+    ) -> results.ForgottenMatches:
+        """Erases the memories that match a filter; try `dry_run=True` first."""
+        return cast("results.ForgottenMatches", await self.call("forget_matching", **more))
+
+    async def taxonomy(self, **more: Unpack[shapes.TaxonomyOptions]) -> results.Taxonomy:
+        """The readable namespaces with their counts."""
+        return cast("results.Taxonomy", await self.call("taxonomy", **more))
+
+    async def capabilities(self, **more: Unpack[shapes.Acting]) -> results.Capabilities:
+        """What this node and caller can do now."""
+        return cast("results.Capabilities", await self.call("capabilities", **more))
+
+    async def changes(self, **more: Unpack[shapes.ChangesOptions]) -> results.Changes:
+        """Deltas that arrived after a cursor; waits up to `wait_s` for the first."""
+        return cast("results.Changes", await self.call("changes", **more))
+
+    async def list(self, **more: Unpack[shapes.ListOptions]) -> results.Page:
+        """One page of memories, newest first."""
+        return cast("results.Page", await self.call("list", **more))
+
+    async def memories(self, **more: Unpack[shapes.ListOptions]) -> AsyncIterator[results.Memory]:
+        """Iterates over every page of `list`; `count` is the page size."""
+        more.setdefault("count", PAGE_COUNT)
+        while True:
+            page = await self.list(**more)
+            for memory in page["memories"]:
+                yield memory
+            if not page["cursor"]:
+                return
+            more["cursor"] = page["cursor"]
+
+    async def status(self) -> dict[str, Any]:
+        """The node's status; for the operator only."""
+        return await self.call("status")
+
+    def __getattr__(self, verb: str) -> Callable[..., Awaitable[dict[str, Any]]]:
+        """Any other operation, as a method that takes keyword arguments."""
+        if verb.startswith("_"):
+            raise AttributeError(verb)
+        return partial(self.call, verb)

@@ -1,0 +1,122 @@
+"""Calls a node's HTTP API: `POST /v1/OPERATION` with a bearer token."""
+
+from __future__ import annotations
+
+import re
+import ssl
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final
+
+import httpx2
+
+from hive.api.errors import from_plain
+from hive.client.faults import closed
+from hive.client.remote import CONNECT_S, PATIENCE_S_MAX
+from hive.client.requests import to_json
+from hive.errors import ConfigError, TransportError, Unauthenticated
+
+READ_S: Final = 300
+KEEP_ALIVE_S: Final = 2
+"""Shorter than the server's idle timeout, so that no request races a closing connection."""
+_WORD: Final = re.compile(r"\w+", re.ASCII)
+
+
+class HttpLink:
+    """The synchronous connection pool; threads may share it."""
+
+    def __init__(self, options: Mapping[str, Any]) -> None:
+        self._http = httpx2.Client(**options)
+
+    def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Runs one operation."""
+        with _transport_errors(self._http):
+            return _result(self._http.post(_path(verb), content=to_json(verb, arguments)))
+
+    def close(self) -> None:
+        """Closes the connections."""
+        self._http.close()
+
+
+class AsyncHttpLink:
+    """The connection pool for asyncio and trio."""
+
+    def __init__(self, options: Mapping[str, Any]) -> None:
+        self._http = httpx2.AsyncClient(**options)
+
+    async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Runs one operation."""
+        with _transport_errors(self._http):
+            return _result(await self._http.post(_path(verb), content=to_json(verb, arguments)))
+
+    async def aclose(self) -> None:
+        """Closes the connections."""
+        await self._http.aclose()
+
+
+def http_options(
+    url: str, token: str | None, patience_s: float | None, ca_file: Path | str | None
+) -> dict[str, Any]:
+    """The validated settings of either link. Redirects are never followed."""
+    hint = "write it like http://127.0.0.1:7480"
+    try:
+        parsed = httpx2.URL(url.rstrip("/").removesuffix("/v1"))
+    except httpx2.InvalidURL as error:
+        raise ConfigError(f"invalid URL: {error}", hint=hint) from None
+    if parsed.scheme not in ("http", "https") or not parsed.host or parsed.userinfo or parsed.query:
+        raise ConfigError("the URL must be http or https, without user or query", hint=hint)
+    if not token or not _WORD.fullmatch(token.strip()):
+        raise Unauthenticated(
+            "a URL needs a valid token", hint="pass token=, from `hive token create --agent NAME`"
+        )
+    try:
+        verify = ssl.create_default_context(cafile=ca_file) if ca_file else True
+    except OSError as error:
+        raise ConfigError(f"{ca_file} cannot be loaded: {error}", hint="give a PEM file") from None
+    wait_s = READ_S if patience_s is None else min(patience_s, PATIENCE_S_MAX)
+    is_local = parsed.host in ("localhost", "::1") or parsed.host.startswith("127.")
+    return {
+        "base_url": parsed,
+        "headers": {"Authorization": f"Bearer {token.strip()}", "Content-Type": "application/json"},
+        "timeout": httpx2.Timeout(wait_s, connect=min(wait_s, CONNECT_S)),
+        "limits": httpx2.Limits(max_connections=32, keepalive_expiry=KEEP_ALIVE_S),
+        "verify": verify,
+        # A proxy from the environment would see the token of a plain HTTP request.
+        "trust_env": parsed.scheme == "https" and not is_local,
+    }
+
+
+def _path(verb: str) -> str:
+    if not _WORD.fullmatch(verb):
+        raise ConfigError(f"unknown operation {verb!r}", hint="see `capabilities`")
+    return f"/v1/{verb}"
+
+
+@contextmanager
+def _transport_errors(http: httpx2.Client | httpx2.AsyncClient) -> Iterator[None]:
+    if http.is_closed:
+        raise closed()
+    try:
+        yield
+    except httpx2.HTTPError as error:
+        raise TransportError(
+            f"the request to {http.base_url} failed: {str(error) or type(error).__name__}",
+            hint="check that the node is running with `hive up --http`",
+        ) from None
+
+
+def _result(response: httpx2.Response) -> dict[str, Any]:
+    try:
+        body = response.json()
+    except ValueError:
+        body = None
+    if isinstance(body, dict):
+        if response.is_success:
+            return body
+        if isinstance(body.get("code"), str) and "detail" in body:
+            raise from_plain(body)
+    raise TransportError(
+        f"{response.url} returned HTTP {response.status_code} and no hive response",
+        hint="check the URL and any proxy in front of the node",
+    )

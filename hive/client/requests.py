@@ -1,0 +1,57 @@
+"""Encodes requests and decodes responses, for the sync and async clients alike."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+from hive.api.errors import from_plain
+from hive.errors import ConfigError
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """A bearer token, or the agent to which an operator restricts itself, or neither."""
+
+    token: str | None = field(default=None, repr=False)
+    agent: str | None = None
+
+    def __post_init__(self) -> None:
+        if self.token is not None and self.agent is not None:
+            raise ConfigError("a token already names its agent", hint="pass `token` or `agent`")
+
+
+AS_OPERATOR: Final = Credentials()
+
+
+def is_url(target: Path | str) -> bool:
+    """Whether a client's target is a URL rather than a home."""
+    return isinstance(target, str) and "://" in target
+
+
+def to_json(verb: str, value: Mapping[str, Any]) -> bytes:
+    """Raises `ConfigError` for a value that JSON cannot carry."""
+    try:
+        return json.dumps(value, allow_nan=False).encode()
+    except (TypeError, ValueError, RecursionError) as error:
+        hint = "pass only strings, numbers, lists and dictionaries"
+        raise ConfigError(f"{verb}: {error}", hint=hint) from None
+
+
+def request_line(verb: str, arguments: Mapping[str, Any], credentials: Credentials) -> bytes:
+    """A request of the control socket, as `hive.server.control` describes it."""
+    restricted = {"operation": verb, "token": credentials.token, "as_agent": credentials.agent}
+    head = {"verb": verb} if credentials == AS_OPERATOR else restricted
+    return to_json(verb, {**head, "arguments": dict(arguments)}) + b"\n"
+
+
+def parse_response(line: bytes) -> dict[str, Any]:
+    """The result in a response of the control socket; raises the node's error."""
+    response = json.loads(line)
+    if "error" in response:
+        raise from_plain(response["error"])
+    result: dict[str, Any] = response["ok"]
+    return result
