@@ -12,14 +12,23 @@ from .output import open_streams
 
 SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Start": ("demo", "init", "invite", "join", "up", "down"),
-    "Memory": ("remember", "import", "recall", "show", "log", "forget", "export", "verify"),
+    "Memory": ("remember", "update", "import", "recall", "search", "forget", "export", "verify"),
+    "Browse": ("list", "get", "history", "namespaces", "show", "log", "changes"),
     "Operate": ("status", "peers", "doctor", "metrics", "backup", "restore", "compact", "bench"),
     "Simulate": ("simulate",),
-    "Permissions and keys": ("agent", "keys", "revoke"),
+    "Permissions and keys": ("agent", "token", "capabilities", "keys", "revoke"),
     "Federation": ("found", "org"),
     "Shell": ("completion",),
 }
-"""Every command is `commands/<name>.py` and the click command in it bears the same name."""
+_LOCATIONS: Final = {
+    "import": "import_:import_",
+    "update": "remember:update",
+    "search": "recall:search",
+    "list": "browse:list_",
+    **{name: f"browse:{name}" for name in ("get", "history", "namespaces", "changes")},
+    "capabilities": "token:capabilities",
+}
+"""`module:attribute` in `commands/`, for each command that is not at `NAME:NAME`."""
 
 
 class LazyGroup(click.Group):
@@ -33,9 +42,8 @@ class LazyGroup(click.Group):
         """The command, from its own module."""
         if cmd_name not in self.list_commands(ctx):
             return None
-        stem = f"{cmd_name}_" if cmd_name == "import" else cmd_name
-        module = import_module(f".commands.{stem}", __package__)
-        found = getattr(module, stem)
+        module, attribute = _LOCATIONS.get(cmd_name, f"{cmd_name}:{cmd_name}").split(":")
+        found = getattr(import_module(f".commands.{module}", __package__), attribute)
         assert isinstance(found, click.Command)
         return found
 

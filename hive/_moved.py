@@ -52,6 +52,15 @@ MOVED: Final[dict[str, tuple[str, dict[str, str]]]] = {
         "hive.node.issuer.rate_limit",
         {"Allowance": "IssuanceLimit", "AllowanceConfig": "IssuanceLimitConfig"},
     ),
+    "hive.client.client": (
+        "hive.client.client",
+        {
+            "CHUNK_BYTES": "hive.client.remote:CHUNK_BYTES",
+            "CONNECT_S": "hive.client.remote:CONNECT_S",
+            "PATIENCE_S_MAX": "hive.client.remote:PATIENCE_S_MAX",
+            "SILENCE_S": "hive.client.remote:SILENCE_S",
+        },
+    ),
     "hive.node.api": (
         "hive.api.service",
         {

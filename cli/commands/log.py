@@ -9,6 +9,7 @@ import click
 
 from ..command import command
 from ..inputs import NAMESPACE
+from ..memories import given, viewing_agent
 from ..output import line, outline, table, whose
 from ..session import Session
 from ..times import moment
@@ -30,15 +31,14 @@ TEXT_WIDTH = 48
     help="Maximum number of results.",
 )
 @click.option("--before", metavar="ID", default="", help="Show only older entries, for paging.")
-def log(
-    session: Session, namespace: str | None, author: str | None, count: int, before: str
-) -> None:
+@viewing_agent
+def log(session: Session, **options: Any) -> None:
     """List recent entries from all authors' signed logs, and any proven forks.
 
     A fork is two entries signed by one author at the same log position; both are shown. Text is
     truncated to 200 characters; use `hive show` to see all of it.
     """
-    found = session.call("log", namespace=namespace, author=author, count=count, before=before)
+    found = session.call("log", **given(options))
     session.emit(found, shown(found))
 
 

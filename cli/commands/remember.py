@@ -1,20 +1,29 @@
-"""`hive remember`."""
+"""`hive remember` and `hive update`."""
 
 from __future__ import annotations
+
+from typing import Any, Final
 
 import click
 
 from ..command import command
 from ..inputs import (
     DELTA_ID,
-    MOMENT,
     NAMESPACE,
     SOURCE_BYTES_MAX,
     checked_label,
     checked_tags,
     read_text,
 )
+from ..memories import acting_agent, field_options, given
 from ..session import Session
+
+_CLEARED: Final[dict[str, dict[str, Any]]] = {
+    "tags": {"tags": []},
+    "confidence": {"confidence": None},
+    "validity": {"valid_from_ms": 0, "valid_until_ms": 0},
+}
+"""The fields that no option value can empty."""
 
 
 @command("remember", example='hive remember "The pump was replaced in May" --tag maintenance')
@@ -25,9 +34,8 @@ from ..session import Session
     type=NAMESPACE,
     help="The namespace to write to.  [default: the home's namespace]",
 )
-@click.option("-a", "--agent", help="The agent to write as.  [default: the home's agent]")
-@click.option("-s", "--source", default="", help="Where the text comes from.")
-@click.option("-t", "--tag", "tags", multiple=True, help="Add a tag (repeatable).")
+@acting_agent
+@field_options
 @click.option(
     "--parent",
     "parents",
@@ -35,45 +43,50 @@ from ..session import Session
     multiple=True,
     help="The id of a memory that this one is derived from.",
 )
-@click.option("--valid-from", type=MOMENT, default=0, help="When the fact became true.")
-@click.option("--valid-until", type=MOMENT, default=0, help="When the fact stopped being true.")
 @click.option(
     "--once",
     is_flag=True,
     help="Make retries idempotent: return the existing id if this agent recently wrote the same "
     "memory.",
 )
-def remember(
-    session: Session,
-    text: str,
-    namespace: str | None,
-    agent: str | None,
-    source: str,
-    tags: tuple[str, ...],
-    parents: tuple[str, ...],
-    valid_from: int,
-    valid_until: int,
-    once: bool,
-) -> None:
+def remember(session: Session, text: str, **options: Any) -> None:
     """Store a signed memory and print its id.
 
     The memory is durable when the command returns. TEXT is limited to 64 KiB; use `-` to read it
     from stdin.
     """
-    if valid_from and valid_until and valid_until <= valid_from:
-        raise click.BadParameter("it expires before it becomes valid", param_hint="--valid-until")
-    checked = read_text(text)
-    label = checked_label(source, "the source", SOURCE_BYTES_MAX)
-    done = session.call(
-        "remember",
-        agent=agent,
-        namespace=namespace,
-        text=checked,
-        source=label,
-        tags=checked_tags(tags),
-        parents=list(parents),
-        valid_from_ms=valid_from,
-        valid_until_ms=valid_until,
-        once=once,
-    )
+    done = session.call("remember", **_checked(options), text=read_text(text))
     session.emit(done, done["id"])
+
+
+@command("update", example='hive update 3f9a1c77 "The pump was replaced in June" --priority 8')
+@click.argument("id", type=DELTA_ID)
+@click.argument("text", required=False)
+@acting_agent
+@field_options
+@click.option(
+    "--clear", "cleared", type=click.Choice(list(_CLEARED)), multiple=True, help="Remove a field."
+)
+@click.option("--if-current", is_flag=True, help="Fail if ID is no longer the current version.")
+def update(session: Session, text: str | None, cleared: tuple[str, ...], **options: Any) -> None:
+    """Write a new version of a memory and print its id.
+
+    Fields that you leave out keep their values; `--tag` replaces all tags. TEXT `-` reads stdin.
+    Earlier versions remain visible in `hive history`.
+    """
+    changes = {name: value for each in cleared for name, value in _CLEARED[each].items()}
+    changes |= _checked(options) | ({} if text is None else {"text": read_text(text)})
+    done = session.call("update", **changes)
+    session.emit(done, done["id"])
+    if done["supersedes"] is None and not session.is_json:
+        session.say("Nothing was changed: the memory already has these values.")
+
+
+def _checked(options: dict[str, Any]) -> dict[str, Any]:
+    """The typed options; common mistakes are reported before the store is opened."""
+    start, end = options["valid_from_ms"], options["valid_until_ms"]
+    if start and end and end <= start:
+        raise click.BadParameter("it expires before it becomes valid", param_hint="--valid-until")
+    checked_label(options["source"] or "", "the source", SOURCE_BYTES_MAX)
+    checked_tags(options["tags"])
+    return given(options)

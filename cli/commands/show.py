@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import click
 
 from ..command import command
 from ..inputs import DELTA_ID
+from ..memories import given, viewing_agent
 from ..output import outline
 from ..session import Session
 
 
 @command("show", example="hive show 3f9a1c77")
 @click.argument("id", type=DELTA_ID)
-def show(session: Session, id: str) -> None:
+@viewing_agent
+def show(session: Session, **options: Any) -> None:
     """Show a memory with its log position, receipt and trust chain.
 
     ID is the full id or a unique prefix of at least six digits.
     """
-    found = session.call("show", id=id)
+    found = session.call("show", **given(options))
     session.emit(found, outline(found))

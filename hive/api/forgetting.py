@@ -2,17 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Annotated, Final
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from contextlib import aclosing
+from functools import partial
+from itertools import compress
+from typing import Annotated, Final, Unpack
 
-from hive.api.arguments import DryRun, Id
+from hive.api.arguments import ITEM_COUNT_MAX, DryRun, Filters, Id, Prefix
 from hive.api.call import Call
-from hive.api.drafts import forgetting, require_forgettable
+from hive.api.drafts import forgetting, normalised, require_forgettable
+from hive.api.filters import parse_filter
 from hive.api.log import entry
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
-from hive.api.results import Forgotten, Written
+from hive.api.results import Forgotten, ForgottenMatches, Written
+from hive.api.schema import Range
+from hive.api.versions import version_ids
+from hive.errors import ConfigError, NotPermitted
+from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
+from hive.node import views
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
 
 SCAN_COUNT: Final = 512
@@ -31,9 +40,55 @@ async def forget(
         return await _erase(call, targets, reason, dry_run)
 
 
+@operation(agents=True, destructive=True, tool="memory_forget", needs=FORGET_OWN | FORGET_ANY)
+async def forget_matching(
+    call: Call,
+    prefix: Prefix = "",
+    contains: Annotated[str, Range(0, 1_024), "Only with this in text or title, in any case."] = "",
+    reason: Reason = "",
+    dry_run: DryRun = False,
+    **filters: Unpack[Filters],
+) -> ForgottenMatches:
+    """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
+    wanted = parse_filter(call, {**filters})
+    if not (prefix or contains.strip()) and wanted == RecallFilter():
+        raise ConfigError("no filter was given", hint="give a prefix, a tag or another condition")
+    matches: list[list[Held]] = []
+    skipped, more = 0, False
+    async with call.shared.editing, aclosing(_matching(call, prefix, wanted, contains)) as found:
+        async for held in found:
+            if more := len(matches) == ITEM_COUNT_MAX:
+                break
+            try:
+                matches.append(await _forgettable_versions(call, held))
+            except NotPermitted:
+                skipped += 1
+        done = await _erase(call, (each for some in matches for each in some), reason, dry_run)
+    return {**done, "skipped": skipped, "more": more}
+
+
+async def _matching(
+    call: Call, prefix: str, wanted: RecallFilter, contains: str
+) -> AsyncGenerator[Held, None]:
+    namespaces, needle, before = call.namespaces(prefix), normalised(contains).casefold(), None
+    while True:
+        ids = await call.node.indexer.select(namespaces, wanted, SCAN_COUNT, before)
+        page = list(filter(None, await paced_map(call.get, ids)))
+        if not page:
+            return
+        for held in compress(page, await paced_map(partial(_contains, needle), page)):
+            yield held
+        before = page[-1].delta.header.hlc, page[-1].delta.id
+
+
+def _contains(needle: str, held: Held) -> bool:
+    content = views.content_in(held.delta)
+    return content is not None and needle in f"{content.title}\n{content.text}".casefold()
+
+
 async def _forgettable_versions(call: Call, held: Held) -> list[Held]:
     """Raises `NotPermitted` unless the agent may forget all of them."""
-    versions = [held]
+    versions = list(filter(None, await paced_map(call.get, await version_ids(call, held))))
     for each in versions:
         require_forgettable(call.core, call.agent, call.chain.leaf, each)
     return versions

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
-from typing import Annotated, Final, cast
+from typing import Annotated, Final, Unpack, cast
 
-from hive.api.arguments import Prefix, require_namespace
+from hive.api.arguments import Cursor, HistoryFilters, Prefix, require_namespace
 from hive.api.call import Call
+from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import question, refused
+from hive.api.filters import parse_filter
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
-from hive.api.results import Hit, Recollection
+from hive.api.results import Hit, Page, Recollection, Taxonomy
 from hive.api.schema import Range
+from hive.api.versions import live_memories
+from hive.memory.namespaces import SEGMENT_COUNT_MAX
 from hive.node import views
 from hive.node.monitoring.status import freshness_age_ms
 from hive.protocol.commands import Recall, Recalled
-from hive.trust.capability import RECALL
+from hive.trust.capability import RECALL, covers_namespace
+from hive.wire.ids import DeltaId
 
 RECALL_COUNT_MAX: Final = 1_000
 BYTES_PER_TOKEN: Final = 4
@@ -32,9 +38,26 @@ async def recall(
     count: Count = 10,
     exact: Annotated[bool, "Compare with every memory: slower, the same on every node."] = False,
     budget_tokens: Budget | None = None,
+    **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories by meaning and by words, best first, each with its provenance."""
-    command = Recall(call.agent, question(text), prefix, count, exact)
+    wanted = parse_filter(call, filters)
+    command = Recall(call.agent, question(text), prefix, count, exact, filter=wanted)
+    return await _ranked(call, command, budget_tokens)
+
+
+@operation(agents=True, read_only=True, tool="memory_search", needs=RECALL)
+async def search(
+    call: Call,
+    text: Annotated[str, "The words to look for."],
+    prefix: Prefix = "",
+    count: Count = 10,
+    budget_tokens: Budget | None = None,
+    **filters: Unpack[HistoryFilters],
+) -> Recollection:
+    """Find memories that contain every word of the query, best first."""
+    wanted = parse_filter(call, filters)
+    command = Recall(call.agent, question(text), prefix, count, filter=wanted, is_keyword=True)
     return await _ranked(call, command, budget_tokens)
 
 
@@ -68,3 +91,50 @@ async def within_budget(hits: Sequence[Hit], budget_tokens: int | None) -> tuple
 
 def _tokens(hit: Hit) -> int:
     return -(-len((hit["title"] + hit["text"]).encode()) // BYTES_PER_TOKEN)
+
+
+@operation(name="list", agents=True, read_only=True, tool="memory_list", needs=RECALL)
+async def list_memories(
+    call: Call,
+    prefix: Prefix = "",
+    count: Count = 20,
+    cursor: Cursor = "",
+    **filters: Unpack[HistoryFilters],
+) -> Page:
+    """List memories, most recently written first, a page at a time."""
+    node, namespaces, wanted = call.node, call.namespaces(prefix), parse_filter(call, filters)
+    key = await call.shared.cursors.key(node, "list", call.caller.agent, prefix, wanted)
+    before = None
+    if cursor:
+        position = open_cursor(key, cursor)
+        before = int.from_bytes(position[:8]), DeltaId(position[8:])
+    ids = await node.indexer.select(namespaces, wanted, count + 1, before)
+    last = next(filter(None, map(call.get, reversed(ids[:count]))), None)
+    following = ""
+    if last and len(ids) > count:
+        following = seal_cursor(key, last.delta.header.hlc.to_bytes(8) + last.delta.id)
+    return {"memories": await live_memories(call, ids[:count]), "cursor": following}
+
+
+@operation(agents=True, read_only=True, tool="memory_get_taxonomy", needs=RECALL)
+async def taxonomy(
+    call: Call,
+    prefix: Prefix = "",
+    depth: Annotated[int, Range(1, SEGMENT_COUNT_MAX), "Levels to list."] = SEGMENT_COUNT_MAX,
+) -> Taxonomy:
+    """List the tree of readable namespaces with the number of memories in each."""
+    namespaces = call.namespaces(prefix)
+    counts = Counter(await call.node.indexer.counts(namespaces))
+    subtree: Counter[str] = Counter()
+    for name in namespaces:
+        segments = name.split("/")
+        ancestors = ["/".join(segments[: end + 1]) for end in range(len(segments))]
+        for each in [each for each in ancestors if covers_namespace(prefix, each)][:depth]:
+            subtree[each] += counts[name]
+    return {
+        "namespaces": [
+            {"namespace": name, "count": counts[name], "subtree_count": subtree[name]}
+            for name in sorted(subtree, key=lambda name: name.split("/"))
+        ],
+        "total": counts.total(),
+    }

@@ -11,6 +11,7 @@ from hive.api.operation import DECLARED, Operation
 TOPICS: Final = (
     "writing",
     "reading",
+    "versions",
     "forgetting",
     "log",
     "capabilities",

@@ -1,0 +1,106 @@
+"""`hive list`, `get`, `history`, `namespaces` and `changes`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+import click
+
+from ..command import command
+from ..inputs import DELTA_ID
+from ..memories import (
+    count_option,
+    cursor_option,
+    filter_options,
+    given,
+    history_options,
+    prefix_option,
+    shown,
+    viewing_agent,
+)
+from ..output import line, outline, table, whose
+from ..session import Session
+from ..times import moment
+from .log import shown as log_table
+
+SUMMARY_WIDTH: Final = 60
+
+
+@command("list", example="hive list --tag maintenance --since 2026-05-01")
+@viewing_agent
+@count_option(20)
+@cursor_option
+@filter_options
+@history_options
+def list_(session: Session, **options: Any) -> None:
+    """List memories, most recently written first."""
+    page = session.call("list", **given(options))
+    rows = [
+        (
+            each["id"][:12],
+            each["namespace"],
+            moment(each["created_at_ms"]),
+            whose(each["author_name"], each["org_name"]),
+            line(each["title"] or each["text"], SUMMARY_WIDTH),
+        )
+        for each in page["memories"]
+    ]
+    _emit_page(session, page, table(rows), "No memories found.")
+
+
+@command("get", example="hive get 3f9a1c77")
+@click.argument("id", type=DELTA_ID)
+@viewing_agent
+def get(session: Session, **options: Any) -> None:
+    """Show the current version of a memory, given the id of any version."""
+    memory = session.call("get", **given(options))
+    fields = {name: memory[name] or None for name in ("tags", "kind", "priority", "supersedes")}
+    fields["confidence"] = memory["confidence"]
+    if memory["metadata"]:
+        fields["metadata"] = json.dumps(memory["metadata"], ensure_ascii=False)
+    session.emit(memory, f"{shown(memory)}\n{outline(given(fields))}".rstrip())
+
+
+@command("history", example="hive history 3f9a1c77")
+@click.argument("id", type=DELTA_ID)
+@viewing_agent
+@count_option(100)
+@cursor_option
+def history(session: Session, **options: Any) -> None:
+    """Show the versions of a memory, the current one first."""
+    page = session.call("history", **given(options))
+    _emit_page(session, page, "\n\n".join(map(shown, page["memories"])), "No more versions.")
+
+
+@command("namespaces", example="hive namespaces --depth 2")
+@viewing_agent
+@prefix_option
+@click.option("--depth", type=click.IntRange(1, 8), help="How many levels to list.")
+def namespaces(session: Session, **options: Any) -> None:
+    """List the tree of namespaces with the number of memories in each."""
+    found = session.call("taxonomy", **given(options))
+    rows = [(n["namespace"], n["count"], n["subtree_count"]) for n in found["namespaces"]]
+    session.emit(found, table([("namespace", "memories", "with children"), *rows]))
+
+
+@command("changes", example="hive changes --wait 30")
+@viewing_agent
+@prefix_option
+@count_option(100)
+@cursor_option
+@click.option("--wait", "wait_s", type=click.FloatRange(0, 60), help="Seconds to wait for one.")
+@click.option("--from-start", is_flag=True, help="Start at the oldest change instead of now.")
+def changes(session: Session, **options: Any) -> None:
+    """List what reached this node after a cursor, in order of arrival."""
+    page = session.call("changes", **given(options))
+    _emit_page(session, page, log_table({"entries": page["changes"], "forks": []}), "No changes.")
+
+
+def _emit_page(session: Session, page: Mapping[str, Any], text: str, if_empty: str) -> None:
+    session.emit(page, text)
+    if not session.is_json and not text:
+        session.say(if_empty)
+    if not session.is_json and page["cursor"]:
+        session.say(f"To continue, add: --cursor {page['cursor']}")

@@ -1,0 +1,92 @@
+"""`hive token` and `hive capabilities`."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+import click
+
+from ..command import command, group
+from ..output import outline, table
+from ..session import Session
+from ..times import moment
+
+_UNIT_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 7 * 86_400}
+
+
+def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> int | None:
+    if text is None:
+        return None
+    if not re.fullmatch("[1-9][0-9]{0,9}[smhdw]", text):
+        raise click.BadParameter("write a number and a unit, such as 90s, 15m, 12h, 30d or 4w")
+    return int(text[:-1]) * _UNIT_S[text[-1]]
+
+
+@group("token", example="hive token list")
+def token() -> None:
+    """Create, list and revoke the bearer tokens with which agents call this node."""
+
+
+@command("create", example="hive token create --agent scribe --expires-in 30d")
+@click.option("-a", "--agent", help="The agent that it names.  [default: the home's agent]")
+@click.option(
+    "--expires-in",
+    "expires_in_s",
+    metavar="DURATION",
+    callback=_seconds,
+    help="Its lifetime, such as 12h or 30d.  [default: until revoked]",
+)
+@click.option("--label", default="", help="A note on what the token is for.")
+def create(session: Session, **options: Any) -> None:
+    """Create a token and print it.
+
+    The token grants the capabilities of its agent and no operator operations. The node stores only
+    its hash, so it cannot be shown again.
+    """
+    made = session.call("token_create", **options)
+    session.emit(made, made["token"])
+    if not session.is_json:
+        session.say(f"Created token {made['id']} for {made['agent']}. It will not be shown again.")
+
+
+@command("list", example="hive token list")
+def list_(session: Session) -> None:
+    """List tokens, without their secrets."""
+    found = session.call("token_list")
+    rows = [
+        (
+            each["id"],
+            each["agent"],
+            moment(each["created_at_ms"]),
+            "expired" if each["expired"] else moment(each["expires_at_ms"] or 0),
+            each["label"],
+        )
+        for each in found["tokens"]
+    ]
+    session.emit(found, table([("id", "agent", "created", "expires", "label"), *rows]))
+
+
+@command("revoke", example="hive token revoke 5d41402abc4b")
+@click.argument("id")
+def revoke(session: Session, id: str) -> None:
+    """Revoke a token immediately.
+
+    ID is the id that `hive token list` shows, or the token itself.
+    """
+    done = session.call("token_revoke", id=id)
+    session.emit(done, f"Revoked token {done['id']} of {done['agent']}.")
+
+
+for _subcommand in (create, list_, revoke):
+    token.add_command(_subcommand)
+
+
+@command("capabilities", example="hive capabilities --agent scribe")
+@click.option("-a", "--agent", help="Report for this agent.  [default: the operator]")
+def capabilities(session: Session, agent: str | None) -> None:
+    """Show what a caller can do on this node now: grants, operations and limits."""
+    found = session.call("capabilities", agent=agent)
+    session.emit(
+        found, outline({key: each for key, each in found.items() if each not in (None, "")})
+    )

@@ -1,0 +1,118 @@
+"""Options and output that the memory commands share."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+import click
+
+from .inputs import MOMENT
+from .output import line, plain, quoted, unbroken, whose
+from .times import moment
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+def _combined(*options: Callable[[Any], Any]) -> Callable[[F], F]:
+    def decorate(function: F) -> F:
+        for option in reversed(options):
+            function = option(function)
+        return function
+
+    return decorate
+
+
+def _json_object(ctx: click.Context, param: click.Parameter, text: str | None) -> object:
+    if text is None:
+        return None
+    try:
+        found = json.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise click.BadParameter(f"invalid JSON: {error}") from None
+    if not isinstance(found, dict):
+        raise click.BadParameter('expected a JSON object, such as {"ticket": 17}')
+    return found
+
+
+acting_agent = click.option(
+    "-a", "--agent", help="The agent to act as.  [default: the home's agent]"
+)
+viewing_agent = click.option("-a", "--agent", help="Show only what this agent may read.")
+prefix_option = click.option(
+    "-p", "--prefix", "-n", "--namespace", "prefix", help="Only this namespace and its children."
+)
+cursor_option = click.option("--cursor", help="Continue where an earlier command stopped.")
+filter_options = _combined(
+    prefix_option,
+    click.option("--org", help="Only memories of this organisation."),
+    click.option("--author", help="Only memories of agents with this name or hex inception."),
+    click.option("-t", "--tag", "tags", multiple=True, help="Require this tag (repeatable)."),
+    click.option("--kind", "kinds", multiple=True, help="Only this kind (repeat for any of them)."),
+    click.option("--source", help="Only memories from this source."),
+    click.option("--since", metavar="TIME", help="Created at or after this ISO 8601 time."),
+    click.option("--until", metavar="TIME", help="Created at or before this ISO 8601 time."),
+    click.option("--valid-at", metavar="TIME", help="True at this ISO 8601 time."),
+)
+history_options = _combined(
+    click.option("--as-of", metavar="TIME", help="As hive knew it at this ISO 8601 time."),
+    click.option("--include-superseded", is_flag=True, help="Include replaced versions."),
+)
+field_options = _combined(
+    click.option("-s", "--source", help="Where the text comes from."),
+    click.option("-t", "--tag", "tags", multiple=True, help="A tag (repeatable)."),
+    click.option("--title", help="A short title."),
+    click.option("--kind", help="A category of your choice, such as fact or decision."),
+    click.option("--priority", type=click.IntRange(0, 10), help="1 (lowest) to 10; 0 for none."),
+    click.option("--confidence", type=click.FloatRange(0, 1), help="How sure the author is."),
+    click.option("--metadata", metavar="JSON", callback=_json_object, help="Any JSON object."),
+    click.option("--valid-from", "valid_from_ms", type=MOMENT, help="When the fact became true."),
+    click.option(
+        "--valid-until", "valid_until_ms", type=MOMENT, help="When it stopped being true."
+    ),
+    click.option("--created-at", "created_at_ms", type=MOMENT, help="Its original date."),
+)
+
+
+def count_option(default: int) -> Callable[[F], F]:
+    """`--count`, the size of one page."""
+    return click.option(
+        "-c",
+        "--count",
+        type=click.IntRange(1, 1_000),
+        default=default,
+        show_default=True,
+        help="Maximum number of results.",
+    )
+
+
+def given(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Only the options that were typed, so that a node of an earlier version accepts the call."""
+    return {
+        name: value
+        for name, value in options.items()
+        if value is not None and value is not False and value != ()
+    }
+
+
+def shown(hit: Mapping[str, Any]) -> str:
+    """A line of provenance, then the indented memory. Older nodes omit some keys."""
+    who = whose(hit["author_name"] or hit["author"][:12], hit["org_name"])
+    writer_org = hit.get("writer_org_name", hit["org_name"])
+    is_foreign = writer_org != hit["org_name"]
+    writer = whose(hit["writer_name"], writer_org) if is_foreign else quoted(hit["writer_name"])
+    where = f"through {writer}, {hit['region']}"
+    head = (
+        f"{hit['id'][:12]}  {hit['namespace']}  {moment(hit['hlc_ms'])}  {who}, {where}{_span(hit)}"
+    )
+    source = f"\n    from {line(hit['source'], 100)}" if hit.get("source") else ""
+    title = f"\n    # {line(hit['title'], 100)}" if hit.get("title") else ""
+    body = "\n".join(f"    {each}" for each in plain(hit["text"]).splitlines())
+    return f"{unbroken(head)}{source}{title}\n{body}"
+
+
+def _span(hit: Mapping[str, Any]) -> str:
+    ends = {"from": hit.get("valid_from_ms"), "until": hit.get("valid_until_ms")}
+    told = "".join(f" {word} {moment(at_ms)}" for word, at_ms in ends.items() if at_ms)
+    return told and f"; true{told}"

@@ -1,0 +1,47 @@
+"""The filter arguments that recall, list and forget-by-filter share."""
+
+from __future__ import annotations
+
+from hive.api.arguments import HistoryFilters, time_ms
+from hive.api.call import Call
+from hive.api.drafts import normalised
+from hive.api.schema import ECHO_MAX
+from hive.errors import ConfigError, NotFound
+from hive.memory.filters import RecallFilter
+from hive.node import views
+from hive.trust.records import OrgRecord
+from hive.wire.ids import Inception
+
+
+def parse_filter(call: Call, given: HistoryFilters) -> RecallFilter:
+    """Resolves names and parses times. A name that nobody has is an error, not an empty result."""
+    since_ms, until_ms = time_ms(given.get("since")), time_ms(given.get("until"))
+    if since_ms is not None and until_ms is not None and until_ms < since_ms:
+        raise ConfigError("`until` is before `since`", hint="swap them")
+    org, author = given.get("org"), given.get("author")
+    return RecallFilter(
+        orgs=_orgs(call, org) if org else (),
+        authors=tuple(sorted(views.authors(call.core.trust, author))) if author else (),
+        tags=tuple(map(normalised, given.get("tags", ()))),
+        kinds=tuple(map(normalised, given.get("kinds", ()))),
+        source=normalised(given.get("source", "")) or None,
+        since_ms=since_ms,
+        until_ms=until_ms,
+        as_of_ms=time_ms(given.get("as_of")),
+        valid_at_ms=time_ms(given.get("valid_at")),
+        include_superseded=given.get("include_superseded", False),
+    )
+
+
+def _orgs(call: Call, name: str) -> tuple[Inception, ...]:
+    records = (signed.record for signed in call.core.trust.records_of(OrgRecord))
+    known = {
+        Inception(each.inception): each.name for each in records if isinstance(each, OrgRecord)
+    }
+    found = tuple(sorted(org for org in known if name in (known[org], org.hex())))
+    if not found:
+        raise NotFound(
+            f"no organisation {name[:ECHO_MAX]!r} is known here",
+            hint=f"known: {', '.join(sorted(known.values()))}",
+        )
+    return found

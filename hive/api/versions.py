@@ -1,0 +1,109 @@
+"""Operations on one memory and its versions.
+
+An update appends a supersede delta that holds the whole new version. The id of any version stands
+for the memory, so a client may keep the id that it got first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Annotated, Unpack, cast
+
+from hive.api.arguments import Cursor, Id, Item, MemoryChanges
+from hive.api.call import Call
+from hive.api.cursors import open_cursor, seal_cursor
+from hive.api.drafts import checked_content, memory_draft, require_authority, written
+from hive.api.operation import operation
+from hive.api.pacing import paced_map
+from hive.api.results import Memory, Page, Updated
+from hive.api.schema import Range
+from hive.errors import ConfigError, NotFound, StateError
+from hive.memory.log import Held, State
+from hive.node import views
+from hive.trust.capability import RECALL, SUPERSEDE
+from hive.wire.ids import DeltaId
+
+
+def live_memory(call: Call, held: Held | None) -> Memory | None:
+    """The memory in a delta; None if it is of another kind, forgotten, expired or damaged."""
+    if held is None or held.state is not State.LIVE:
+        return None
+    content = views.content_in(views.as_of_now(call.node.peer.stores.expiry, held).delta)
+    return cast("Memory", views.memory_view(call.core, held.delta, content)) if content else None
+
+
+async def live_memories(call: Call, ids: Iterable[DeltaId]) -> list[Memory]:
+    """The readable, live memories among these ids."""
+    return list(filter(None, await paced_map(lambda id: live_memory(call, call.get(id)), ids)))
+
+
+async def version_ids(call: Call, held: Held) -> list[DeltaId]:
+    """All versions of a memory, oldest first; for any other delta, just its id."""
+    return await call.node.indexer.versions(held.delta.id) or [held.delta.id]
+
+
+async def _current(call: Call, named: Held) -> tuple[Held, Memory]:
+    for held in map(call.get, reversed(await version_ids(call, named))):
+        if held and (memory := live_memory(call, held)):
+            return held, memory
+    raise NotFound(
+        f"{named.delta.id.hex()[:12]} is not a live memory",
+        hint="it is forgotten, expired or another kind of delta: see `hive show`",
+    )
+
+
+@operation(agents=True, read_only=True, tool="memory_get", needs=RECALL)
+async def get(call: Call, id: Id) -> Memory:
+    """Get the current version of a memory by the id of any of its versions."""
+    return (await _current(call, call.find(id)))[1]
+
+
+@operation(agents=True, read_only=True, tool="memory_history", needs=RECALL)
+async def history(
+    call: Call, id: Id, count: Annotated[int, Range(1, 1_000)] = 100, cursor: Cursor = ""
+) -> Page:
+    """List the versions of a memory, the current one first."""
+    named = call.find(id)
+    await _current(call, named)
+    ids = await version_ids(call, named)
+    key = await call.shared.cursors.key(call.node, "history", call.caller.agent, named.delta.id)
+    end = int.from_bytes(open_cursor(key, cursor)) if cursor else len(ids)
+    first = max(0, end - count)
+    return {
+        "memories": await live_memories(call, reversed(ids[first:end])),
+        "cursor": seal_cursor(key, first.to_bytes(8)) if first else "",
+    }
+
+
+@operation(agents=True, tool="memory_update", needs=SUPERSEDE)
+async def update(
+    call: Call,
+    id: Id,
+    if_current: Annotated[bool, "Fail if `id` is no longer the current version."] = False,
+    **changes: Unpack[MemoryChanges],
+) -> Updated:
+    """Write a new version of a memory. Fields left out keep their values; history is kept."""
+    if not changes:
+        fields = ", ".join(MemoryChanges.__annotations__)
+        raise ConfigError("update: nothing to change", hint=f"give one of {fields}")
+    named = call.find(id)
+    async with call.shared.editing:
+        await call.node.driver.settled()
+        held, memory = await _current(call, named)
+        require_authority(call.core, call.chain.leaf, held, "update")
+        if if_current and held.delta.id != named.delta.id:
+            raise StateError(
+                f"{named.delta.id.hex()[:12]} was superseded by {memory['id'][:12]}",
+                hint="read the current version and update that",
+            )
+        old = views.content_in(held.delta)
+        assert old is not None
+        new = checked_content(
+            cast("Item", {**memory, "created_at_ms": old.created_at_ms, **changes})
+        )
+        if new == replace(old, supersedes=None):
+            return {**written(held.delta), "supersedes": None}
+        draft = memory_draft(replace(new, supersedes=held.delta.id))
+        (made,) = await call.write(memory["namespace"], (draft,))
+    return {**call.written(made), "supersedes": memory["id"]}

@@ -1,0 +1,52 @@
+"""The commands that list, update and filter memories, and those for tokens."""
+
+import pytest
+
+
+def test_a_memory_is_updated_listed_and_forgotten_by_filter(laptop):
+    fields = ("--title", "P7\x1b[2J", "--confidence", "0", "--metadata", '{"n": 1}', "-t", "old")
+    id = laptop.ask("remember", "pump in May", *fields)["id"]
+    other = laptop.ask("remember", "valve", "--valid-until", "2020-01-01")["id"]
+    current = laptop.ask("update", id[:8], "pump in June", "--clear", "tags")["id"]
+    shown = laptop.type("get", id).stdout
+    assert all(each in shown for each in ("June", "P7", "confidence: 0.0", '{"n": 1}'))
+    assert "\x1b" not in shown
+    assert "tags" not in shown
+    assert "May" in laptop.type("history", id).stdout
+    assert laptop.type("namespaces").stdout.split()[-1] == "2"
+    assert "supersede" in laptop.type("changes", "--from-start").stdout
+    page = laptop.type("list", "-c", "1")
+    assert page.stdout.startswith(current[:12])
+    assert laptop.type("list", *page.stderr.split()[-2:]).stdout.startswith(other[:12])
+    assert laptop.ask("search", "valve", "--valid-at", "2019-01-01", "--org", "home")["hits"]
+    assert not laptop.ask("recall", "valve", "--as-of", "2019-01-01")["hits"]
+    assert "--yes" in laptop.type("forget", "--contains", "june").stderr
+    forgotten = laptop.type("forget", "--contains", "june", "--yes").stdout
+    assert forgotten.count("state: forgotten") == 2
+    assert "state: live" not in forgotten
+
+
+def test_tokens_are_created_listed_and_revoked(laptop):
+    token = laptop.type("token", "create", "--agent", "me", "--expires-in", "2h").stdout.strip()
+    (listed,) = laptop.ask("token", "list")["tokens"]
+    assert token.startswith("hive_")
+    assert listed["expires_at_ms"] - listed["created_at_ms"] == 7_200_000
+    assert listed["id"] in laptop.type("token", "list").stdout
+    assert [laptop.type("token", "revoke", listed["id"]).exit_code for _ in range(2)] == [0, 1]
+    assert "can write: yes" in laptop.type("capabilities", "--agent", "me").stdout
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("forget",),
+        ("forget", "abcdef", "--tag", "a"),
+        ("forget", "--prefix", "home", "--contains", "", "--yes"),
+        ("remember", "a", "--metadata", "[1]"),
+        ("remember", "a", "--confidence", "nan"),
+        ("list", "--as-of", "Tuesday"),
+        ("token", "create", "--expires-in", "30"),
+    ],
+)
+def test_bad_options_exit_2(laptop, words):
+    assert laptop.type(*words).exit_code == 2
