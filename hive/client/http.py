@@ -102,7 +102,7 @@ def _transport_errors(http: httpx2.Client | httpx2.AsyncClient) -> Iterator[None
     except httpx2.HTTPError as error:
         raise TransportError(
             f"the request to {http.base_url} failed: {str(error) or type(error).__name__}",
-            hint="check that the node is running with `hive up --http`",
+            hint="check that the node is running and serves HTTP at this address",
         ) from None
 
 

@@ -144,7 +144,7 @@ def test_every_command_is_in_one_section() -> None:
     names = [name for listed in SECTIONS.values() for name in listed]
     assert len(names) == len(set(names))
     stems = {path.stem.rstrip("_") for path in (ROOT / "cli" / "commands").glob("[a-z]*.py")}
-    assert set(names) == stems
+    assert stems - set(names) == {"browse"}  # the one module not named after a command
 
 
 def command_of(words: list[str]) -> tuple[click.Command, list[str]]:
