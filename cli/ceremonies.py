@@ -269,7 +269,7 @@ def _content(path: Path) -> bytes:
     return read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX)
 
 
-def _parsed(path: Path, read: Any) -> Any:
+def _parsed(path: Path, read: Callable[[bytes], T]) -> T:
     try:
         return read(_content(path))
     except MalformedFrame as error:
@@ -286,7 +286,6 @@ def read_admissible(path: Path) -> Founded:
     """A federation's or a revocation's file, verified."""
     if REVOCATION.encode() not in _content(path):
         return read_founded(path)
-    founded: Founded
     founded, _ = _parsed(path, lambda content: read_revocation(content, present_ms()))
     return founded
 

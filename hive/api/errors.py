@@ -9,7 +9,9 @@ from typing import Any, Final
 from hive import errors
 from hive.errors import HiveError, Refused
 
-_CLASSES: Final = {cls.__name__: cls for cls in (HiveError, Refused, *errors.FAMILY)}
+_CLASSES: Final[dict[str, type[HiveError]]] = {
+    cls.__name__: cls for cls in (HiveError, Refused, *errors.FAMILY)
+}
 _COARSE: Final = {"NotFound": "StateError", "Unauthenticated": "NotPermitted"}
 """Base classes, sent as `type` for clients of version 0.1, which do not read `code`."""
 _STATUS: Final[dict[type, HTTPStatus]] = {

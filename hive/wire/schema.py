@@ -72,7 +72,7 @@ class Record(Part):
 
     def to_body(self) -> bytes:
         """The canonical `[label, version, *fields]`; raises `MalformedFrame` out of bounds."""
-        plain = (self.LABEL, self.VERSION, *self.to_plain())
+        plain: tuple[Any, ...] = (self.LABEL, self.VERSION, *self.to_plain())
         self.BODY_SHAPE.check(plain)
         body = encode(plain)
         if len(body) > self.BODY_BYTES_MAX:

@@ -287,7 +287,7 @@ class StorageQuotas:
         return (self._note(GIVEN_META, self._given),)
 
     def _note(self, name: str, noted: _Counts) -> PutMeta:
-        counts = tuple(
+        counts: tuple[tuple[Any, ...], ...] = tuple(
             (bytes(org), namespace, *astuple(count))
             for org, spaces in sorted(noted.items())
             for namespace, count in sorted(spaces.items())

@@ -98,7 +98,7 @@ class EntryWriter:
         index = delta.header.sequence - proof.first_sequence
         key = _proof_grove(chain, proof.first_sequence, proof.count)
         place = self._plant(key, index, proof.count, proof.path, _IN_PROOF_GROVE)
-        row = (
+        row: tuple[Any, ...] = (
             delta.header_bytes,
             proof.signature,
             proof.first_sequence,
