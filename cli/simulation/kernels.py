@@ -176,7 +176,7 @@ def dissemination(
     counted. `--loss` drops frames, as a full outbox would.
     """
     expect_rows(rows)
-    config = module("components.overlay").GroveConfig(
+    config = module("components.overlay").OverlayConfig(
         peer_count=peers,
         delta_count=deltas,
         author_count=authors,
