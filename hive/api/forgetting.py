@@ -50,7 +50,7 @@ async def forget_matching(
     **filters: Unpack[Filters],
 ) -> ForgottenMatches:
     """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
-    wanted = parse_filter(call, {**filters})
+    wanted = parse_filter(call, {**filters, "as_of": None, "include_superseded": False})
     if not (prefix or contains.strip()) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="give a prefix, a tag or another condition")
     matches: list[list[Held]] = []
