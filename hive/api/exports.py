@@ -23,7 +23,7 @@ from hive.memory.delta import Delta
 from hive.memory.log import Held, State
 from hive.node.node import Node
 from hive.node.views import View, as_of_now
-from hive.protocol.ports import StoreReader
+from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId
 
 PAGE_COUNT: Final = 128
@@ -75,7 +75,7 @@ def forgets_of(reader: StoreReader, named: Sequence[Held]) -> list[Held]:
     bundle could tell an erased text from one that somebody left out."""
     found: dict[DeltaId, Held] = {}
     for target in (each.delta for each in named if each.state is State.FORGOTTEN):
-        binding = (each for each in reader.forgets_of(target.id) if each.binds(target.header))
+        binding = binding_forgets(reader, target)
         kept = (reader.delta(each.forgetting) for each in binding)
         forget = next((each for each in kept if each is not None and each.delta.body), None)
         if forget is not None:

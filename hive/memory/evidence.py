@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
 from hive.errors import MalformedFrame
+from hive.memory.authority import has_authority
 from hive.memory.bodies import Body, ForgetBody, fields_of, parse_body_untrusted, searchable_text
 from hive.memory.delta import ACTION_OF, Delta, Kind, commitment_of
 from hive.memory.fork import ForkProof, fork_proof
@@ -240,12 +241,18 @@ class _Forgets:
         for target in body.targets if isinstance(body, ForgetBody) else ():
             self.by_target.setdefault(target, []).append((delta, is_any))
 
-    def bind(self, delta: Delta) -> bool:
+    def bind(self, delta: Delta, trust: TrustState) -> bool:
+        """Another organisation's forget never hides a body. It does explain an absent one, because
+        nodes of protocol 4 carried such forgets out."""
         if delta.header.kind == Kind.FORGET:
             return False
         return any(
             forget.header.namespace == delta.header.namespace
             and (is_any or forget.header.author == delta.header.author)
+            and (
+                not delta.body
+                or has_authority(trust, forget.header.leaf, forget.header.namespace, delta.header)
+            )
             for forget, is_any in self.by_target.get(delta.id, ())
         )
 
@@ -333,7 +340,7 @@ def _verdict(
         return "refused", refusal
     if case.is_void:
         return "void", (7, "wrong_epoch")
-    if forgets.bind(case.delta):
+    if forgets.bind(case.delta, case.trust):
         return "forgotten", (0, "")
     return ("valid" if case.delta.body else "missing"), (0, "")
 

@@ -95,6 +95,7 @@ from hive.protocol.messages import (
     WantRevocations,
 )
 from hive.protocol.neighbours import Neighbours
+from hive.protocol.persistence.legacy_forgets import LegacyForgets
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.recall import RecallHandler
 from hive.protocol.reconciliation.events import Changed
@@ -175,6 +176,9 @@ class Peer:
         self._importing: dict[RequestId, int] = {}
         self.extensions: dict[str, Extension] = {}
         self._extension_frames: dict[str, tuple[Extension, type[Record]]] = {}
+        legacy = LegacyForgets(self.core, self.consequences.of)
+        self.replication.reconciler.notices = legacy.notices
+        self.register(legacy)
 
     def register(self, extension: Extension) -> None:
         """Adds an extension. Call it before `recover`."""

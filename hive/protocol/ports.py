@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final, NewType, Protocol, TypeVar
 
 from hive.errors import MalformedFrame, StoreError
+from hive.memory.authority import OrgOf, may_amend, org_in
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.log import Head, Held, State
 from hive.memory.run import Run
@@ -35,10 +36,10 @@ class Summary:
 
 @dataclass(frozen=True, slots=True)
 class Forget:
-    """A forget that names a target: binding where `is_any`, else only for the author's own.
+    """One target of a forget delta, kept for ever because the target may arrive later.
 
-    `namespace` is that of the forgetting delta: a forget reaches nothing outside it, also where it
-    is kept long before its target arrives.
+    It reaches its author's own deltas in `namespace` and, if `is_any`, all of `org`'s there.
+    `org` is empty if the forget was applied under protocol 4, where `is_any` reached everybody.
     """
 
     target: DeltaId
@@ -46,12 +47,25 @@ class Forget:
     author: Inception
     is_any: bool
     namespace: str
+    org: bytes = b""
 
-    def binds(self, header: Header) -> bool:
-        """Whether it forgets the target whose header this is; a forget cannot be forgotten."""
+    @property
+    def reach(self) -> tuple[bool, bool]:
+        """Orders the versions of one forget; a store keeps the greatest."""
+        return self.is_any, self.is_any and not self.org
+
+    def binds(self, header: Header, org_of: OrgOf = lambda leaf: None) -> bool:
+        """Whether it erases the target with this header. A forget cannot be forgotten.
+
+        Without `org_of`, the deltas of the author's colleagues are not recognised.
+        """
         if self.namespace != header.namespace or header.kind == Kind.FORGET:
             return False
-        return self.is_any or self.author == header.author
+        if self.author == header.author or (self.is_any and not self.org):
+            return True
+        return self.is_any and may_amend(
+            self.org, self.namespace, org_of(RecordId(header.leaf)), header
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -293,6 +307,14 @@ def noted(reader: StoreReader, name: str, parse: Callable[[bytes], Note]) -> Not
             f"the store's metadata entry {name!r} is damaged: {error}",
             hint="restore a backup into a new directory with 'hive restore'",
         ) from None
+
+
+def binding_forgets(reader: StoreReader, target: Delta) -> list[Forget]:
+    """The stored forgets that have authority over a stored delta."""
+    kept = reader.forgets_of(target.id)
+    return [
+        each for each in kept if each.binds(target.header, lambda id: org_in(reader.record, id))
+    ]
 
 
 def is_dropped(reader: StoreReader, held: Held) -> bool:

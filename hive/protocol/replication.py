@@ -310,7 +310,7 @@ class Replication:
         payloads = self.disseminator.tree.payloads
         for forget in forgets:
             held = self._core.pending.delta(forget.target)
-            if held is not None and not forget.binds(held.header):
+            if held is not None and not forget.binds(held.header, self._core.trust.org_of):
                 continue
             self._forgotten.put(forget.target, forget)
             if held is not None:
@@ -333,7 +333,7 @@ class Replication:
         """By a forget of the store, or by one that is on its way there."""
         late = self._forgotten.get(id)
         forgets = (*self._core.reader.forgets_of(id), *((late,) if late else ()))
-        return any(forget.binds(header) for forget in forgets)
+        return any(forget.binds(header, self._core.trust.org_of) for forget in forgets)
 
     def not_taken(self, name: bytes) -> None:
         """A push brought something else under this name, or nothing that can be taken yet."""

@@ -9,6 +9,7 @@ from itertools import islice
 from typing import assert_never
 
 from hive.errors import HiveError, StateError
+from hive.memory.authority import org_in
 from hive.memory.delta import Delta, Kind
 from hive.memory.log import Continuation, Head, Held, State, continuation, head_after
 from hive.protocol.ports import (
@@ -195,16 +196,19 @@ class MemoryStore:
             self._take_row(row)
             self._give_row(replace(held.delta, body=write.body), State.LIVE)
 
+    def _org_of(self, leaf: RecordId) -> bytes | None:
+        return org_in(self.record, leaf)
+
     def _put_forget(self, forget: Forget) -> None:
         kept = self._forgets.setdefault(forget.target, {})
         earlier = kept.get(forget.forgetting)
-        if earlier is None or (forget.is_any and not earlier.is_any):
+        if earlier is None or forget.reach > earlier.reach:
             kept[forget.forgetting] = forget
         row = self._row_of.get(forget.target)
         if row is None:
             return
         held = self._rows[row]
-        if held.state is State.LIVE and forget.binds(held.delta.header):
+        if held.state is State.LIVE and forget.binds(held.delta.header, self._org_of):
             bare = replace(held.delta, body=b"")
             self._bytes_used += _bytes_of(bare) - _bytes_of(held.delta)
             self._rows[row] = Held(row, bare, State.FORGOTTEN)
@@ -271,7 +275,7 @@ class MemoryStore:
             self._order = list(self._rows)
 
     def _is_bound(self, delta: Delta) -> bool:
-        return any(forget.binds(delta.header) for forget in self.forgets_of(delta.id))
+        return any(forget.binds(delta.header, self._org_of) for forget in self.forgets_of(delta.id))
 
     def delta(self, id: DeltaId) -> Held | None:
         """See `StoreReader`; so for every method below."""

@@ -18,7 +18,7 @@ from hive.memory.receipt import Receipt, parse_receipt_untrusted
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer, Authored, Recalled
 from hive.protocol.machine import Check
-from hive.protocol.ports import PutDelta, PutForget, PutRecord, PutRun, Row, Write
+from hive.protocol.ports import PutDelta, PutForget, PutRecord, PutRun, Row, Write, binding_forgets
 from hive.trust.capability import covers_namespace
 from hive.trust.keys import PublicKey
 from hive.wire.clock import MILLISECOND_US, SECOND_US
@@ -291,7 +291,7 @@ class Guarantees:
         held = node.disk.store.delta(target)
         if held is None:
             return
-        binding = [f for f in node.disk.store.forgets_of(target) if f.binds(held.delta.header)]
+        binding = binding_forgets(node.disk.store, held.delta)
         if binding:
             is_gone = held.state is not State.LIVE and not held.delta.body
             self.expect(

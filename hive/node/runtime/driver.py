@@ -313,11 +313,12 @@ class Driver:
         if not any(isinstance(write, PutForget | DropBody | Truncate) for write in writes):
             return None
         last, rows = self.store.last_row(), list[int]()
+        org_of = self.peer.core.trust.org_of
         for write in writes:
             match write:
                 case PutForget():
                     held = self.store.delta(write.forget.target)
-                    if held is not None and write.forget.binds(held.delta.header):
+                    if held is not None and write.forget.binds(held.delta.header, org_of):
                         rows.append(held.row)
                 case DropBody():
                     ended = self.store.delta(write.delta)

@@ -209,6 +209,6 @@ def forgets_in(delta: Delta, leaf: Chain, region: str, at_ms: int) -> list[Write
     is_any = leaf.allows(FORGET_ANY, namespace, region, at_ms)
     author = Inception(delta.header.author)
     return [
-        PutForget(Forget(DeltaId(target), delta.id, author, is_any, namespace))
+        PutForget(Forget(DeltaId(target), delta.id, author, is_any, namespace, leaf.org))
         for target in body.targets
     ]

@@ -195,6 +195,8 @@ def is_new(judgement: Judgement, view: View) -> Verdict | None:
     if state is State.LIVE and not held.body and delta.body and not view.store.has_ended(delta.id):
         fits = commitment_of(delta.body) == delta.header.commitment
         return BodyBrought() if fits else Refusal(refusals.BODY_MISMATCH)
+    if delta.body == held.body and view.store.is_unapplied_forget(held):
+        return BodyBrought()
     if state is State.VOID and delta.receipt != held.receipt:
         return None
     if reaches_further(delta, held, view.trust):

@@ -38,7 +38,7 @@ from hive.protocol.ports import (
 from hive.protocol.reconciliation.digests import leaf_of
 from hive.protocol.state.log_cuts import BIT_COUNT, CUTS_META
 from hive.wire.clock import SECOND_US, Hlc, Now
-from hive.wire.ids import DeltaId, Digest
+from hive.wire.ids import DeltaId, Digest, RecordId
 
 OBSERVE_INTERVAL_US: Final = SECOND_US
 """Between two looks at how full the store is."""
@@ -264,8 +264,10 @@ class WriteQueue:
         held, pending = self._core.reader.delta(forget.target), self._core.pending
         delta = held.delta if held else pending.delta(forget.target)
         if delta is None:
-            self._awaited.put((forget.target, b"" if forget.is_any else forget.author), forget)
-        elif forget.binds(delta.header):
+            self._awaited.put(
+                (forget.target, forget.org if forget.is_any else forget.author), forget
+            )
+        elif forget.binds(delta.header, self._core.trust.org_of):
             state = held.state if held else pending.state(forget.target)
             if state is State.LIVE:
                 self._give_back(delta, held.row if held else None, token)
@@ -273,9 +275,10 @@ class WriteQueue:
     def _give_back_forgotten(self, deltas: Sequence[Delta], token: Token) -> None:
         """Bodies of new deltas that were forgotten before they came are not kept."""
         for delta in deltas:
-            for author in (b"", delta.header.author):
+            org = self._core.trust.org_of(RecordId(delta.header.leaf)) or b""
+            for author in (org, delta.header.author):
                 forget = self._awaited.get((delta.id, author))
-                if forget is not None and forget.binds(delta.header):
+                if forget is not None and forget.binds(delta.header, self._core.trust.org_of):
                     self._give_back(delta, None, token)
 
     def _give_back(self, delta: Delta, row: int | None, token: Token) -> None:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from hive.memory.delta import Delta, Kind, commitment_of
-from hive.memory.log import Held
+from hive.memory.log import Held, State
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import joined
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas
@@ -27,6 +27,7 @@ class Parcel:
     def __init__(self, config: ReconciliationConfig, allowance: int) -> None:
         self._message_bytes = config.serve_message_bytes
         self._allowance = allowance
+        self.forgotten: list[Delta] = []
         self._gathered: dict[Digest, list[Delta]] = {}
         self._groups: list[list[bytes]] = []
         self._group_bytes = 0
@@ -56,6 +57,8 @@ class Parcel:
                 self._leave(chain)
         else:
             self._pack(delta.to_bytes())
+        if held.state is State.FORGOTTEN:
+            self.forgotten.append(held.delta)
         namespace = delta.header.namespace
         self.counts[namespace] = self.counts.get(namespace, 0) + 1
         return True

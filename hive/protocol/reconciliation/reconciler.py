@@ -34,6 +34,7 @@ from collections.abc import Callable, Sequence
 from typing import assert_never
 
 from hive.errors import MalformedFrame
+from hive.memory.delta import Delta
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, WantDeltas
 from hive.protocol.ports import StoreReader
@@ -100,6 +101,8 @@ class Reconciler:
         self._charge = charge
         self.org_of: Callable[[PeerId], bytes] = bytes
         """Whose peer one is, where the composer says it; else each stands for itself."""
+        self.notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: []
+        """Further frames to send along with forgotten deltas."""
         self._stream = stream
         self._digests = Digests(reader, config.namespaces_cached_max, config.leaves_cached_max)
         self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us)
@@ -464,6 +467,7 @@ class Reconciler:
             self._settled.doubt(peer)
         for message in answer.messages:
             self._say(peer, message)
+        self._out += [Send(peer, frame) for frame in self.notices(peer, answer.forgotten)]
         for namespace, count in answer.counts.items():
             self._tally(peer, namespace)[1] += count
 

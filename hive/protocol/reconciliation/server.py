@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from hive.memory.delta import Delta
 from hive.memory.log import Held, State
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas, WantDeltas
 from hive.protocol.reconciliation.config import ReconciliationConfig
@@ -32,6 +33,7 @@ class Answer:
 
     messages: list[Deltas | Served]
     counts: dict[str, int]
+    forgotten: Sequence[Delta] = ()
 
 
 class Server:
@@ -160,4 +162,4 @@ class Server:
     def _close(self, peer: PeerId, parcel: Parcel) -> Answer:
         messages: list[Deltas | Served] = list(parcel.close())
         self._budgets[peer].bytes_left -= parcel.bytes_used
-        return Answer(messages, parcel.counts)
+        return Answer(messages, parcel.counts, parcel.forgotten)

@@ -14,7 +14,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hive.memory.delta import Delta, Kind
+from hive.errors import MalformedFrame
+from hive.memory.bodies import ForgetBody
+from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Head, Held, State, head_after
 from hive.memory.run import Run, head_after_run
 from hive.protocol.limits.bounded import BoundedMap
@@ -241,6 +243,20 @@ class PendingStore:
             return entry.state
         held = self.held(delta)
         return held.state if held else None
+
+    def is_unapplied_forget(self, delta: Delta) -> bool:
+        """Whether a stored forget never took effect. Nodes of protocol 4 ignored a forget whose
+        reason was not normalised according to their interpreter's Unicode version."""
+        if delta.header.kind != Kind.FORGET or delta.id in self._deltas:
+            return False
+        try:
+            targets = ForgetBody.from_body_untrusted(delta.body).targets
+        except MalformedFrame:
+            return False
+        if not targets or commitment_of(delta.body) != delta.header.commitment:
+            return False
+        kept = self._reader.forgets_of(DeltaId(targets[0]))
+        return all(each.forgetting != delta.id for each in kept)
 
     def has_ended(self, delta: DeltaId) -> bool:
         """Whether its body left the disk for good: who brings it again brings nothing."""

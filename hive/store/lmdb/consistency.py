@@ -23,6 +23,7 @@ from hive.store.lmdb.schema import (
     load_counters,
     number_of,
     space_name,
+    stored_orgs,
     time_key,
     under,
     unpack_forget,
@@ -144,7 +145,10 @@ class _Walk:
 
     def _is_bound(self, held: Held) -> bool:
         kept = under(self._txn, self._tables.forgets, held.delta.id)
-        return any(unpack_forget(key, value).binds(held.delta.header) for key, value in kept)
+        org_of = stored_orgs(self._txn, self._tables)
+        return any(
+            unpack_forget(key, value).binds(held.delta.header, org_of) for key, value in kept
+        )
 
     def _counts(self) -> Iterator[Finding]:
         wanted = dict.fromkeys(("ids", "times"), self._delta_count)

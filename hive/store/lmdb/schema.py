@@ -35,6 +35,7 @@ from typing import Any, Final
 import lmdb
 
 from hive.errors import StoreError
+from hive.memory.authority import OrgOf, org_in
 from hive.memory.log import Head
 from hive.protocol.ports import Forget, KeptFork
 from hive.store.errors import DAMAGED_HINT
@@ -216,14 +217,26 @@ def split_time_key(key: bytes) -> tuple[bytes, Hlc, DeltaId]:
 
 def pack_forget(forget: Forget) -> bytes:
     """The value of a forget under target and forgetting id."""
-    return _FORGET.pack(forget.author, forget.is_any) + forget.namespace.encode()
+    scope = f"{forget.namespace}\0{forget.org.hex()}" if forget.org else forget.namespace
+    return _FORGET.pack(forget.author, forget.is_any) + scope.encode()
 
 
 def unpack_forget(key: bytes, value: bytes) -> Forget:
     """A kept forget."""
     author, is_any = _FORGET.unpack_from(value)
     target, forgetting = DeltaId(key[:DIGEST_BYTES]), DeltaId(key[DIGEST_BYTES:])
-    return Forget(target, forgetting, Inception(author), is_any, value[_FORGET.size :].decode())
+    namespace, _, org = value[_FORGET.size :].decode().partition("\0")
+    return Forget(target, forgetting, Inception(author), is_any, namespace, bytes.fromhex(org))
+
+
+def stored_orgs(txn: Transaction, tables: Tables) -> OrgOf:
+    """Finds the organisation of a leaf in the trust records that a transaction sees."""
+
+    def record(id: bytes) -> bytes | None:
+        order = txn.get(id, db=tables.record_ids)
+        return None if order is None else bytes(txn.get(order, b"", db=tables.records))
+
+    return lambda leaf: org_in(record, leaf)
 
 
 def pack_fork(fork: KeptFork) -> bytes:

@@ -46,6 +46,7 @@ from hive.store.lmdb.schema import (
     space_key,
     space_name,
     split_time_key,
+    stored_orgs,
     time_key,
     under,
     unpack_forget,
@@ -85,6 +86,7 @@ class WriteTransaction:
         self._txn = txn
         self._known_heads = heads if heads is not None else {}
         self._tables = tables
+        self._org_of = stored_orgs(txn, tables)
         self._counters = load_counters(txn, tables)
         self._entries = EntryWriter(txn, tables, self._counters)
         self._heads: Heads = {}
@@ -272,7 +274,7 @@ class WriteTransaction:
         key = forget.target + forget.forgetting
         self._forget_count += 1
         earlier = self._get(key, self._tables.forgets)
-        if earlier is None or (forget.is_any and not unpack_forget(key, earlier).is_any):
+        if earlier is None or forget.reach > unpack_forget(key, earlier).reach:
             self._put(key, pack_forget(forget), self._tables.forgets)
         row = self._get(forget.target, self._tables.ids)
         if row is None:
@@ -280,7 +282,7 @@ class WriteTransaction:
         found = self._read(row)
         if found is None:  # whose it was, nobody can tell any more
             self._erase(row)
-        elif found.entry[0] == State.LIVE and forget.binds(found.header):
+        elif found.entry[0] == State.LIVE and forget.binds(found.header, self._org_of):
             self._erase(row)
             state = bytes((State.FORGOTTEN,))
             self._put(row, state + found.entry[STATE_BYTES:], self._tables.log)
@@ -303,7 +305,9 @@ class WriteTransaction:
         if not self._is_named(delta.id):
             return False
         kept = under(self._txn, self._tables.forgets, delta.id)
-        return any(unpack_forget(key, value).binds(delta.header) for key, value in kept)
+        return any(
+            unpack_forget(key, value).binds(delta.header, self._org_of) for key, value in kept
+        )
 
     # the rest
 

@@ -1,0 +1,83 @@
+"""Convergence on memories that one organisation erased for another under protocol 4.
+
+Such a forget has no authority now, so a node that joins later would wait for the erased body for
+ever. Nothing in the forget proves that it was carried out: its date is its author's claim. The
+proof is a witness. A node that serves the erased header says that it erased the body, and is
+believed if it belongs to the organisation that wrote the memory. A node of the receiver's own
+organisation is believed too, but only about a body that the receiver does not have.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Annotated
+
+from hive.memory.delta import Delta
+from hive.memory.log import State
+from hive.protocol.core import Core, Effects
+from hive.protocol.extension import Extension
+from hive.protocol.ingress.outcomes import Output, StoreWrites
+from hive.protocol.messages import ID_COUNT_MAX, IDS_PER_CHECK
+from hive.protocol.ports import PutForget
+from hive.wire.clock import Now
+from hive.wire.codec import Array, Octets
+from hive.wire.framing import FRAME_BYTES_MAX
+from hive.wire.ids import DIGEST_BYTES, DeltaId, PeerId, RecordId
+from hive.wire.schema import Record, record
+
+
+@record("already-erased", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class AlreadyErased(Record):
+    """The sender erased these deltas because of a forget applied under protocol 4."""
+
+    ids: Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), ID_COUNT_MAX)]
+
+
+class LegacyForgets(Extension):
+    """Sends and judges `AlreadyErased`."""
+
+    name = "legacy-forgets"
+    frames = (AlreadyErased,)
+
+    def __init__(self, core: Core, dispatch: Callable[[Sequence[Output], Now], Effects]) -> None:
+        super().__init__(core)
+        self._dispatch = dispatch
+
+    def notices(self, peer: PeerId, served: Sequence[Delta]) -> list[bytes]:
+        """The frames that accompany forgotten deltas served to a peer."""
+        if not self.core.speaks(peer, self.version):
+            return []
+        ids = tuple(delta.id for delta in served if self._is_legacy(delta))
+        pages = range(0, len(ids), ID_COUNT_MAX)
+        return [AlreadyErased(ids[first : first + ID_COUNT_MAX]).to_body() for first in pages]
+
+    def _is_legacy(self, delta: Delta) -> bool:
+        forgets = self.core.reader.forgets_of(delta.id)
+        return any(not each.org and each.author != delta.header.author for each in forgets)
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        assert isinstance(message, AlreadyErased)
+        return 1 + len(message.ids) // IDS_PER_CHECK, 0
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        assert isinstance(message, AlreadyErased)
+        writes = tuple(
+            write for id in dict.fromkeys(message.ids) for write in self._judge(DeltaId(id), sender)
+        )
+        return (
+            self._dispatch([StoreWrites(self.core.tokens.fresh(), writes)], now) if writes else []
+        )
+
+    def _judge(self, id: DeltaId, sender: PeerId) -> list[PutForget]:
+        core = self.core
+        held, witness = core.pending.held(id), core.org_of(sender)
+        if held is None or held.state is not State.LIVE or witness is None:
+            return []
+        header = held.delta.header
+        is_owner = witness == core.trust.org_of(RecordId(header.leaf))
+        if not is_owner and (witness != core.own.org or held.delta.body):
+            return []
+        widened = [replace(forget, org=b"") for forget in core.reader.forgets_of(id)]
+        return [PutForget(forget) for forget in widened if forget.binds(header)][:1]
