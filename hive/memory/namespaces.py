@@ -7,6 +7,9 @@ from typing import Final
 
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 
+COMMONS: Final = "commons"
+"""The prefix that every organisation co-owns by default."""
+
 SEGMENT_COUNT_MAX: Final = 8
 _SEGMENT: Final = r"[a-z0-9](?:[a-z0-9._-]{0,62}[a-z0-9])?"
 _GRAMMAR: Final = re.compile(rf"{_SEGMENT}(?:/{_SEGMENT}){{0,{SEGMENT_COUNT_MAX - 1}}}")
@@ -20,3 +23,9 @@ GRAMMAR_HINT: Final = (
 def is_namespace(name: str) -> bool:
     """Whether the name follows the grammar."""
     return len(name) <= NAMESPACE_BYTES_MAX and _GRAMMAR.fullmatch(name) is not None
+
+
+def prefixes_of(namespace: str) -> list[str]:
+    """The namespace and every prefix above it, the longest first."""
+    segments = namespace.split("/")
+    return ["/".join(segments[:count]) for count in range(len(segments), 0, -1)]

@@ -8,6 +8,7 @@ from itertools import permutations
 from hive.errors import ConfigError
 from hive.memory.delta import Header
 from hive.trust.capability import covers_namespace
+from hive.wire.ids import Inception
 
 
 class CapabilityRules:
@@ -60,6 +61,14 @@ class CapabilityRules:
         """Every answer of `regions` for the prefix or anything below it, once, sorted."""
         below = [name for name in self._residency if covers_namespace(prefix, name)]
         return tuple(sorted(dict.fromkeys(map(self.regions, (prefix, *below)))))
+
+    def extra_holders(self, namespace: str) -> tuple[Inception, ...]:
+        """None: without a policy only the owners hold a namespace."""
+        return ()
+
+    def holder_prefixes(self) -> tuple[str, ...]:
+        """None, as `extra_holders` is the same everywhere."""
+        return ()
 
     def life_ms(self, namespace: str) -> int:
         """How long after its signed time a delta of the namespace ends; 0: never."""

@@ -137,17 +137,22 @@ class Authoring:
         return [SignAs(outer, leaf.key.digest, job.unsigned.label, job.unsigned.subject)]
 
     def citing(self, draft: Draft, namespace: str) -> Draft:
-        """A draft as it is signed there: parents that may not go as far are blinded (P7)."""
+        """The draft as it is signed: a parent is blinded if some holder of `namespace` may not
+        hold it (P7, P15)."""
         if not draft.parents:
             return draft
-        regions = self._core.law.regions(namespace)
-        return replace(draft, parents=tuple(self._cited(id, regions) for id in draft.parents))
+        return replace(draft, parents=tuple(self._cited(id, namespace) for id in draft.parents))
 
-    def _cited(self, parent: DeltaId, regions: tuple[str, ...]) -> DeltaId:
-        held = self._core.pending.delta(parent)
-        if held is None or self._core.may_be_in(regions, held.header.namespace):
+    def _cited(self, parent: DeltaId, namespace: str) -> DeltaId:
+        core = self._core
+        held = core.pending.delta(parent)
+        if held is None:
             return parent
-        return held.blinded_id
+        cited = held.header.namespace
+        is_resident = core.may_be_in(core.law.regions(namespace), cited)
+        return (
+            parent if is_resident and core.holders.may_cite(namespace, cited) else held.blinded_id
+        )
 
     def _pen(self, job: _Job, leaf: Chain) -> Pen:
         return Pen(

@@ -19,8 +19,10 @@ from hive.protocol.messages import WantRevocations
 from hive.protocol.ports import EpochPort, LawPort, PutMeta, StoreReader, noted
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.freshness import Freshness
+from hive.protocol.state.holders import Holders
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
+from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.keys import PublicKey
 from hive.trust.state import TrustState
@@ -129,6 +131,11 @@ class Core:
     contact: Callable[[PeerId], Attested | None] = lambda peer: None
     """Looks up a contact; set by the handshake layer."""
 
+    holders: Holders = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.holders = Holders(self.trust, self.law)
+
     def speaks(self, peer: PeerId, version: int) -> bool:
         """Whether the protocol version agreed with a contact is at least `version`."""
         contact = self.contact(peer)
@@ -168,7 +175,7 @@ class Core:
         return _note(self.signed_regions)
 
     def is_free(self, namespace: str) -> bool:
-        """Whether everybody may hold the namespace, and hear its name (P7)."""
+        """Whether the namespace is bound to no regions (P7)."""
         return not self.law.regions(namespace) and namespace not in self.signed_regions
 
     def admissible_set(self, namespace: str) -> tuple[str, ...]:
@@ -182,10 +189,36 @@ class Core:
         return not bound or (bool(regions) and all(region in bound for region in regions))
 
     def may_hold(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
-        """Whether a peer lies in the admissible set: by law, and by what an author signed (P7).
+        """The gate for everything that leaves this node: organisation (P15) and region (P7).
 
-        A peer whose region is unknown may hold only what everybody may.
+        A node passes on nothing of a namespace that its own organisation may not hold. A peer that
+        is not a contact may hold only what everybody may.
         """
+        orgs = self.holders.of(namespace)
+        if self.own.org not in orgs:
+            return False
+        if len(orgs) < self.trust.org_count and self.org_of(peer) not in orgs:
+            return False
+        return self.may_reside(peer, namespace, residency)
+
+    def may_name(self, peer: PeerId, prefix: str) -> bool:
+        """Whether a peer may hear a prefix: it may hold the prefix, or something below it."""
+        if self.may_hold(peer, prefix):
+            return True
+        held = self.holders.prefixes(self.org_of(peer)) if prefix else ("",)
+        return any(covers_namespace(prefix, each) for each in held) and self.may_reside(
+            peer, prefix
+        )
+
+    def foreign_namespaces(self) -> list[str]:
+        """The stored namespaces that this node's organisation may not hold."""
+        if not self.holders.prefixes(self.own.org):
+            return []  # without the organisation's own record, everything would look foreign
+        names = self.reader.namespaces()
+        return [name for name in names if self.own.org not in self.holders.of(name)]
+
+    def may_reside(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
+        """The region half of `may_hold`: by policy, and by the regions that authors signed."""
         if self.is_free(namespace) and not residency:
             return True
         region = self.own.region if peer == self.own.peer else self.regions.get(peer)

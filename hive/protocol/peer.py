@@ -45,6 +45,7 @@ from hive.protocol.commands import (
 )
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.connections.handshake import Handshakes
+from hive.protocol.connections.pins import Pin
 from hive.protocol.core import Core, Effects, OwnNode
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.records import SignedRecord
@@ -159,6 +160,8 @@ class Peer:
         self.replication.ended_of = self.stores.expiry.ended_of
         for providers in self.neighbours.providers:
             providers.wanted = self.replication.disseminator
+            providers.orgs_sought = self.replication.holder_links.orgs_sought
+        self.replication.locate = self.neighbours.directory.locate
         self.accusations = ForkProofs(self.core, self.stores)
         self.tolls = self.neighbours.tolls
         self.consequences = Dispatcher(
@@ -179,6 +182,7 @@ class Peer:
         legacy = LegacyForgets(self.core, self.consequences.of)
         self.replication.reconciler.notices = legacy.notices
         self.register(legacy)
+        self.register(self.replication.pins)
 
     def register(self, extension: Extension) -> None:
         """Adds an extension. Call it before `recover`."""
@@ -211,6 +215,8 @@ class Peer:
         return View(
             federation=core.federation,
             region=core.own.region,
+            org=core.own.org,
+            holders=core.holders,
             config=config.ingress,
             trust=core.trust,
             store=core.pending,
@@ -331,6 +337,8 @@ class Peer:
         if event.kind != DISSEMINATION:
             return self.neighbours.datagram(event, now)
         sender, payload = event.sender, event.untrusted_payload
+        if label_of_untrusted(payload) == Pin.LABEL:
+            return self._extension_frame(Pin.LABEL, sender, payload, now)
         refused = self.tolls.datagram(event, now)
         return refused or self._answered(sender, self.replication.said(sender, payload, now), now)
 

@@ -357,6 +357,15 @@ class LawPort(Protocol):
     def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
         """Every answer of `regions` for the prefix or anything below it, once, sorted."""
 
+    def extra_holders(self, namespace: str) -> tuple[Inception, ...]:
+        """The organisations that may hold the namespace beside its owners (P15).
+
+        Called for every delta and neighbour, so it must be cheap. The answer may change.
+        """
+
+    def holder_prefixes(self) -> tuple[str, ...]:
+        """Every prefix at which the answer of `extra_holders` changes."""
+
     def life_ms(self, namespace: str) -> int:
         """How long after its signed time a delta ends, in milliseconds; 0: never."""
 

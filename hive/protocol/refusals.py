@@ -152,6 +152,13 @@ RESIDENCY_UNLAWFUL = _reason(
     "The delta's signed regions do not match the namespace's residency policy.",
     "Use the same `residency` setting on this node and the writing node, then write again.",
 )
+NOT_A_HOLDER = _reason(
+    "not_a_holder",
+    5,
+    Fault.NOBODY,
+    "This node's organisation may not hold the namespace, so nothing of the delta is stored.",
+    "Use a namespace that both organisations own. A node that sends such deltas needs an upgrade.",
+)
 RECEIPT_MISSING = _reason(
     "receipt_missing",
     6,

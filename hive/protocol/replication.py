@@ -18,10 +18,12 @@ from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import Run, alone, name_in_untrusted
 from hive.protocol.config import PeerConfig
 from hive.protocol.connections.handshake import Handshakes, KnownPeer
+from hive.protocol.connections.holder_links import HolderLinks
+from hive.protocol.connections.pins import StreamPins
 from hive.protocol.connections.providers import name_digest
 from hive.protocol.core import Core, Effects
 from hive.protocol.dissemination import events as gossip
-from hive.protocol.dissemination.disseminator import Disseminator
+from hive.protocol.dissemination.disseminator import Disseminator, summed, within
 from hive.protocol.dissemination.messages import CELL, ID_BYTES, RING, TREE_LABELS, Push
 from hive.protocol.events import (
     DISSEMINATION,
@@ -46,9 +48,12 @@ from hive.wire.clock import SECOND_US, MonotonicUs, Now, hlc_wall_us
 from hive.wire.ids import DeltaId, Inception, PeerId, RecordId
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
+from hive.wire.version import EXTENSIONS
 
 LOOK_US = SECOND_US
 """Between two looks at who is there to be a neighbour, while that changes."""
+REVIEW_US = 5 * SECOND_US
+"""Least time between two reviews of holder links. It sets no timer: membership ticks often."""
 FORGOTTEN_COUNT_MAX = 4_096
 """Forgotten ids remembered whose forgets the disk may not have yet."""
 _SMALL_TALK = (Probe.LABEL, Same.LABEL)
@@ -81,8 +86,15 @@ class Replication:
         self._forgotten: BoundedMap[DeltaId, Forget] = BoundedMap(FORGOTTEN_COUNT_MAX)
         place = gossip.Place(own.org, own.region, CELL)
         self.disseminator = Disseminator(
-            config.dissemination, own.peer, place, config.interest, core.may_hold, seed
+            config.dissemination, own.peer, place, config.interest, self._may_gossip, seed
         )
+        self.disseminator.announced = self._announced
+        self.disseminator.is_shared = core.holders.is_shared
+        self.pins = StreamPins(core, self._pin_changed, self._connect)
+        self.holder_links = HolderLinks(core, introductions, self.disseminator, self.pins)
+        self.locate: Callable[[PeerId, Now], Effects] = lambda peer, now: []
+        """Looks a peer up in the DHT."""
+        self._review_at = 0
         self.reconciler = Reconciler(
             config.reconciliation,
             core.reader,
@@ -111,6 +123,11 @@ class Replication:
     def ticked(self, now: Now) -> Effects:
         """Timers of both machines."""
         effects = self._look(now)
+        if now.monotonic_us >= self._review_at:
+            self._review_at = now.monotonic_us + REVIEW_US
+            is_mesh = self._is_one_cell and self.disseminator.cell.is_mesh
+            self.holder_links.update(now, is_mesh=is_mesh)
+            effects += self._tell(gossip.AccessChanged(), now)
         if is_due(self.disseminator.deadline, now):
             effects += self._tell(Ticked(), now)
         if is_due(self.reconciler.deadline, now):
@@ -154,6 +171,20 @@ class Replication:
         is_open = "" in tops or len(tops) > TOKENS_MAX or len(free) < len(tops)
         tokens = sorted(name_digest(top)[:TOKEN_BYTES] for top in tops)
         self._hierarchy.wants(is_open, tuple(tokens))
+
+    def _may_gossip(self, peer: PeerId, namespace: str, residency: tuple[str, ...]) -> bool:
+        """The trees ask about this node only to blame whoever named the namespace. Only the region
+        counts for that, because honest nodes of protocol 4 know nothing of holders."""
+        if peer == self._core.own.peer:
+            return self._core.may_reside(peer, namespace, residency)
+        return self._core.may_hold(peer, namespace, residency)
+
+    def _announced(self, peer: PeerId, wanted: tuple[str, ...]) -> tuple[str, ...]:
+        """A node of protocol 4 sends whatever is asked for, so it is asked for no foreign data."""
+        core, contact = self._core, self._core.contact(peer)
+        if contact is not None and 0 < contact.version < EXTENSIONS:
+            wanted = summed(within(wanted, core.holders.prefixes(core.own.org)))
+        return tuple(prefix for prefix in wanted if core.may_name(peer, prefix))
 
     def _is_compared(self, peer: PeerId, namespace: str) -> bool:
         """Whether a namespace is compared with a peer: who may hold it, and both want it."""
@@ -222,11 +253,26 @@ class Replication:
 
     def _wants_stream(self, known: KnownPeer) -> bool:
         """Whether a stream to a complete contact is wanted; in a mesh to everybody."""
+        if known.peer in self.disseminator.pinned:
+            return True
         if known.peer in self._members:
             return self.disseminator.is_wanted(known.peer)
         return self._is_one_cell
 
     # Streams.
+
+    def _pin_changed(self, peer: PeerId, is_pinned: bool, now: Now) -> Effects:
+        return self._tell(gossip.LinkPinned(peer, is_pinned), now)
+
+    def _connect(self, peer: PeerId, now: Now) -> Effects:
+        """One attempt to open a pinned stream."""
+        known = self._introductions.known.get(peer)
+        if known is None or known.record is None:
+            return self.locate(peer, now)
+        is_unwatched = self._hierarchy.standing(peer) is None
+        if is_unwatched and known.is_reached and self.pins.is_overdue(peer, now):
+            self._introductions.may_have_restarted(peer)
+        return self._introductions.stream_wanted(known, now)
 
     @property
     def push_counts(self) -> dict[str, int]:
@@ -237,6 +283,7 @@ class Replication:
     def connected(self, peer: PeerId, now: Now) -> Effects:
         """A stream to a peer is open: say what we want, then compare."""
         effects: Effects = []
+        self.pins.opened(peer)
         if peer not in self._members:
             self._look_at = now.monotonic_us
             effects += self._look(now)

@@ -186,6 +186,10 @@ class TrustState:
         """How many organisations were ever admitted."""
         return len(self._orgs)
 
+    def knows_org(self, org: bytes) -> bool:
+        """Whether a record of the organisation was admitted."""
+        return org in self._orgs
+
     def node_count(self, org: Inception, apart_from: NodeRecord, enough: int) -> int:
         """How many other nodes of the org live within the record's own life."""
         shelf = self._shelves.get(org)

@@ -16,17 +16,19 @@ from hive.memory.log import Head
 from hive.memory.receipt import Receipt, receipt_proofs
 from hive.protocol import events as ev
 from hive.protocol.core import Effects
+from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave
 from hive.protocol.membership.cell import scope_of
 from hive.protocol.membership.messages import SIGNED_LABEL, Gossip, Signed, Standing, Statement
 from hive.protocol.messages import Deltas, Forks, Interest, WantDeltas
 from hive.protocol.peer import Peer
 from hive.protocol.ports import Row
+from hive.protocol.reconciliation.messages import SESSION_BYTES, ChainRange, Probe, WantChains
 from hive.trust.records import chain_digest
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, Inception, PeerId
 from hive.wire.randomness import Stream
-from hive.wire.schema import label_of_untrusted
+from hive.wire.schema import Record, label_of_untrusted
 
 from ..world.federation import COMMONS
 from ..world.nodes import Machine, Node
@@ -403,6 +405,40 @@ def _curious(liar: ByzantinePeer, effects: Effects, now: Now, is_time: bool) -> 
     return [*effects, *asked]
 
 
+def _asks_for_everything(liar: ByzantinePeer, effects: Effects, now: Now, is_time: bool) -> Effects:
+    """Asks for other organisations' private deltas in every way, knowing their names and ids."""
+    if not is_time:
+        return effects
+    others = [node for node in liar.world.nodes if node.identity.org != liar.node.identity.org]
+    deltas = liar.stream.sample([one for node in others for one in _private(node)], BREACH_COUNT)
+    asks: list[Record] = [
+        Interest(("",)),
+        Probe(bytes(SESSION_BYTES), ZERO_DIGEST),
+        WantDeltas(tuple(delta.id for delta in deltas)),
+        WantChains(1, tuple(ChainRange(delta.header.chain, 1, 1_000, b"") for delta in deltas)),
+    ]
+    for delta in deltas[:2]:
+        namespace, id = delta.header.namespace, delta.id[:ID_BYTES]
+        asks += [Graft(namespace, id), IHave(namespace, id, b"\1")]
+    frames = [ask.to_body() for ask in asks]
+    return [*effects, *(ev.SendFrame(peer, frame) for peer in liar.connected for frame in frames)]
+
+
+def _spills(liar: ByzantinePeer, effects: Effects, now: Now, is_time: bool) -> Effects:
+    """Sends its own organisation's private deltas to everybody, as protocol 4 does."""
+    deltas = _private(liar.node)[:BREACH_COUNT] if is_time else []
+    if not deltas:
+        return effects
+    return [*effects, *(each for peer in liar.connected for each in _tell(liar, *deltas, to=peer))]
+
+
+def _private(node: Node) -> list[Delta]:
+    rows = node.store.rows_after(Row(0), 100_000)
+    return [
+        each.delta for each in rows if each.delta.header.namespace.startswith(node.identity.org)
+    ]
+
+
 def _is_bound(proof: bytes) -> bool:
     return bool(parse_fork_untrusted(proof).first.header.residency)
 
@@ -429,10 +465,17 @@ LIES: Final[dict[str, Lie]] = {
     "residency breach": _breach,
     "residency stripped": _relabel,
     "residency asked": _curious,
+    "asks for everything": _asks_for_everything,
+    "spills private data": _spills,
 }
 """Every kind of lie by its name in scenarios and reports."""
-ASKED_FOR: Final = ("residency stripped", "residency asked")
-"""Drawn only by scenarios that name them: they say nothing where nothing is bound."""
+ASKED_FOR: Final = (
+    "residency stripped",
+    "residency asked",
+    "asks for everything",
+    "spills private data",
+)
+"""Drawn only by scenarios that name them."""
 
 
 def wrap(world: World, lies: Sequence[str]) -> Callable[[Peer, Node], Machine]:

@@ -10,6 +10,7 @@ from hive.protocol.membership.messages import Standing
 from hive.protocol.ports import KeptFork
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.wire.ids import Digest
+from simulations.invariants.holders import Ownership
 
 from ..world.nodes import Node
 from ..world.simulation import World
@@ -32,12 +33,18 @@ class Convergence:
     """Compares the honest nodes of a world."""
 
     def __init__(
-        self, world: World, nodes: Sequence[Node], truth: GroundTruth, residency: Residency
+        self,
+        world: World,
+        nodes: Sequence[Node],
+        truth: GroundTruth,
+        residency: Residency,
+        ownership: Ownership,
     ) -> None:
         self._world = world
         self._nodes = nodes
         self._truth = truth
         self._residency = residency
+        self._ownership = ownership
 
     def all(self) -> Iterator[Comparison]:
         """Every comparison; of nodes that are down only that they are."""
@@ -59,9 +66,13 @@ class Convergence:
     def replicas(self) -> Iterator[Comparison]:
         """P9: who may hold the same holds the same."""
         names = sorted({name for node in self._nodes for name in node.store.namespaces()})
-        for regions, shared in self._residency.groups(names):
-            holders = [n for n in self._nodes if regions is None or n.identity.region in regions]
-            if not shared or len(holders) < 2:
+        groups: dict[tuple[int, ...], list[str]] = {}
+        for name in names:
+            numbers = tuple(node.number for node in self._nodes if self._may_hold(node, name))
+            groups.setdefault(numbers, []).append(name)
+        for numbers, shared in groups.items():
+            holders = [self._world.nodes[number] for number in numbers]
+            if len(holders) < 2:
                 continue
             first, *others = holders
             digest = replica_digest(first.store, shared)
@@ -121,7 +132,8 @@ class Convergence:
                     yield Comparison("P4", is_known, node, "is missing a revocation")
 
     def _may_hold(self, node: Node, namespace: str) -> bool:
-        return self._residency.may_be_in(node.identity.region, namespace)
+        is_holder = self._ownership.may_hold(node.identity.org, namespace)
+        return is_holder and self._residency.may_be_in(node.identity.region, namespace)
 
 
 def _standing(node: Node) -> list[KeptFork]:

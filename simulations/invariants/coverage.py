@@ -51,6 +51,7 @@ SITUATIONS: Final = (
     "refused: body_mismatch",
     "refused: forged_signature",
     "refused: not_covered",
+    "refused: not_a_holder",
     "refused: outside_residency",
     "refused: residency_unlawful",
     "refused: shunned",

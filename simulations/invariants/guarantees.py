@@ -23,6 +23,7 @@ from hive.trust.capability import covers_namespace
 from hive.trust.keys import PublicKey
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
+from simulations.invariants.holders import Ownership
 
 from ..faults.catalogue import ClockFault, Fault, LyingDisk, OtherDisk, TornRecord
 from ..world.federation import COMMONS, START_US
@@ -53,6 +54,7 @@ PROMISES: Final[dict[str, str]] = {
     "P12": "recall reports unresponsive peers and withheld results",
     "P13": "no input crashes a node, and its memory is bounded",
     "P14": "same seed, same history",
+    "P15": "only its holders receive a namespace",
     "M1": "a live, reachable node is not declared dead",
 }
 NOT_BUILT: Final = ("P6", "P10", "P12")
@@ -78,6 +80,7 @@ class Guarantees:
         self.liars = frozenset(liars)
         self.truth = GroundTruth()
         self.residency = Residency(table or {})
+        self.ownership = Ownership(world.federation.orgs)
         self._world = world
         self._bytes_of: dict[DeltaId, bytes] = {}
         self._proven: dict[bytes, None] = {}
@@ -88,7 +91,9 @@ class Guarantees:
         self._met_hostile: dict[int, None] = {}
         self.honest = [node for node in world.nodes if node.number not in self.liars]
         """The nodes whose word counts."""
-        self._convergence = Convergence(world, self.honest, self.truth, self.residency)
+        self._convergence = Convergence(
+            world, self.honest, self.truth, self.residency, self.ownership
+        )
         for node in world.nodes:
             self.truth.learn(node)
 
@@ -129,6 +134,7 @@ class Guarantees:
 
     def committed(self, node: Node, writes: Sequence[Write]) -> None:
         """See `Watcher`."""
+        self._is_held_by_owner(node, writes)
         if self.residency:
             self._resides(node, writes)
         if node.number in self.liars:
@@ -191,6 +197,9 @@ class Guarantees:
         if source in self.liars:
             self._met_hostile[node.number] = None
             return
+        if self.ownership.is_at_stake(node.identity.org):
+            found = self.ownership.leak(node.identity.org, payload)
+            self.expect("P15", not found, node, f"received {found}")
         if not self.residency.is_at_stake(region):
             return
         leak = self.residency.leak(region, payload)
@@ -199,6 +208,16 @@ class Guarantees:
         )
 
     # While it runs.
+
+    def _is_held_by_owner(self, node: Node, writes: Sequence[Write]) -> None:
+        deltas = [write.delta for write in writes if isinstance(write, PutDelta)]
+        deltas += [one for write in writes if isinstance(write, PutRun) for one in write.run.deltas]
+        for delta in deltas:
+            self.ownership.learn(delta)
+            namespace = delta.header.namespace
+            if node.number not in self.liars and self.ownership.owner(namespace):
+                may = self.ownership.may_hold(node.identity.org, namespace)
+                self.expect("P15", may, node, f"stores a delta of {namespace}")
 
     def _resides(self, node: Node, writes: Sequence[Write]) -> None:
         for write in writes:

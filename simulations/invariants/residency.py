@@ -7,7 +7,7 @@ outside the regions may not store them either.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 from hive.memory.delta import Delta
 from hive.policy.rules import CapabilityRules
@@ -81,13 +81,6 @@ class Residency:
                 return bool(self.leak(region, write.name.encode() + write.value))
             case _:
                 return False
-
-    def groups(self, namespaces: Sequence[str]) -> list[tuple[tuple[str, ...] | None, list[str]]]:
-        """The namespaces by who may hold them: each group has replicas of its own."""
-        found: dict[tuple[str, ...] | None, list[str]] = {None: []}
-        for namespace in namespaces:
-            found.setdefault(self.regions(namespace), []).append(namespace)
-        return list(found.items())
 
     def _forbidden(self, region: str) -> list[bytes]:
         if region not in self._outside:

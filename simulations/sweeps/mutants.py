@@ -11,14 +11,18 @@ from functools import partial
 from typing import Final
 
 from hive.memory.log import State
+from hive.memory.namespaces import COMMONS
 from hive.protocol import events as ev
 from hive.protocol.core import Effects
 from hive.protocol.ingress import checks
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutDelta, PutForget, PutFork, PutRun, Write
+from hive.protocol.reconciliation.messages import WantChains
+from hive.protocol.state.holders import Holders
 from hive.wire.clock import Now
-from hive.wire.ids import PeerId
+from hive.wire.ids import Inception, PeerId
+from hive.wire.schema import label_of_untrusted
 
 from ..world.nodes import Machine, Node
 from ..world.simulation import Make, World
@@ -122,6 +126,32 @@ class KnowsNoRegions(Wrapped):
     def __init__(self, peer: Peer, node: Node, world: World) -> None:
         super().__init__(peer, node, world)
         peer.core.regions = _Here(peer.core.own.region)
+
+
+class KnowsNoOwners(Wrapped):
+    """Sends every namespace to every organisation."""
+
+    def __init__(self, peer: Peer, node: Node, world: World) -> None:
+        super().__init__(peer, node, world)
+        peer.core.holders = _Everybody(peer.core.trust, peer.core.law)
+
+
+class ServesWhoeverAsks(Wrapped):
+    """Offers nothing private, but checks no owner when it is asked for a log."""
+
+    def handle(self, event: ev.Event, now: Now) -> Effects:
+        holders = self.core.holders
+        payload = event.untrusted_payload if isinstance(event, ev.FrameReceived) else b""
+        if label_of_untrusted(payload) == WantChains.LABEL:
+            self.core.holders = _Everybody(self.core.trust, self.core.law)
+        effects = super().handle(event, now)
+        self.core.holders = holders
+        return effects
+
+
+class _Everybody(Holders):
+    def of(self, namespace: str) -> tuple[Inception, ...]:
+        return super().of(COMMONS)
 
 
 class _Here(BoundedMap[PeerId, str]):
@@ -302,6 +332,19 @@ MUTANTS: Final = (
         settings=(*_lie("residency stripped"), *_BOUND),
     ),
     Mutant(name="knows no regions", promises=("P7",), around=KnowsNoRegions, settings=_BOUND),
+    Mutant(name="knows no owners", promises=("P15",), around=KnowsNoOwners),
+    Mutant(
+        name="serves whoever asks",
+        promises=("P15",),
+        around=ServesWhoeverAsks,
+        settings=_lie("asks for everything"),
+    ),
+    Mutant(
+        name="stores foreign data",
+        promises=("P15",),
+        left_out=("own organisation",),
+        settings=_lie("spills private data"),
+    ),
     Mutant(name="answers no ping", promises=("M1",), around=AnswersNoPing, is_everybody=False),
 )
 

@@ -244,8 +244,7 @@ class Trial:
             alter(self.world)
         self.promises = Guarantees(self.world, self.liars, dict(scenario.residency))
         self.world.watchers += [self.promises, Coverage(self.world)]
-        if scenario.residency or self.liars:
-            self.world.listeners.append(self.promises)
+        self.world.listeners.append(self.promises)
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
         self._active: dict[int, Fault] = {}
         self._fault_counts: dict[str, int] = {}

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
-from hive.errors import StateError
+from hive.errors import MalformedFrame, StateError
 from hive.memory.log import Head
+from hive.memory.namespaces import COMMONS
 from hive.protocol.core import noted_regions
 from hive.protocol.ports import StoreReader
+from hive.trust.capability import covers_namespace
+from hive.trust.envelope import parse_untrusted
 from hive.trust.records import (
     SEAL_ENTRY_COUNT_MAX,
     AgentRecord,
     NodeRecord,
+    OrgRecord,
     SealEntry,
     chain_digest,
 )
@@ -21,8 +26,8 @@ from hive.wire.ids import ZERO_DIGEST, Inception
 def seal_of(reader: StoreReader, heads: Sequence[Head]) -> list[SealEntry]:
     """Every log as far as it is held here; raises `StateError` where a seal cannot list them.
 
-    Everybody is told a seal, and no id of what is bound to regions may reach everybody (P7): it
-    lets such a log stand up to the position behind its last, and gives that one to nobody.
+    Everybody receives a seal, so it names no id that is bound to regions (P7) or organisations
+    (P15). Such a log is sealed one position after its last, with a head that no delta has.
     """
     if len(heads) > SEAL_ENTRY_COUNT_MAX:
         raise StateError(
@@ -32,7 +37,22 @@ def seal_of(reader: StoreReader, heads: Sequence[Head]) -> list[SealEntry]:
             "`hive org revoke NAME --keep-nothing`",
         )
     bound = noted_regions(reader)
-    return [_entry(head, is_free=head.namespace not in bound) for head in heads]
+    public = _public(reader, {head.namespace for head in heads if head.namespace not in bound})
+    return [_entry(head, is_free=head.namespace in public) for head in heads]
+
+
+def _public(reader: StoreReader, namespaces: set[str]) -> set[str]:
+    """The namespaces that every organisation holds, including those that will be admitted."""
+    owned: set[tuple[str, ...]] = {(COMMONS,)}
+    for envelope in reader.records():
+        with suppress(MalformedFrame):  # damaged entries are skipped, as in every read
+            if isinstance(record := parse_untrusted(envelope).record, OrgRecord):
+                owned.add(record.namespaces)
+    return {
+        name
+        for name in namespaces
+        if all(any(covers_namespace(prefix, name) for prefix in each) for each in owned)
+    }
 
 
 def _entry(head: Head, *, is_free: bool) -> SealEntry:

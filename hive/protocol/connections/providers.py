@@ -10,6 +10,10 @@ Providers are dialled and reconciled with; a false record wastes one stream.
 
 A namespace is published only in the DHT of its admissible set, so restricted names stay out of the
 global DHT (P7).
+
+The name of a namespace that some organisation may not hold enters no DHT (P15). Its holders
+publish a record under their organisation's id instead, and read those of the holder organisations
+to meet each other; `holder_links` then chooses among the contacts.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from hive.errors import ConfigError
+from hive.memory.namespaces import prefixes_of
 from hive.protocol.connections.handshake import Handshakes
 from hive.protocol.core import Core, Effects
 from hive.protocol.discovery.events import (
@@ -40,6 +45,8 @@ from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId, digest, peer_id
 
 _BOOT_BITS: Final = 32
+_ORG_MARK: Final = "@"
+"""Begins the name of an organisation's records; no namespace contains it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,6 +66,8 @@ class ProviderConfig:
     """Names sought at one time; those beyond it wait."""
     seek_interval_us: int = 5 * 60 * SECOND_US
     """Between two reads of one name."""
+    org_interval_us: int = 30 * 60 * SECOND_US
+    """Longest time between two reads of an organisation's nodes. Newcomers read sooner."""
     asked_life_us: int = 10 * 60 * SECOND_US
     """How long a name that an agent asked about is sought."""
     holders_max: int = 4
@@ -132,6 +141,10 @@ class Providers:
         self._config = config
         self.wanted: Wanted | None = None
         """What this node wants, and with whom; the composer says it."""
+        self.orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]] = lambda regions: ()
+        """The organisations whose nodes this node must meet, by the regions of a DHT."""
+        self._org_reads: dict[str, tuple[int, int]] = {}
+        """For each of them when it is read next, and the interval before that read."""
         self._introductions = introductions
         self._provided: dict[str, _Provided] = {}
         self._unsigned: dict[Token, tuple[str, ProviderRecord]] = {}
@@ -151,7 +164,11 @@ class Providers:
     @property
     def provided(self) -> dict[str, int]:
         """The names this node says it serves, and at how many peers each record lies."""
-        return {name: each.stored_count for name, each in sorted(self._provided.items())}
+        return {
+            name: each.stored_count
+            for name, each in sorted(self._provided.items())
+            if not name.startswith(_ORG_MARK)
+        }
 
     @property
     def sought(self) -> tuple[str, ...]:
@@ -177,6 +194,7 @@ class Providers:
         self._look_at = MonotonicUs(now.monotonic_us + self._config.look_interval_us)
         self._provide(told, now)
         self._seek(told, now)
+        self._seek_orgs(told, now)
         return told
 
     # What is held.
@@ -198,7 +216,8 @@ class Providers:
         if len(names) > self._config.provided_max:
             names.sort(key=lambda name: digest("hive/provides", own + name.encode()))
         everything = [""] if self.wanted is not None and self.wanted.is_among_others else []
-        return dict.fromkeys([*everything, *names][: self._config.provided_max])
+        org = [_org_name(self._core.own.org)] if self.orgs_sought(self._scope.regions) else []
+        return dict.fromkeys([*org, *everything, *names][: self._config.provided_max])
 
     def _held(self) -> Iterator[str]:
         return filter(self._belongs_here, self._core.reader.namespaces())
@@ -209,6 +228,8 @@ class Providers:
     def _may_tell(self, name: str) -> bool:
         """Whether everybody here may hear a name, and something under it may belong here."""
         regions, core = self._scope.regions, self._core
+        if name and not core.holders.is_shared(name):
+            return name.startswith(_ORG_MARK)
         return core.may_be_in(regions, name) and regions in core.law.admissible_sets(name)
 
     def _is_due(self, name: str, now: Now) -> bool:
@@ -270,10 +291,24 @@ class Providers:
         for name, due_at in self._due.items():
             if due_at <= now.monotonic_us and name not in self._reading.values():
                 self._due[name] = MonotonicUs(now.monotonic_us + self._config.seek_interval_us)
-                token = self._core.tokens.fresh()
-                self._reading[token] = name
-                self.counts.reads += 1
-                told.requests.append(RecordRequested(token, provider_key(name_digest(name))))
+                self._read(name, told)
+
+    def _seek_orgs(self, told: Told, now: Now) -> None:
+        """Reads with exponential backoff: nodes that start together publish at different times."""
+        names = [_org_name(org) for org in self.orgs_sought(self._scope.regions)]
+        self._org_reads = {name: self._org_reads.get(name, (0, 0)) for name in names}
+        for name, (due_at, waited_us) in self._org_reads.items():
+            if due_at <= now.monotonic_us and name not in self._reading.values():
+                longer_us = max(2 * waited_us, self._config.look_interval_us)
+                wait_us = min(longer_us, self._config.org_interval_us)
+                self._org_reads[name] = now.monotonic_us + wait_us, wait_us
+                self._read(name, told)
+
+    def _read(self, name: str, told: Told) -> None:
+        token = self._core.tokens.fresh()
+        self._reading[token] = name
+        self.counts.reads += 1
+        told.requests.append(RecordRequested(token, provider_key(name_digest(name))))
 
     def _first_delays(self, lacking: dict[str, None]) -> list[tuple[str, int]]:
         """A missing body is given one look's time to come by itself; a wanted name none."""
@@ -316,12 +351,22 @@ class Providers:
             return None
         named = [each for each in found.records if isinstance(each.record, ProviderRecord)]
         named = [each for each in named if not self._scope.excludes(_peer_of(each))]
+        if name.startswith(_ORG_MARK):
+            return self._unmet([each for each in named if _org_name(each.record.org) == name]), []
         named.sort(key=lambda each: self._preference(each, name))
         chosen = in_turn(named, lambda each: each.record.org)[: self._config.holders_max]
         holders = dict.fromkeys(_peer_of(each) for each in chosen)
         holders.pop(self._core.own.peer, None)
         self.counts.holders_found += len(holders)
         return self._approach(tuple(holders), name, now)
+
+    def _unmet(self, records: list[FoundRecord]) -> list[PeerId]:
+        """The nodes of an organisation to locate: the next ones by peer id, and as many at random,
+        because the next ones may be dead or forged."""
+        own, count = self._core.own.peer, self._config.holders_max
+        peers = sorted({_peer_of(each) for each in records}, key=lambda peer: (peer < own, peer))
+        unmet = [each for each in peers if each != own and not self._introductions.contact(each)]
+        return [*unmet[:count], *self._core.stream.sample(unmet[count:], count)]
 
     def _preference(self, each: FoundRecord, name: str) -> tuple[bool, bool, bytes]:
         """The attested first; who was found before did not end the lack, and comes after who was
@@ -350,6 +395,10 @@ class Providers:
         return unknown, effects
 
 
+def _org_name(org: bytes) -> str:
+    return _ORG_MARK + org.hex()
+
+
 def _peer_of(found: FoundRecord) -> PeerId:
     return peer_id(Inception(found.record.inception), Inception(found.record.org))
 
@@ -357,9 +406,3 @@ def _peer_of(found: FoundRecord) -> PeerId:
 def name_digest(namespace: str) -> Digest:
     """What stands for a namespace, or a prefix of some, in provider records."""
     return digest("hive/namespace", namespace.encode())
-
-
-def prefixes_of(namespace: str) -> list[str]:
-    """The namespace and every prefix above it, the longest first."""
-    segments = namespace.split("/")
-    return ["/".join(segments[:count]) for count in range(len(segments), 0, -1)]

@@ -14,6 +14,7 @@ from typing import assert_never
 from hive.errors import MalformedFrame
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.dissemination.events import (
+    AccessChanged,
     Admissible,
     Blamed,
     DeltasStored,
@@ -23,6 +24,9 @@ from hive.protocol.dissemination.events import (
     InterestWidened,
     LinkClosed,
     LinkOpened,
+    LinkPinned,
+    LinkUnwanted,
+    LinkWanted,
     MemberKnown,
     MemberLost,
     Place,
@@ -62,7 +66,14 @@ class Disseminator:
         self.speaks_for: Callable[[PeerId], bool] = lambda peer: True
         """Whether this node carries for a member of its cell what that one wants."""
         self._wanted = self.interest
-        self._may = may
+        self.announced: Callable[[PeerId, tuple[str, ...]], tuple[str, ...]]
+        self.announced = lambda peer, wanted: tuple(
+            prefix for prefix in wanted if may(peer, prefix, ())
+        )
+        """Which of the wanted prefixes a neighbour is told."""
+        self.is_shared: Callable[[str], bool] = lambda namespace: True
+        """Whether every organisation may relay a namespace."""
+        self.pinned: dict[PeerId, None] = {}
         self._places: dict[PeerId, int] = {}
         self.cell = PartialView(config.cell, CELL, own, place, Stream(seed, "cell view", own))
         self.ring = PartialView(config.ring, RING, own, place, Stream(seed, "ring view", own))
@@ -81,7 +92,7 @@ class Disseminator:
 
     def is_in_mesh(self, peer: PeerId) -> bool:
         """Whether a link is one of a mesh, in which one hop reaches all."""
-        return self._view(peer).is_mesh
+        return self._view(peer).is_mesh and not self._is_only_pinned(peer)
 
     @property
     def outlooks(self) -> tuple[PeerId, ...]:
@@ -90,7 +101,14 @@ class Disseminator:
 
     def is_guest(self, peer: PeerId) -> bool:
         """Whether a link is for digests only."""
-        return self._view(peer).is_guest(peer)
+        return self._view(peer).is_guest(peer) and not self._is_only_pinned(peer)
+
+    def carries(self, peer: PeerId, namespace: str) -> bool:
+        """Shared namespaces keep to the views, so that pinned links do not change their trees."""
+        return not (self._is_only_pinned(peer) and self.is_shared(namespace))
+
+    def _is_only_pinned(self, peer: PeerId) -> bool:
+        return peer in self.pinned and not self.is_wanted(peer)
 
     @property
     def has_links(self) -> bool:
@@ -129,7 +147,9 @@ class Disseminator:
             return ()
         links = [link for link in self.tree.links.values() if admits(link.peer)]
         return tuple(
-            prefix for prefix in self.interest if sum(link.wants(prefix) for link in links) < count
+            prefix
+            for prefix in self.interest
+            if sum(link.wants(prefix) and self.carries(link.peer, prefix) for link in links) < count
         )
 
     def _prefixes(self) -> tuple[str, ...]:
@@ -142,10 +162,17 @@ class Disseminator:
                 wanted.update(dict.fromkeys(link.prefixes or ()))
         return summed(tuple(wanted))
 
-    def _told(self, peer: PeerId) -> Send:
-        """What a neighbour is told: what of it it may hear of."""
-        prefixes = (prefix for prefix in self._wanted if self._may(peer, prefix, ()))
-        return Send(peer, Interest(tuple(prefixes)).to_body())
+    def _tell(self, peer: PeerId) -> list[Effect]:
+        """Sends a neighbour the prefixes that it may hear, unless it has them already."""
+        link, prefixes = self.tree.links.get(peer), self.announced(peer, self._wanted)
+        if link is not None:
+            if link.told == prefixes:
+                return []
+            link.told = prefixes
+        return [Send(peer, Interest(prefixes).to_body())]
+
+    def _tell_all(self) -> list[Effect]:
+        return [effect for peer in self.tree.links for effect in self._tell(peer)]
 
     def _retell(self) -> list[Effect]:
         """Says to all neighbours what is wanted now, where that changed."""
@@ -153,7 +180,7 @@ class Disseminator:
         if wanted == self._wanted:
             return []
         self._wanted = wanted
-        return [self._told(peer) for peer in self.tree.links]
+        return self._tell_all()
 
     # The door.
 
@@ -175,6 +202,10 @@ class Disseminator:
                 effects += self._view(event.peer).handle(event, now)
                 self.tree.unlinked(event.peer)
                 effects += self._retell()
+            case LinkPinned():
+                effects += self._pin(event)
+            case AccessChanged():
+                effects += self._tell_all()
             case InterestHeard():
                 self.tree.interested(event.peer, event.prefixes)
                 effects += self._retell()
@@ -192,12 +223,30 @@ class Disseminator:
             case _:
                 assert_never(event)
         self.deadline = self._next_due()
+        if self.pinned:
+            effects = [each for each in effects if not self._closes_pinned(each)]
         return [*effects, *self.tree.take()]
 
     def _open(self, event: LinkOpened, now: Now) -> Sequence[Effect]:
         self._places.setdefault(event.peer, event.place.layer)
         self.tree.linked(event.peer, event.place, now)
-        return [self._told(event.peer), *self._view(event.peer).handle(event, now)]
+        if event.peer in self.tree.links:
+            self.tree.links[event.peer].told = None
+        view, is_only_pinned = self._view(event.peer), self._is_only_pinned(event.peer)
+        effects = [*self._tell(event.peer), *view.handle(event, now)]
+        if is_only_pinned:
+            view.unseat_guest(event.peer)
+        return effects
+
+    def _pin(self, event: LinkPinned) -> list[Effect]:
+        if event.is_pinned:
+            self.pinned[event.peer] = None
+            return [LinkWanted(event.peer)]
+        self.pinned.pop(event.peer, None)
+        return [] if self.is_wanted(event.peer) else [LinkUnwanted(event.peer)]
+
+    def _closes_pinned(self, effect: Effect) -> bool:
+        return isinstance(effect, LinkUnwanted) and effect.peer in self.pinned
 
     def _hear(self, event: Received, now: Now) -> Sequence[ViewEffect | Blamed]:
         label = label_of_untrusted(event.untrusted_payload)
@@ -243,6 +292,17 @@ class Disseminator:
         if late < self._config.tree.late_min or late <= fresh:
             return []
         return list(self.cell.active)
+
+
+def within(prefixes: Sequence[str], bounds: Sequence[str]) -> tuple[str, ...]:
+    """The intersection of two prefix lists: the longer one of each nested pair."""
+    nested = (
+        max(prefix, bound, key=len)
+        for prefix in prefixes
+        for bound in bounds
+        if covers_namespace(prefix, bound) or covers_namespace(bound, prefix)
+    )
+    return tuple(dict.fromkeys(nested))
 
 
 def summed(prefixes: tuple[str, ...]) -> tuple[str, ...]:

@@ -25,6 +25,8 @@ class Link:
     refilled_at: MonotonicUs
     prefixes: tuple[str, ...] | None = None
     """What it wants; None until it said so."""
+    told: tuple[str, ...] | None = None
+    """What it was last told that this node wants."""
     unanswered: int = 0
     digests: dict[str, dict[bytes, int]] = field(default_factory=dict)
     digest_count: int = 0
@@ -75,6 +77,9 @@ class Views(Protocol):
 
     def is_guest(self, peer: PeerId) -> bool:
         """Whether a link is for digests only."""
+
+    def carries(self, peer: PeerId, namespace: str) -> bool:
+        """Whether a link is part of the namespace's tree."""
 
     @property
     def outlooks(self) -> tuple[PeerId, ...]:

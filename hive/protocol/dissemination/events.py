@@ -52,6 +52,19 @@ class LinkClosed:
 
 
 @dataclass(frozen=True, slots=True)
+class LinkPinned:
+    """The stream to a peer must stay open whatever the views decide, or need not any more."""
+
+    peer: PeerId
+    is_pinned: bool
+
+
+@dataclass(frozen=True, slots=True)
+class AccessChanged:
+    """What neighbours may hold or hear may have changed."""
+
+
+@dataclass(frozen=True, slots=True)
 class InterestHeard:
     """A neighbour announced the prefixes it wants; they replace what it said before."""
 
@@ -136,5 +149,7 @@ class Blamed:
 
 ViewEvent = MemberKnown | MemberLost | LinkOpened | LinkClosed | Received | Ticked
 ViewEffect = Say | LinkWanted | LinkUnwanted | Locate
-Event = ViewEvent | InterestHeard | InterestWidened | Pushed | DeltasStored
+Event = (
+    ViewEvent | LinkPinned | AccessChanged | InterestHeard | InterestWidened | Pushed | DeltasStored
+)
 Effect = ViewEffect | Send | Blamed

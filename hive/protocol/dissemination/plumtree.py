@@ -299,7 +299,7 @@ class PlumTree:
         bodies: dict[tuple[bool, tuple[int, ...]], list[tuple[int, int, bytes]]] = {}
         outlooks = self._views.outlooks if is_own else ()
         for link in list(self.links.values()):
-            if not link.wants(namespace):
+            if not link.wants(namespace) or not self._views.carries(link.peer, namespace):
                 continue
             lacks = tuple(
                 at for at, (_, arriving) in enumerate(group) if link.peer not in arriving.ways

@@ -113,6 +113,10 @@ class PartialView:
         """Whether the link is only one for digests: an outlook or a guest."""
         return not self.is_mesh and peer not in self._places.active
 
+    def unseat_guest(self, peer: PeerId) -> None:
+        """Frees a guest's place without closing its stream."""
+        self._places.guests.pop(peer, None)
+
     def handle(self, event: ViewEvent, now: Now) -> Sequence[ViewEffect]:
         """Takes one event and gives what to say and which streams to have, in order."""
         now_us = now.monotonic_us

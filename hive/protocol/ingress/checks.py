@@ -194,7 +194,9 @@ def is_new(judgement: Judgement, view: View) -> Verdict | None:
     state = view.store.state(delta.id)
     if state is State.LIVE and not held.body and delta.body and not view.store.has_ended(delta.id):
         fits = commitment_of(delta.body) == delta.header.commitment
-        return BodyBrought() if fits else Refusal(refusals.BODY_MISMATCH)
+        if not fits:
+            return Refusal(refusals.BODY_MISMATCH)
+        return organisation_may_hold(judgement, view) or BodyBrought()
     if delta.body == held.body and view.store.is_unapplied_forget(held):
         return BodyBrought()
     if state is State.VOID and delta.receipt != held.receipt:
@@ -239,6 +241,13 @@ def leaf_covers(judgement: Judgement, view: View) -> Verdict | None:
         return None
     refusal = Refusal(refusals.NOT_COVERED, f"{leaf.name} in {header.namespace}")
     return PARTED if any(allowed) else refusal
+
+
+def organisation_may_hold(judgement: Judgement, view: View) -> Verdict | None:
+    """P15 at the receiver. The sender is not blamed: protocol 4 sends everything to everybody."""
+    if view.org in view.holders.of(judgement.header.namespace):
+        return None
+    return Refusal(refusals.NOT_A_HOLDER)
 
 
 def _writer_record(judgement: Judgement, view: View) -> RecordId:
@@ -471,6 +480,7 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(5, "residency by law", residency_is_lawful),
     Step(5, "records", records_are_resolved),
     Step(5, "capability", leaf_covers),
+    Step(5, "own organisation", organisation_may_hold),
     Step(6, "receipt present", receipt_is_there),
     Step(6, "receipt by writer", receipt_is_the_writers),
     Step(6, "leaf validity", leaf_was_valid),

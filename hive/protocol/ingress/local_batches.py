@@ -57,9 +57,10 @@ class Boarding:
 
     Lone deltas of several authors share one, and so the node signs once for up to 64 of them. A
     run of several is covered by a receipt of its own, as its name demands. Whoever may not hold
-    a delta learns nothing of it: a receipt is shared within one residency only.
+    a delta learns nothing of it: a receipt is shared within one residency and holder set only.
     """
 
+    may_cite: Callable[[str, str], bool] = str.__eq__
     _parties: deque[tuple[Token, Sequence[Run]]] = field(default_factory=deque)
 
     def __bool__(self) -> bool:
@@ -79,6 +80,9 @@ class Boarding:
             if not more or count + more > BATCH_COUNT_MAX:
                 break
             if _terms(runs) != _terms(boarding[0][1]):
+                break
+            one, other = runs[0].first.namespace, boarding[0][1][0].first.namespace
+            if one != other and not (self.may_cite(one, other) and self.may_cite(other, one)):
                 break
             boarding.append(self._parties.popleft())
             count += more
@@ -103,7 +107,7 @@ class LocalBatches:
         self._ingress = ingress
         self._landing = Committer(ingress.view)
         self._next_token = next_token
-        self._boarding = Boarding()
+        self._boarding = Boarding(ingress.view.holders.may_cite)
         self.flights: list[IngressBatch] = []
 
     def add(self, runs: Sequence[Run], token: Token) -> None:

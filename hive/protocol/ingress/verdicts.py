@@ -23,13 +23,14 @@ from hive.protocol.machine import Check
 from hive.protocol.ports import DurabilityPort, EpochPort, LawPort
 from hive.protocol.refusals import Reason, Refusal
 from hive.protocol.state.freshness import Freshness
+from hive.protocol.state.holders import Holders
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.trust.capability import FORGET_ANY
 from hive.trust.chain import Chain
 from hive.trust.state import TrustState
 from hive.wire.clock import MILLISECOND_US, Now
-from hive.wire.ids import DeltaId, FederationId, PeerId, RecordId
+from hive.wire.ids import DeltaId, FederationId, Inception, PeerId, RecordId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -173,6 +174,8 @@ class View:
 
     federation: FederationId
     region: str
+    org: Inception
+    holders: Holders
     config: IngressConfig
     trust: TrustState
     store: PendingStore

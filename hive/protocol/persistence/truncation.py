@@ -17,7 +17,7 @@ from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
 from hive.protocol.ports import Truncate, Write
 from hive.trust.envelope import Signed
-from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord, SessionRecord
+from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord, RootRecord, SessionRecord
 from hive.trust.verdicts import Sealed
 from hive.wire.ids import Digest, Inception, RecordId
 from hive.wire.schema import Record
@@ -49,11 +49,21 @@ class Truncation:
         ends = {entry.chain: entry.last_sequence for entry in record.seal}
         cuts: list[Write] = []
         for head in self._logs_of(record, heads):
+            if head.chain not in ends and self._is_spared(record, head):
+                continue
             first = self._first_bad(head, Inception(record.org), ends.get(head.chain, 0))
             if first:
                 cuts.append(Truncate(head.chain, first - 1))
                 self._core.pending.truncate(head.chain, first - 1)
         return cuts
+
+    def _is_spared(self, record: RevocationRecord, head: Head) -> bool:
+        """An expelled organisation keeps its private logs. The root's holders could not list them
+        in the seal, because they never held them (P15)."""
+        core, signer = self._core, self._core.trust.signed(RecordId(record.signer_record))
+        is_by_root = signer is not None and isinstance(signer.record, RootRecord)
+        is_expelled = is_by_root and record.subject == core.own.org
+        return is_expelled and not core.holders.is_shared(head.namespace)
 
     # Which logs.
 

@@ -36,6 +36,7 @@ from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
 from hive.protocol.limits.rate_limits import BudgetConfig, Budgets
 from hive.protocol.machine import Token, Verify
 from hive.protocol.state.freshness import Freshness, FreshnessConfig
+from hive.protocol.state.holders import Holders
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.store.memory_store import MemoryStore
@@ -165,6 +166,8 @@ class Gate:
         self.view = View(
             federation=self.federation.id,
             region="eu",
+            org=self.node.record.org,
+            holders=Holders(self.trust, self.law),
             config=IngressConfig(),
             trust=self.trust,
             store=PendingStore(self.store),

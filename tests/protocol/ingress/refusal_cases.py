@@ -245,6 +245,7 @@ def a_namespace_with_an_empty_segment(gate: Gate) -> bool:
 
 @case("not_covered", "capability")
 def a_write_in_another_organisations_namespace(gate: Gate) -> bool:
+    gate.view.org = gate.bell.record.record.inception
     return succeeds(gate, gate.pen().write(namespace="bell/secrets"))
 
 
@@ -286,6 +287,12 @@ def a_delta_whose_author_signed_that_it_stays_elsewhere(gate: Gate) -> bool:
 @case("residency_unlawful", "residency by law")
 def regions_that_the_law_does_not_name(gate: Gate) -> bool:
     return succeeds(gate, gate.pen().write(residency=("eu",)))
+
+
+@case("not_a_holder", "own organisation")
+def a_delta_of_another_organisations_private_namespace(gate: Gate) -> bool:
+    gate.view.org = gate.bell.record.record.inception
+    return succeeds(gate, gate.pen().write())
 
 
 # 6
@@ -541,6 +548,7 @@ def a_key_of_small_order(gate: Gate) -> bool:
     twin_gate={"trust_class": _trust_without(Reason.RIGHTS_AMPLIFIED)},
 )
 def an_agent_record_with_more_rights_than_its_issuer(gate: Gate) -> bool:
+    gate.view.org = gate.bell.record.record.inception
     honest = gate.acme.agent("ann")
     wide = Capability("bell", REMEMBER, (), (), FOREVER_MS)
     amplified = sign_record(replace(honest.record, capabilities=(wide,)), gate.acme.issuer_key)
@@ -631,6 +639,9 @@ class NoLawButOurs:
         return "forbidden"
 
     def regions(self, namespace: str) -> tuple[str, ...]:
+        return ()
+
+    def extra_holders(self, namespace: str) -> tuple[bytes, ...]:
         return ()
 
     def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:

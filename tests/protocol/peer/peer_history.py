@@ -142,7 +142,7 @@ def observer(
     """A node of bell with two peers connected, at the later time."""
     world = World(federation)
     world.now_us = LATER_MS * 1_000
-    node = world.add("bell", "observer", config=config, store=store, is_restored=is_restored)
+    node = world.add_observer(config=config, store=store, is_restored=is_restored)
     # Its own record of the founding has expired: it observes, and writes nothing.
     world.run(0.001)
     for peer in PEERS:

@@ -26,6 +26,7 @@ from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify
 from hive.protocol.peer import Peer
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.store.memory_store import MemoryStore
+from hive.trust.capability import covers_namespace
 from hive.trust.envelope import Signed
 from hive.trust.issuing import NodePlace
 from hive.trust.keys import SigningKey
@@ -59,6 +60,23 @@ class Node:
     news: list[ev.Effect] = field(default_factory=list)
     store_fails: bool = False
     ticked_at: int | None = None
+
+
+class Grants(CapabilityRules):
+    """A policy that adds holder organisations under some prefixes."""
+
+    def __init__(self, federation: Federation, grants: dict[str, Sequence[str]]) -> None:
+        super().__init__()
+        self.federation, self.grants = federation, grants
+
+    def extra_holders(self, namespace: str) -> tuple[Inception, ...]:
+        granted = (orgs for at, orgs in self.grants.items() if covers_namespace(at, namespace))
+        return tuple(
+            self.federation.orgs[org].record.record.inception for orgs in granted for org in orgs
+        )
+
+    def holder_prefixes(self) -> tuple[str, ...]:
+        return tuple(self.grants)
 
 
 class World:
@@ -131,6 +149,11 @@ class World:
             self.ask(node, AdmitRecords(known))
         self._put(0, own.peer, Ticked())
         return node
+
+    def add_observer(self, **options) -> Node:
+        """A node of bell, under a policy that lets every organisation hold everything."""
+        law = Grants(self.federation, {"": tuple(self.federation.orgs)})
+        return self.add("bell", "observer", law=law, **options)
 
     # Time.
 

@@ -136,7 +136,7 @@ def test_a_restart_in_the_middle_ends_in_the_same_replica() -> None:
     tell(world, node, told.messages[::-1][: len(told.messages) // 2])
     other, again = observer(told.federation)
     again.store = node.store
-    restarted = other.add("bell", "observer", store=node.store, boot=2)
+    restarted = other.add_observer(store=node.store, boot=2)
     other.run(0.001)
     for peer in PEERS:
         other._put(0, restarted.peer.core.own.peer, ev.StreamOpened(peer))
@@ -187,7 +187,7 @@ def test_a_clock_behind_at_a_restart_keeps_nobody_from_a_revocation() -> None:
     tell(world, node, told)
     other, _ = observer(federation)
     behind = -2 * HOUR_MS * MILLISECOND_US
-    restarted = other.add("bell", "observer", store=node.store, boot=2, skew_us=behind)
+    restarted = other.add_observer(store=node.store, boot=2, skew_us=behind)
     restarted.skew_us = 0
     for peer in PEERS:
         other._put(0, restarted.peer.core.own.peer, ev.StreamOpened(peer))

@@ -137,7 +137,7 @@ def test_a_second_forget_by_somebody_who_stands_makes_all_replicas_equal(
 def test_who_forgot_it_brings_it_back_neither_for_the_seal_nor_after_a_restart() -> None:
     node, target = heard(story().all), story().target
     other, _ = observer(story().federation)
-    restarted = other.add("bell", "observer", store=node.store, boot=2)
+    restarted = other.add_observer(store=node.store, boot=2)
     other.run(0.001)
     for peer in PEERS:
         other._put(0, restarted.peer.core.own.peer, ev.StreamOpened(peer))

@@ -103,7 +103,7 @@ def test_who_writes_anew_what_a_seal_took_is_no_forker_whatever_comes_first() ->
             tell(world, node, some)
         held = [node.store.delta(each.id) is not None for each in (*stolen, *anew)]
         assert held == [False, False, True]
-        again = world.add("bell", "observer", store=node.store, boot=2)
+        again = world.add_observer(store=node.store, boot=2)
         for each in (node, again):
             assert not each.peer.core.quarantine.has_author(Inception(ann.record.inception), 0)
 

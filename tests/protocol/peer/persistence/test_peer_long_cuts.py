@@ -151,11 +151,11 @@ def test_a_cut_goes_on_after_a_restart(scene: Scene) -> None:
     scene.revoke()
     assert scene.ends_on_disk() != {GOOD}
     world, _ = observer(scene.federation)
-    again = world.add("bell", "observer", store=scene.store, boot=2, is_recovered=True)
+    again = world.add_observer(store=scene.store, boot=2, is_recovered=True)
     assert scene.ends(again) == {GOOD}
     world.run(1)
     assert scene.ends_on_disk() == {GOOD}
-    third = world.add("bell", "observer", store=scene.store, boot=3, is_recovered=True)
+    third = world.add_observer(store=scene.store, boot=3, is_recovered=True)
     assert not third.peer.core.pending.cuts
 
 

@@ -31,7 +31,7 @@ def restarted(federation: Federation, node: Node) -> Node:
     """Another process on the same store."""
     world = World(federation)
     world.now_us = LATER_MS * 1_000
-    again = world.add("bell", "observer", store=node.store)
+    again = world.add_observer(store=node.store)
     world.run(0.001)
     return again
 

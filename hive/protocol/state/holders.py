@@ -1,0 +1,88 @@
+"""Which organisations may hold a namespace (P15).
+
+The holders of a namespace are its owners, plus the organisations that policy adds. An organisation
+owns everything under the prefixes of its newest record, which the federation's root signed. A node
+may not know every organisation, but it knows that of each contact, which is enough to decide what
+to send.
+"""
+
+from __future__ import annotations
+
+from typing import Final, cast
+
+from hive.memory.namespaces import COMMONS, prefixes_of
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.ports import LawPort
+from hive.trust.capability import covers_namespace
+from hive.trust.records import OrgRecord
+from hive.trust.state import TrustState
+from hive.wire.ids import Inception
+
+CACHED_COUNT_MAX: Final = 128
+
+
+class Holders:
+    """Holder sets derived from the trust state and the policy port."""
+
+    __slots__ = ("_cache", "_law", "_owners", "_trust", "_version")
+
+    def __init__(self, trust: TrustState, law: LawPort) -> None:
+        self._trust = trust
+        self._law = law
+        self._version = -1
+        self._owners: dict[str, list[Inception]] = {}
+        self._cache: BoundedMap[str, tuple[Inception, ...]] = BoundedMap(CACHED_COUNT_MAX)
+
+    def owners(self, namespace: str) -> tuple[Inception, ...]:
+        """The known organisations that own the namespace, sorted."""
+        self._refresh()
+        found = self._cache.get(namespace)
+        if found is None:
+            prefixes = (*prefixes_of(namespace), "")
+            found = tuple(sorted({org for each in prefixes for org in self._owners.get(each, ())}))
+            self._cache.put(namespace, found)
+        return found
+
+    def of(self, namespace: str) -> tuple[Inception, ...]:
+        """The known organisations that may hold the namespace, sorted."""
+        owners, extra = self.owners(namespace), self._law.extra_holders(namespace)
+        if not extra:
+            return owners
+        return tuple(sorted({*owners, *filter(self._trust.knows_org, extra)}))
+
+    def is_shared(self, namespace: str) -> bool:
+        """Whether every known organisation may hold the namespace."""
+        return 0 < len(self.of(namespace)) == self._trust.org_count
+
+    def prefixes(self, org: bytes | None) -> tuple[str, ...]:
+        """The prefixes at which a holder set that includes `org` begins, sorted."""
+        self._refresh()
+        candidates = sorted({*self._owners, *self._law.holder_prefixes()})
+        return tuple(prefix for prefix in candidates if org in self.of(prefix))
+
+    def may_cite(self, namespace: str, cited: str) -> bool:
+        """Whether a delta of `namespace` may reveal an id of `cited`.
+
+        Signed data outlives today's membership: organisations admitted later will hold `commons`.
+        """
+        if covers_namespace(COMMONS, namespace) and not covers_namespace(COMMONS, cited):
+            return False
+        allowed = self.of(cited)
+        return all(org in allowed for org in self.of(namespace))
+
+    def _refresh(self) -> None:
+        if self._version == self._trust.version:
+            return
+        self._version = self._trust.version
+        ranked = sorted(
+            (record.generation, record.not_before_ms, signed.id, record)
+            for signed in self._trust.records_of(OrgRecord)
+            if self._trust.chain_of(signed.id) is not None
+            for record in (cast("OrgRecord", signed.record),)
+        )
+        newest = {record.inception: record for _, _, _, record in ranked}
+        self._owners = {}
+        for org, record in newest.items():
+            for prefix in record.namespaces:
+                self._owners.setdefault(prefix, []).append(Inception(org))
+        self._cache.clear()
