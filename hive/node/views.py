@@ -23,7 +23,7 @@ from hive.memory.metadata import parse_metadata
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry
-from hive.protocol.ports import StoreReader, is_dropped
+from hive.protocol.ports import StoreReader, binding_forgets, is_dropped
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.envelope import Signed
@@ -242,7 +242,7 @@ def held_view(core: Core, held: Held) -> View:
         "parents": [parent.hex() for parent in header.parents],
         "epochs": list(header.epochs),
         "residency": list(header.residency),
-        **({} if core.is_free(header.namespace) else {"blinded_id": delta.blinded_id.hex()}),
+        **({} if core.is_public(header.namespace) else {"blinded_id": delta.blinded_id.hex()}),
         "body": body_view(body),
         "forgotten_by": forgotten_by(core.reader, held),
         **provenance(core, delta),
@@ -251,8 +251,7 @@ def held_view(core: Core, held: Held) -> View:
 
 def forgotten_by(reader: StoreReader, held: Held) -> list[str]:
     """The deltas that took one back: each says who did, when and why."""
-    kept = reader.forgets_of(held.delta.id)
-    return [each.forgetting.hex() for each in kept if each.binds(held.delta.header)]
+    return [each.forgetting.hex() for each in binding_forgets(reader, held.delta)]
 
 
 def state_of(core: Core, held: Held) -> str:

@@ -9,6 +9,7 @@ from typing import Final, Protocol
 
 from hive.errors import StoreError
 from hive.memory.delta import Header
+from hive.memory.namespaces import COMMONS
 from hive.protocol import refusals
 from hive.protocol.events import Effect, SendFrame, SignAs
 from hive.protocol.limits.bounded import BoundedMap
@@ -177,6 +178,11 @@ class Core:
     def is_free(self, namespace: str) -> bool:
         """Whether the namespace is bound to no regions (P7)."""
         return not self.law.regions(namespace) and namespace not in self.signed_regions
+
+    def is_public(self, namespace: str) -> bool:
+        """Whether the namespace's ids are never blinded, wherever they are cited."""
+        is_common = covers_namespace(COMMONS, namespace) and self.holders.is_shared(namespace)
+        return is_common and self.is_free(namespace)
 
     def admissible_set(self, namespace: str) -> tuple[str, ...]:
         """The regions that may hold a namespace, by law and by what authors signed; empty: all."""

@@ -423,7 +423,7 @@ def _damage_findings(faults: Sequence[str]) -> list[View]:
 def _residency_findings(node: Node) -> list[View]:
     """What a rule that came later forbids this node to hold: what is here does not leave alone."""
     core = node.peer.core
-    outside = [n for n in node.store.namespaces() if not core.may_hold(core.own.peer, n)]
+    outside = [n for n in node.store.namespaces() if not core.may_reside(core.own.peer, n)]
     if not outside:
         return []
     return [

@@ -420,7 +420,12 @@ class Driver:
     async def _search(self, effect: ev.Search) -> None:
         try:
             hits, is_exact = await self.projector.search(
-                effect.text, effect.namespaces, effect.count, effect.is_exact
+                effect.text,
+                effect.namespaces,
+                effect.count,
+                effect.is_exact,
+                effect.filter,
+                effect.is_keyword,
             )
         except HiveError as error:
             waiting = self._requests.get(effect.request)

@@ -35,6 +35,7 @@ from hive.protocol.ingress.verdicts import Arrival, IngressConfig, Step, View
 from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
 from hive.protocol.limits.rate_limits import BudgetConfig, Budgets
 from hive.protocol.machine import Token, Verify
+from hive.protocol.ports import PutRecord
 from hive.protocol.state.freshness import Freshness, FreshnessConfig
 from hive.protocol.state.holders import Holders
 from hive.protocol.state.pending import PendingStore
@@ -285,7 +286,8 @@ class Gate:
 
     def _store(self, output: StoreWrites) -> None:
         try:
-            self.store.apply(output.writes)
+            agents = self.trust.records_of(AgentRecord)
+            self.store.apply([*(PutRecord(a.id, a.to_bytes()) for a in agents), *output.writes])
         except HiveError:
             self.intake.store_failed(output.token)
         else:
