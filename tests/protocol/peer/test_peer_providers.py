@@ -278,7 +278,7 @@ def test_nothing_is_signed_before_this_peer_is_in_the_dht() -> None:
 def read_of(providers: Providers, at_us: int, *found: FoundRecord) -> list[PeerId]:
     """Whom a node looks for once it read these records of what an agent asked about."""
     now = Now(MonotonicUs(at_us), WallUs(at_us))
-    providers.asked_about("bell/otters", now)
+    providers.asked_about("commons/otters", now)
     told = providers.ticked(now, is_joined=True)
     (token,) = (each.token for each in told.requests if isinstance(each, RecordRequested))
     sought, _ = providers.found(RecordFound(token, found), now) or ([], [])
@@ -287,7 +287,7 @@ def read_of(providers: Providers, at_us: int, *found: FoundRecord) -> list[PeerI
 
 def provider(node: int, org: bytes) -> FoundRecord:
     inception = Inception(digest("test/node", bytes([node])))
-    record = ProviderRecord(name_digest("bell/otters"), inception, Inception(org * 32), 1, 2**62)
+    record = ProviderRecord(name_digest("commons/otters"), inception, Inception(org * 32), 1, 2**62)
     return FoundRecord(SignedRecord(record.to_body(), bytes(64)), record, is_attested=True)
 
 
