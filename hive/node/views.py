@@ -206,7 +206,7 @@ def provenance(core: Core, delta: Delta) -> View:
         "writer_org_name": writer.org_name if writer else "",
         "region": writer.region if writer else "",
         "hlc_ms": delta.header.hlc >> 16,
-        "admitted_at_ms": admitted_at_ms(delta),
+        "admitted_at_ms": proof.receipt.admitted_at_ms if proof else 0,
         "time_attested_by": "admitting node",
         "chain": chain_view(core, leaf),
     }

@@ -21,7 +21,7 @@ from hive.wire.ids import DIGEST_BYTES, DeltaId
 MARK: Final = 0
 _FRONT: Final = 2
 _POSITION_BYTES: Final = 8
-BLOCKS_READ: Final = 64
+BLOCKS_READ: Final = 128
 """Blocks whose run stays decoded, some 60 kB each: who asks for one delta asks for the next."""
 
 
