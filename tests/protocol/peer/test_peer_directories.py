@@ -161,7 +161,7 @@ def test_a_provider_that_is_known_to_have_left_the_set_is_not_dialled(
     region: str | None, is_dialled: bool
 ) -> None:
     """Its record outlives its move, and a call would tell it who seeks."""
-    _, node, _ = alone(CapabilityRules({"commons/otters": ("eu",)}))
+    _, node, _ = alone(CapabilityRules({"commons/seals": ("eu",)}))
     scope = Scope(("eu",), lambda peer: region)
     providers = Providers(node.peer.core, ProviderConfig(), node.peer.introductions, scope)
     assert bool(read_of(providers, 0, provider(1, b"h"))) == is_dialled

@@ -99,12 +99,12 @@ def test_who_wants_a_namespace_finds_its_holder_though_no_neighbour_has_it(
 ) -> None:
     if is_twin:
         monkeypatch.setattr(Providers, "_seek", lambda self, told, now: None)
-    world, holder, reader, _ = crowd(wanting("acme"))
+    world, holder, reader, _ = crowd(wanting("commons"))
     world.run(40)
     assert peer_of(holder) not in reader.peer.replication.disseminator.cell.active
     assert count_held(reader) == (0 if is_twin else 2)
     found = reader.peer.neighbours.directory.providers.names_of(holder.peer.core.own.peer)
-    assert found == (() if is_twin else ("acme",))
+    assert found == (() if is_twin else ("commons",))
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
@@ -162,9 +162,9 @@ def test_a_restricted_name_is_neither_provided_nor_sought_in_the_global_dht(
     federation = found("acme", "bell", threshold=1)
     world = World(federation)
     said = datagrams_of(world, monkeypatch)
-    law = CapabilityRules({"acme/patients": ("eu",), "bell/patients": ("eu",)})
+    law = CapabilityRules({"acme/patients": ("eu",), "commons/wards": ("eu",)})
     agent = federation.orgs["acme"].agent("ann")
-    config = PeerConfig(interest=("acme", "bell/patients/x"))
+    config = PeerConfig(interest=("commons/notes", "commons/wards/x"))
     one = world.add("acme", "one", agents=(agent,), is_issuer=True, law=law, config=config)
     two = world.add("bell", "two", region="us", law=law)
     world.join_all(one, two)
@@ -175,8 +175,8 @@ def test_a_restricted_name_is_neither_provided_nor_sought_in_the_global_dht(
     world.run(60)
     assert count_held(one, "acme/patients/a") == 1
     assert names_told(said, "acme/notes"), "what everybody may know is told"
-    assert names_told(said, "acme")
-    for name in ("acme/patients", "acme/patients/a", "acme/patients/b", "bell/patients/x"):
+    assert names_told(said, "commons")
+    for name in ("acme/patients", "acme/patients/a", "acme/patients/b", "commons/wards/x"):
         assert names_told(said, name) == is_twin, name
 
 
@@ -278,7 +278,7 @@ def test_nothing_is_signed_before_this_peer_is_in_the_dht() -> None:
 def read_of(providers: Providers, at_us: int, *found: FoundRecord) -> list[PeerId]:
     """Whom a node looks for once it read these records of what an agent asked about."""
     now = Now(MonotonicUs(at_us), WallUs(at_us))
-    providers.asked_about("commons/otters", now)
+    providers.asked_about("commons/seals", now)
     told = providers.ticked(now, is_joined=True)
     (token,) = (each.token for each in told.requests if isinstance(each, RecordRequested))
     sought, _ = providers.found(RecordFound(token, found), now) or ([], [])
@@ -287,7 +287,7 @@ def read_of(providers: Providers, at_us: int, *found: FoundRecord) -> list[PeerI
 
 def provider(node: int, org: bytes) -> FoundRecord:
     inception = Inception(digest("test/node", bytes([node])))
-    record = ProviderRecord(name_digest("commons/otters"), inception, Inception(org * 32), 1, 2**62)
+    record = ProviderRecord(name_digest("commons/seals"), inception, Inception(org * 32), 1, 2**62)
     return FoundRecord(SignedRecord(record.to_body(), bytes(64)), record, is_attested=True)
 
 
