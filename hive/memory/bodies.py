@@ -58,6 +58,20 @@ class LinkBody(Record):
     valid_until_ms: _Ms
 
 
+@record("link-body", 2, bytes_max=BODY_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class LinkBodyV2(Record):
+    """A link whose interval may precede 1970: a bound is one signed number, or empty if open."""
+
+    salt: _Salt
+    subject: _Name
+    relation: _Name
+    object: _Name
+    observed_by: _Name
+    valid_from_ms: Annotated[tuple[int, ...], Array(Integer(-(2**63)), 1)]
+    valid_until_ms: Annotated[tuple[int, ...], Array(Integer(-(2**63)), 1)]
+
+
 @record("invalidate-body", 1, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class InvalidateBody(Record):
@@ -162,6 +176,7 @@ Body = (
     MemoryBody
     | MemoryBodyV2
     | LinkBody
+    | LinkBodyV2
     | InvalidateBody
     | EntityBody
     | SupersedeBody
@@ -179,6 +194,7 @@ BODY_OF: Final[dict[int, type[Body]]] = {
 }
 BODY_V2_OF: Final[dict[int, type[Body]]] = {
     Kind.MEMORY: MemoryBodyV2,
+    Kind.LINK: LinkBodyV2,
     Kind.SUPERSEDE: SupersedeBodyV2,
 }
 
@@ -252,7 +268,7 @@ def searchable_text(body: Body) -> str:
             return body.text
         case MemoryBodyV2() | SupersedeBodyV2():
             return f"{body.title}\n{body.text}" if body.title else body.text
-        case LinkBody():
+        case LinkBody() | LinkBodyV2():
             return f"{body.subject} {body.relation} {body.object}"
         case EntityBody():
             return " ".join((body.name, *body.aliases))

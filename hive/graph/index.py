@@ -1,0 +1,238 @@
+"""The graph's SQLite file: one row for each statement in the log, and the lineage edges.
+
+Rows are keyed by the store's row number, so erasing a delta deletes exactly what it said. The
+position in the log is committed with each batch: after a crash the rest is indexed again.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import sqlite3
+from collections import defaultdict
+from collections.abc import Sequence
+from itertools import chain
+from pathlib import Path
+from typing import Final
+
+from hive.errors import MalformedFrame
+from hive.graph.model import OPEN_END, Fact, Origin, fact_of
+from hive.memory.bodies import (
+    EntityBody,
+    InvalidateBody,
+    LinkBody,
+    LinkBodyV2,
+    parse_body_untrusted,
+)
+from hive.memory.delta import Kind, commitment_of
+from hive.memory.log import Held, State
+
+FILE_NAME: Final = "graph.sqlite3"
+VERSION: Final = 1
+"""A file of another version is rebuilt. Raise it when the schema or the indexed bodies change."""
+GRAPH_KINDS: Final = (Kind.LINK, Kind.INVALIDATE, Kind.ENTITY)
+CACHE_KIB: Final = 64 * 1_024
+ROWS_PER_STATEMENT: Final = 512
+"""`executemany` would reacquire the interpreter lock for every row, which is slow under load."""
+
+_SCHEMA: Final = f"""
+BEGIN;
+CREATE TABLE progress (last_row INT, last_id BLOB, needs_scrub INT);
+INSERT INTO progress VALUES (0, x'', 0);
+CREATE TABLE origins (number INTEGER PRIMARY KEY, {", ".join(Origin._fields)});
+CREATE TABLE links (
+    row INTEGER PRIMARY KEY, id BLOB, hlc INT, origin INT, space INT, org INT,
+    subject TEXT, relation TEXT, object TEXT, valid_from INT, valid_until INT, observed_by TEXT,
+    fingerprint INT);
+CREATE INDEX links_by_subject ON links (subject, hlc);
+CREATE INDEX links_by_object ON links (object, hlc);
+CREATE INDEX links_by_time ON links (hlc);
+CREATE INDEX links_by_fingerprint ON links (fingerprint);
+CREATE TABLE invalidations (
+    row INTEGER PRIMARY KEY, id BLOB, hlc INT, origin INT, space INT, org INT,
+    target BLOB, valid_until INT);
+CREATE INDEX invalidations_by_target ON invalidations (target, org, space, valid_until, hlc, id);
+-- `name` refers to `entity`. NULL is a split; `name` itself is a registration.
+CREATE TABLE names (
+    row INT, id BLOB, hlc INT, origin INT, space INT, org INT, name TEXT, entity TEXT);
+CREATE INDEX names_by_row ON names (row);
+CREATE INDEX names_by_name ON names (name);
+CREATE INDEX names_by_entity ON names (entity, org);
+-- Lineage, by the first 8 bytes of ids. These are candidates, which readers check in the store.
+CREATE TABLE children (key INT, id INT, PRIMARY KEY (key, id)) WITHOUT ROWID;
+CREATE TABLE blinded (key INT, id INT, PRIMARY KEY (key, id)) WITHOUT ROWID;
+PRAGMA user_version = {VERSION};
+COMMIT;
+"""
+
+_Rows = dict[str, list[tuple[object, ...]]]
+
+
+class GraphIndex:
+    """The index in one folder, for one thread at a time. Reopen it after a `sqlite3.Error`."""
+
+    def __init__(self, folder: Path) -> None:
+        folder.mkdir(mode=0o700, exist_ok=True)
+        self._path = folder / FILE_NAME
+        self.origins: list[Origin] = []
+        self.spaces: dict[str, int] = {}
+        """The number of each namespace in the column `space`."""
+        self.orgs: dict[str, int] = {}
+        self._origin_numbers: dict[Origin, int] = {}
+        self._connect()
+        for _, *fields in self.db.execute("SELECT * FROM origins ORDER BY number"):
+            self._register(Origin(*fields))
+        position = self.db.execute("SELECT last_row, last_id FROM progress").fetchone()
+        self.last_row: int = position[0]
+        self.last_id: bytes = position[1]
+
+    def _connect(self) -> None:
+        self._path.touch(mode=0o600)
+        self.db = sqlite3.connect(self._path, check_same_thread=False)
+        try:
+            self.db.executescript(
+                "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;"
+                "PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON;"
+                "PRAGMA wal_autocheckpoint = 16384; PRAGMA temp_store = MEMORY;"
+                f"PRAGMA cache_size = -{CACHE_KIB};"
+            )
+            (version,) = self.db.execute("PRAGMA user_version").fetchone()
+            if not version:
+                self.db.executescript(_SCHEMA)
+            elif version != VERSION:
+                raise sqlite3.DatabaseError(f"the graph index has version {version}")
+        except sqlite3.Error:
+            self.db.close()
+            raise
+
+    def close(self) -> None:
+        self.db.close()
+
+    def add(self, batch: Sequence[tuple[Held, Origin | None]]) -> None:
+        """Indexes deltas in the order of the store. Only `GRAPH_KINDS` need an origin."""
+        rows: _Rows = defaultdict(list)
+        for held, origin in batch:
+            key = _key(held.delta.id)
+            rows["blinded"].append((_key(held.delta.blinded_id), key))
+            rows["children"] += [(_key(parent), key) for parent in held.delta.header.parents]
+            if origin is not None and held.state is State.LIVE:
+                self._add_statements(rows, held, origin)
+        position = batch[-1][0].row, batch[-1][0].delta.id
+        with self.db:
+            for table, values in rows.items():
+                self._insert(table, values)
+            self.db.execute("UPDATE progress SET last_row = ?, last_id = ?", position)
+        self.last_row, self.last_id = position
+
+    def _add_statements(self, rows: _Rows, held: Held, origin: Origin) -> None:
+        """Ingress only hashes bodies, so any bytes may come here. Invalid ones say nothing."""
+        delta, header = held.delta, held.delta.header
+        if commitment_of(delta.body) != header.commitment or not delta.is_its_own:
+            return
+        try:
+            body = parse_body_untrusted(header.kind, delta.body)
+        except MalformedFrame:
+            return
+        if origin not in self._origin_numbers:
+            rows["origins"].append((len(self.origins), *origin))
+            self._register(origin)
+        numbers = self._origin_numbers[origin], self.spaces[origin.namespace], self.orgs[origin.org]
+        common = (held.row, delta.id, header.hlc, *numbers)
+        match body:
+            case LinkBody() | LinkBodyV2() if fact := fact_of(body):
+                fingerprint = _fingerprint(origin.namespace, origin.author, fact)
+                rows["links"].append((*common, *fact, fingerprint))
+            case InvalidateBody():
+                end = min(body.valid_until_ms or header.hlc >> 16, OPEN_END)
+                rows["invalidations"].append((*common, body.target, end))
+            case EntityBody(operation="define" | "merge" | "split") if body.name:
+                entity = None if body.operation == "split" else body.name
+                aliases = sorted(set(body.aliases) - {"", body.name})
+                rows["names"] += [(*common, alias, entity) for alias in aliases]
+                if entity:
+                    rows["names"].append((*common, entity, entity))
+
+    def _register(self, origin: Origin) -> None:
+        self._origin_numbers[origin] = len(self.origins)
+        self.origins.append(origin)
+        self.spaces.setdefault(origin.namespace, len(self.spaces))
+        self.orgs.setdefault(origin.org, len(self.orgs))
+
+    def _insert(self, table: str, rows: list[tuple[object, ...]]) -> None:
+        for start in range(0, len(rows), ROWS_PER_STATEMENT):
+            some = rows[start : start + ROWS_PER_STATEMENT]
+            marks = ",".join([_marks(some[0])] * len(some))
+            self.db.execute(f"INSERT OR IGNORE INTO {table} VALUES {marks}", list(chain(*some)))
+
+    def erase(self, rows: Sequence[int]) -> None:
+        """Deletes the statements of these store rows, overwrites them and empties the journal."""
+        deleted = 0
+        with self.db:
+            for start in range(0, len(rows), ROWS_PER_STATEMENT):
+                some = rows[start : start + ROWS_PER_STATEMENT]
+                for table in ("links", "invalidations", "names"):
+                    statement = f"DELETE FROM {table} WHERE row IN {_marks(some)}"
+                    deleted += self.db.execute(statement, some).rowcount
+            if deleted:
+                self.db.execute("UPDATE progress SET needs_scrub = 1")
+        if deleted:
+            self.db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    def scrub(self) -> None:
+        """Rewrites the file if anything was erased: page splits leave stale copies of rows."""
+        if not self.db.execute("SELECT needs_scrub FROM progress").fetchone()[0]:
+            return
+        copy = self._path.with_suffix(".new")
+        copy.unlink(missing_ok=True)
+        try:
+            copy.touch(mode=0o600)
+            self.db.execute("VACUUM INTO ?", (str(copy),))
+            with copy.open("rb") as file:
+                os.fsync(file.fileno())
+            self.db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+            self.db.close()
+            copy.replace(self._path)
+        finally:
+            copy.unlink(missing_ok=True)
+        self._connect()
+        with self.db:
+            self.db.execute("UPDATE progress SET needs_scrub = 0")
+
+    def written(self, namespace: str, author: str, facts: Sequence[Fact]) -> dict[Fact, bytes]:
+        """The ids of those facts that this author has already written in this namespace."""
+        found: dict[Fact, bytes] = {}
+        for start in range(0, len(facts), ROWS_PER_STATEMENT):
+            some = facts[start : start + ROWS_PER_STATEMENT]
+            for id, number, *fields in self.db.execute(
+                f"""SELECT id, origin, subject, relation, object, valid_from, valid_until,
+                    observed_by FROM links WHERE fingerprint IN {_marks(some)}""",
+                [_fingerprint(namespace, author, fact) for fact in some],
+            ):
+                origin = self.origins[number]
+                if (origin.namespace, origin.author) == (namespace, author):
+                    found[Fact(*fields)] = id
+        return found
+
+    def children(self, id: bytes) -> list[bytes]:
+        """Id prefixes of the deltas that may name this id as a parent."""
+        return self._candidates("children", id)
+
+    def unblinded(self, id: bytes) -> list[bytes]:
+        """Id prefixes of the deltas whose blinded id this may be."""
+        return self._candidates("blinded", id)
+
+    def _candidates(self, table: str, id: bytes) -> list[bytes]:
+        found = self.db.execute(f"SELECT id FROM {table} WHERE key = ? ORDER BY id", (_key(id),))
+        return [key.to_bytes(8, signed=True) for (key,) in found]
+
+
+def _marks(values: Sequence[object]) -> str:
+    return f"({','.join('?' * len(values))})"
+
+
+def _key(id: bytes) -> int:
+    return int.from_bytes(id[:8], signed=True)
+
+
+def _fingerprint(namespace: str, author: str, fact: Fact) -> int:
+    return _key(hashlib.sha256(ascii((namespace, author, *fact)).encode()).digest())

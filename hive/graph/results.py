@@ -1,0 +1,134 @@
+"""Query results as plain values, each with the key and content that cursors and digests use."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterator, Sequence
+from typing import Final, NotRequired, TypedDict
+
+from hive.graph.model import Direction, Link, format_time
+from hive.graph.paging import Item
+from hive.graph.queries import Graph
+
+CONTRADICTION_LINK_COUNT_MAX: Final = 100
+
+
+class LinkView(TypedDict):
+    """A link with its interval and provenance. `subject` and `object` are as signed;
+    `subject_entity` and `object_entity` are their canonical names in the author's organisation."""
+
+    id: str
+    subject: str
+    relation: str
+    object: str
+    subject_entity: str
+    object_entity: str
+    valid_from: str | None
+    valid_until: str | None
+    invalidated_by: str | None
+    observed_by: str
+    known_at: str | None
+    hlc_ms: int
+    namespace: str
+    author: str
+    author_name: str
+    org: str
+    org_name: str
+    writer: str
+    writer_name: str
+    depth: NotRequired[int]
+
+
+class PathView(TypedDict):
+    """The links from the source to the target, in order."""
+
+    length: int
+    links: list[LinkView]
+
+
+class ContradictionView(TypedDict):
+    """Conflicting links, oldest first. `links` holds the newest 100 of `link_count`."""
+
+    subject: str
+    relation: str
+    link_count: int
+    links: list[LinkView]
+
+
+def neighbourhood(
+    graph: Graph, entity: str, depth: int, direction: Direction
+) -> Iterator[Item[LinkView]]:
+    for link, distance in graph.traverse(entity, depth, direction):
+        yield _link_item(graph, link, distance)
+
+
+def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Item[LinkView]]:
+    for link in graph.timeline(entity, direction):
+        yield _link_item(graph, link)
+
+
+def all_links(graph: Graph, after: bytes) -> Iterator[Item[LinkView]]:
+    """Every link after the one with this key, oldest first."""
+    for link in graph.view.links_after(int.from_bytes(after[:8], signed=True), after[8:]):
+        yield _link_item(graph, link)
+
+
+def paths(
+    graph: Graph, source: str, target: str, depth: int, direction: Direction
+) -> Iterator[Item[PathView]]:
+    for path in graph.paths(source, target, depth, direction):
+        key, content, links = _group(graph, path)
+        yield Item(key, content, PathView(length=len(path), links=links))
+
+
+def contradictions(
+    graph: Graph, entity: str | None, between_orgs: bool
+) -> Iterator[Item[ContradictionView]]:
+    for subject, relation, found in graph.contradictions(entity):
+        if between_orgs and len({link.origin.org for link in found}) < 2:
+            continue
+        _, content, links = _group(graph, found[-CONTRADICTION_LINK_COUNT_MAX:])
+        key = hashlib.sha256(json.dumps((subject, relation)).encode()).digest()
+        view = ContradictionView(
+            subject=subject, relation=relation, link_count=len(found), links=links
+        )
+        yield Item(key, key + len(found).to_bytes(8) + content, view)
+
+
+def _group(graph: Graph, links: Sequence[Link]) -> tuple[bytes, bytes, list[LinkView]]:
+    items = [_link_item(graph, link) for link in links]
+    key = hashlib.sha256(b"".join(item.key for item in items)).digest()
+    return key, b"".join(item.content for item in items), [item.value for item in items]
+
+
+def _link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
+    origin = link.origin
+    subject = graph.entities.canonical(origin.org, link.subject)
+    object = graph.entities.canonical(origin.org, link.object)
+    view: LinkView = {
+        "id": link.id.hex(),
+        "subject": link.subject,
+        "relation": link.relation,
+        "object": link.object,
+        "subject_entity": subject,
+        "object_entity": object,
+        "valid_from": format_time(link.valid_from_ms),
+        "valid_until": format_time(link.valid_until_ms),
+        "invalidated_by": link.invalidated_by.hex() if link.invalidated_by else None,
+        "observed_by": link.observed_by or origin.author_name,
+        "known_at": format_time(link.hlc >> 16),
+        "hlc_ms": link.hlc >> 16,
+        "namespace": origin.namespace,
+        "author": origin.author,
+        "author_name": origin.author_name,
+        "org": origin.org,
+        "org_name": origin.org_name,
+        "writer": origin.writer,
+        "writer_name": origin.writer_name,
+    }
+    if depth:
+        view["depth"] = depth
+    # The two ids commit to everything that was signed; the rest is what the query derived.
+    content = json.dumps((view["id"], view["invalidated_by"], subject, object, depth))
+    return Item(link.hlc.to_bytes(8) + link.id, content.encode(), view)

@@ -1,0 +1,84 @@
+"""Link files, times and GraphML."""
+
+from xml.etree import ElementTree
+
+import pytest
+
+from hive.errors import ConfigError
+from hive.graph.graphml import EDGE_FIELDS, graphml_lines
+from hive.graph.model import Fact, checked_fact, fact_of, format_time
+from hive.importers.links import LinkFile
+from hive.memory.bodies import parse_body_untrusted
+from hive.memory.delta import Kind
+
+HEADER = "subject,relation,object,valid_from,valid_until\n"
+OBJECT = '{"subject": "Zoë", "relation": "runs", "object": 1.10, "valid_from": 2020}'
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        HEADER + "Zoë,runs,1.10,2020-01-01,\n,,,,\n\n",
+        'Export\r\n\r\nObject; Subject; Predicate; Valid From\r\n1.10; "Zoe\u0308"; runs; 2020-01',
+        HEADER.replace(",", "\t") + '"Zoë"\truns\t1.10\t2020-01-01 02:00+02:00\tNULL\n',
+        HEADER + "Zoë\xa0,runs,1.10,1 Jan 2020",
+        f"\n{OBJECT}\r\n",
+        f"[\n{OBJECT}\n]",
+        f'{{"links": [{OBJECT}], "cursor": null}}',
+    ],
+)
+def test_ordinary_variations_give_the_same_link(text, encoding):
+    found = list(LinkFile("links", text.encode(encoding)))
+    assert found == [Fact("Zoë", "runs", "1.10", 1_577_836_800_000)]
+
+
+def test_a_quote_in_tsv_is_text_and_unknown_columns_are_reported():
+    file = LinkFile("f", b'subject\trelation\tobject\tnote\n"Al" B\tr\t"c\tx\nd\tr\t12"\n')
+    assert list(file) == [Fact('"Al" B', "r", '"c'), Fact("d", "r", '12"')]
+    assert file.ignored_fields == {"note"}
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("a,r,b\n", "line 1: no header"),
+        (HEADER + "a,r,b\na,r,b,2021,2020", "line 3: valid_until"),
+        (HEADER + "a,r,b,01/02/2024", "line 2: valid_from"),
+        (HEADER + "a,r,b,1701010101010", "line 2: valid_from"),
+        (HEADER + "a,r,b,,,c", "line 2: more than 5"),
+        (HEADER + "a,,b", "line 2: relation"),
+        (HEADER + 'a,r,"b\nc,r,d', "line 2: invalid CSV"),
+        (HEADER + "\xe9,r,b", "line 2: not valid utf-8"),
+        ('\n{"subject": "a", "relation": "r"}', "line 2: object"),
+        ('{"subject": "\\ud800", "relation": "r", "object": "b"}', "line 1: subject"),
+        ('[{"subject": []}]', "link 1: subject"),
+        pytest.param("[" * 100_000, "line 1: invalid JSON", id="nested"),
+    ],
+)
+def test_a_fault_is_named_with_its_line(text, message):
+    with pytest.raises(ConfigError, match=message):
+        LinkFile("links", text.encode("latin-1")).check()
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "version"),
+    [
+        (None, None, 1),
+        ("1970-01-01T00:00:00.001Z", "9999-12-31T23:59:59Z", 1),
+        (None, "1970-01-01T00:00:00Z", 2),
+        ("0001-01-01T00:00:00Z", None, 2),
+    ],
+)
+def test_intervals_survive_signing_in_the_lowest_body_version(start, end, version):
+    body = checked_fact("a", "r", "b", start, end).to_body(bytes(32))
+    fact = fact_of(parse_body_untrusted(Kind.LINK, body.to_body()))
+    assert version == body.VERSION
+    assert (format_time(fact.valid_from_ms), format_time(fact.valid_until_ms)) == (start, end)
+
+
+def test_graphml_keeps_hostile_names_as_text():
+    link = dict.fromkeys(EDGE_FIELDS, "]]>&") | {"id": "1", "subject_entity": '</data><a b="'}
+    root = ElementTree.fromstring("".join(graphml_lines([link | {"object_entity": "\x1b\x9b"}])))
+    assert [x.text for x in root.iterfind(".//{*}node/*")] == ['</data><a b="', "\ufffd\x9b"]
+    assert {x.text for x in root.iterfind(".//{*}edge/*")} == {"]]>&"}
