@@ -14,6 +14,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Start": ("demo", "init", "invite", "join", "up", "down"),
     "Memory": ("remember", "update", "import", "recall", "search", "forget", "export", "verify"),
     "Browse": ("list", "get", "history", "namespaces", "show", "log", "changes"),
+    "Knowledge graph": ("kg", "lineage"),
     "Operate": ("status", "peers", "doctor", "metrics", "backup", "restore", "compact", "bench"),
     "Simulate": ("simulate",),
     "Permissions and keys": ("agent", "token", "capabilities", "keys", "revoke"),

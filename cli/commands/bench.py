@@ -17,6 +17,7 @@ BENCHES: Final[dict[str, str]] = {
     "context": "Measure how much neighbouring memories improve recall.",
     "flood": "Measure one organisation's write latency while another floods the node.",
     "fuzz": "Fuzz a live node with datagrams and frames, and report uncaught errors.",
+    "graph": "Measure link import and graph queries beside recursive SQL in SQLite.",
     "ingest": "Measure ingress of single and batched deltas against raw signature verification.",
     "latency": "Measure recall through the client on a running node, beside chromadb.",
     "network": "Run all network benchmarks and compare them with baselines and goals.",
@@ -32,6 +33,7 @@ BENCHES: Final[dict[str, str]] = {
 LEAST: Final[dict[str, dict[str, int]]] = {
     "context": {"queries_count": 100},
     "flood": {"writes_count": 4},
+    "graph": {"link_count": 10, "query_count": 2},
     "ingest": {"deltas_count": 64, "rounds_count": 1},
     "latency": {"memories_count": 1, "queries_count": 1},
     "peers": {"peer_count": 2, "cell_count": 1, "cluster_count": 1, "quiet_s": 1, "pace": 1},

@@ -31,17 +31,23 @@ _BELOW_SHOWN = 5
     type=NAMESPACE,
     help="Export this namespace, excluding its child namespaces.",
 )
+@click.option("--lineage", type=DELTA_ID, help="Export this id and everything that informed it.")
 @click.option("-o", "--output", type=NEW_FILE, required=True, help="The bundle file to write.")
-def export(session: Session, ids: tuple[str, ...], namespace: str | None, output: Path) -> None:
+def export(
+    session: Session, ids: tuple[str, ...], namespace: str | None, lineage: str | None, output: Path
+) -> None:
     """Export memories and their proofs as a bundle for `hive verify`.
 
     Select memories by their IDS or by namespace. A large export is split into several bundles
     (`research-1.bundle` and so on). Each can be verified on its own; import them in order.
     """
-    if not ids and namespace is None:
-        raise click.UsageError("specify ids or --namespace")
+    if bool(ids or namespace) == bool(lineage):
+        raise click.UsageError("specify ids or --namespace, or else --lineage")
     with session.client() as client:
-        parts = _parts(client, list(ids), namespace)
+        if lineage:
+            parts = iter([client.call("lineage_bundle", id=lineage)])
+        else:
+            parts = _parts(client, list(ids), namespace)
         first = next(parts)
         if first.get("next") and str(output) == "-":
             raise DeltaTooLarge(
@@ -58,9 +64,15 @@ def export(session: Session, ids: tuple[str, ...], namespace: str | None, output
             "parts": made,
             "below": below,
             "residency": bound,
+            **({"unavailable": first["unavailable"]} if lineage else {}),
         },
         "\n".join(f"{m['file']}: {m['count']} memories, {m['bytes']:,} bytes" for m in made),
     )
+    if unavailable := first.get("unavailable"):
+        session.say(
+            f"The lineage is incomplete and will not verify: this node lacks the content of "
+            f"{len(unavailable):,} of its items, starting with {unavailable[0][:12]}."
+        )
     if below:
         shown = ", ".join(below[:_BELOW_SHOWN]) + ", …" * (len(below) > _BELOW_SHOWN)
         session.say(

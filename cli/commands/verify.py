@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
@@ -51,22 +52,31 @@ def verify(
     Use `-` as FILE to read stdin. Without --root or --federation, the bundle is checked only
     against its own root, and the report says so. The exit code is 1 if anything does not verify.
     Omissions are detectable only as gaps within a log: a bundle cannot show later writes, forgets
-    or revocations.
+    or revocations. A bundle from `hive export --lineage` must also hold every ancestor.
     """
     if root is not None and federation is not None:
         raise click.UsageError("use --root or --federation, not both")
     trusted = _digest(root) if root is not None else _of_file(federation)
-    from hive.memory.bundle import FILE_BYTES_MAX, verify_bundle
+    from hive.memory.bundle import FILE_BYTES_MAX, LINEAGE_MAGIC, verify_bundle
+    from hive.memory.lineage import verify_lineage
     from hive.node import clocks
 
     content = read_file_bounded(file, FILE_BYTES_MAX)
     now_ms = clocks.read().wall_us // 1_000
-    report = verify_bundle(content, trusted, now_ms, _known(revocations, now_ms))
+    known, lineage = _known(revocations, now_ms), None
+    if content.startswith(LINEAGE_MAGIC):
+        report, lineage = verify_lineage(content, trusted, now_ms, known)
+    else:
+        report = verify_bundle(content, trusted, now_ms, known)
     data = json.loads(report.to_json())
+    if lineage:
+        data.update(lineage=asdict(lineage), is_valid=report.is_valid and not lineage.first_broken)
     session.emit(data, _shown(data))
+    if lineage and (broken := lineage.first_broken):
+        session.say(f"First broken item: {broken.kind} {broken.id} ({broken.reason})")
     if trusted is None:
         session.say("No trusted root was given: the bundle was checked only against its own root.")
-    if not report.is_valid or (trusted is not None and not report.is_root_trusted):
+    if not data["is_valid"] or (trusted is not None and not report.is_root_trusted):
         session.say("The bundle does not verify.")
         click.get_current_context().exit(FAILED)
 

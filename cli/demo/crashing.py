@@ -8,6 +8,7 @@ from typing import Final
 
 from hive.errors import HiveError
 
+from . import graph
 from .federation import COMMONS, Federation
 from .joining import live_count
 from .member import Member
@@ -53,6 +54,7 @@ def play(stage: Stage, federation: Federation, forgotten: str) -> None:
     stage.act(5, "crashing", f"{VICTIM} is killed with SIGKILL while writing")
     victim = federation[VICTIM]
     peer = victim.call("status")["node"]["peer"]
+    graph.before_crash(victim)
     acknowledged = _kill_in_mid_write(stage, victim)
     survivors = federation.others(victim)
     with stage.busy("waiting for failure detection"):
@@ -76,11 +78,13 @@ def play(stage: Stage, federation: Federation, forgotten: str) -> None:
     stage.say(
         f"meanwhile {len(missed)} memories are written, and one that {VICTIM} holds is forgotten"
     )
+    as_of_ms = graph.while_down(writer)
     _come_back(stage, federation, victim)
     _nothing_lost(stage, federation, victim, [*acknowledged, *missed])
     held = victim.held(forgotten)
     require(held is not None and held["state"] == "forgotten", f"{VICTIM} kept a forgotten memory")
     stage.good(f"{VICTIM} also applied the forget that it missed while down")
+    graph.compare(stage, victim, writer, as_of_ms)
 
 
 def _kill_in_mid_write(stage: Stage, victim: Member) -> list[str]:

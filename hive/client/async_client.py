@@ -14,6 +14,7 @@ from hive.api import results
 from hive.client import shapes
 from hive.client.client import PAGE_COUNT, Client, connect
 from hive.client.faults import closed, forked, silent
+from hive.client.graph import AsyncGraphMethods
 from hive.client.pool import SocketPool
 from hive.client.requests import Credentials, is_url
 from hive.node.home import Home
@@ -42,7 +43,7 @@ class _ThreadLink:
         await anyio.to_thread.run_sync(self._client.close)
 
 
-class AsyncClient:
+class AsyncClient(AsyncGraphMethods):
     """Takes the arguments of `connect`; use it in an `async with` block. Tasks may share it.
 
     Cancelling a call leaves the client usable, but a cancelled write may still complete.

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, Self, Unpack, cast
 from hive.api import results
 from hive.client import shapes
 from hive.client.faults import forked
+from hive.client.graph import GraphMethods
 from hive.client.remote import Remote
 from hive.client.requests import Credentials, is_url
 from hive.errors import TransportError
@@ -31,7 +32,7 @@ class Link(Protocol):
     def close(self) -> None: ...
 
 
-class Client:
+class Client(GraphMethods):
     """What `connect` returns; use it in a `with` block. Threads may share it."""
 
     def __init__(self, link: Link) -> None:

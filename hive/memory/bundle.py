@@ -33,6 +33,8 @@ from hive.wire.schema import Record
 T = TypeVar("T")
 
 MAGIC: Final = b"HIVE BUNDLE 1\n"
+LINEAGE_MAGIC: Final = b"HIVE LINEAGE 1\n"
+"""Starts a lineage bundle, in which a delta's id and an ordinary bundle follow."""
 BUNDLE_BYTES_MAX: Final = 256 * 1_024 * 1_024
 RECORD_COUNT_MAX: Final = 65_536
 DELTA_COUNT_MAX: Final = 65_536
@@ -216,6 +218,8 @@ def _place(delta: Delta) -> tuple[bytes, int, bytes]:
 
 def parse_bundle_untrusted(untrusted: bytes) -> Bundle:
     """Decodes a bundle, or raises `MalformedFrame` saying what is wrong with it."""
+    if untrusted.startswith(LINEAGE_MAGIC):
+        untrusted = untrusted[len(LINEAGE_MAGIC) + DIGEST_BYTES :]
     if untrusted[: len(MAGIC)] != MAGIC:
         raise MalformedFrame(
             "this is not a version 1 hive bundle",

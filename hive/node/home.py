@@ -73,6 +73,11 @@ class Home:
         return self.path / "recall"
 
     @property
+    def graph(self) -> Path:
+        """The knowledge graph's index, which is rebuilt if it is deleted."""
+        return self.path / "graph"
+
+    @property
     def peers(self) -> Path:
         """Peers of the last run, one address a line; may be deleted or copied elsewhere."""
         return self.path / "peers"

@@ -50,6 +50,7 @@ from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.trust_lookup import TrustLookup
 from hive.node.presets import datagram_config, link_config, peer_config, stream_config
 from hive.node.runtime.driver import Driver
+from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.node.runtime.indexer import Indexer, is_made_from
 from hive.node.signers import Signers
 from hive.policy.durability import LocalDurability
@@ -128,6 +129,8 @@ class Node:
         self.driver = Driver(
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
+        self.graph = GraphIndexer(home.graph, store, core.trust, log)
+        self.driver.store_changed = self.graph.store_changed
         self.contexts = TlsContexts(None, ())
         book = TrustLookup(self.peer.core.trust)
         self.streams = TlsStreams(stream_config(settings), self.contexts, book)
@@ -453,11 +456,13 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
         async with trio.open_nursery() as nursery:
             node.nursery = nursery
             await nursery.start(node.driver.run)
+            nursery.start_soon(node.graph.run)
             yield node
             nursery.cancel_scope.cancel()
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(node.projector.close)
+            await node.graph.close()
 
 
 async def _say_goodbye(node: Node, is_online: bool) -> None:

@@ -184,6 +184,7 @@ def compact(home: Home) -> tuple[int, int]:
             )
         sizes = compact_store(store, lambda data: [PutMeta(PLACE_META, home.place(data))])
     shutil.rmtree(home.recall, ignore_errors=True)
+    shutil.rmtree(home.graph, ignore_errors=True)
     return sizes
 
 

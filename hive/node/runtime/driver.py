@@ -80,6 +80,7 @@ class Driver:
         self.datagrams: Datagrams | None = None
         self.links: Links | None = None
         self.issuers_changed: Callable[[], None] = lambda: None
+        self.store_changed: Callable[[Sequence[int]], None] = lambda erased_rows: None
         self._verifiers = Verifiers()
         self.inbox = Inbox()
         self._precedence = Scheduler()
@@ -295,12 +296,13 @@ class Driver:
             is_full = isinstance(error, StoreFull) and not isinstance(error, DiskFull)
             self.post(ev.StoreFailed(effect.token, is_full, str(error)))
             return
+        rows = [*erased.rows, *self.store.erased_rows(erased.last, sys.maxsize)] if erased else []
+        self.store_changed(rows)
         self._perform(rest)
         self.post(ev.Stored(effect.token))
         self.projector.wake()
         if erased is not None:
-            late = self.store.erased_rows(erased.last, sys.maxsize)
-            self._nursery.start_soon(self._forget, [*erased.rows, *late])
+            self._nursery.start_soon(self._forget, rows)
 
     async def _forget(self, rows: list[int]) -> None:
         try:

@@ -62,6 +62,13 @@ class Expiry:
         """Whether the life of a delta is over, by its signed time and the law."""
         return header.kind != Kind.FORGET and self._is_over(header)
 
+    def expired_up_to_ms(self, namespace: str) -> int:
+        """The newest signed time in a namespace for which `has_ended` holds; 0 if none."""
+        life_us = self._life_us(namespace)
+        if not life_us or self._now is None or not self._is_clock_good(self._now):
+            return 0
+        return max(0, (self._now.wall_us - life_us) // MILLISECOND_US)
+
     def _is_over(self, header: Header) -> bool:
         life_us = self._life_us(header.namespace)
         if not life_us or self._now is None:

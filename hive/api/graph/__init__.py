@@ -1,0 +1,1 @@
+"""Knowledge graph operations: writing links, entities, queries and lineage."""

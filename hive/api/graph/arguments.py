@@ -1,0 +1,78 @@
+"""Arguments that the graph operations share, and their conversion to names and scopes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Annotated, Final
+
+from hive.api.call import Call
+from hive.errors import NotFound, NotPermitted
+from hive.graph.model import Scope, checked_name, parse_time
+from hive.memory.authoring import Draft
+from hive.memory.bodies import EntityBody
+from hive.memory.delta import Kind
+from hive.memory.log import Held
+from hive.node import clocks
+
+BATCH_COUNT_MAX: Final = 4_096
+
+Name = Annotated[str, "An entity's name or alias (case-sensitive), or a memory's id."]
+AsOf = Annotated[str | int | None, "Use only what had been written by this time (ISO 8601)."]
+ValidAt = Annotated[str | int | None, "Only links that were true at this time (ISO 8601 or 'now')."]
+
+_ID_PREFIX: Final = re.compile("[0-9a-f]{8,64}")
+
+
+def time_of(value: str | int | None, field: str) -> int | None:
+    if value == "now":
+        return clocks.read().wall_us // 1_000
+    return None if value is None else parse_time(value, field)
+
+
+def scope_of(
+    call: Call,
+    namespaces: Iterable[str],
+    as_of: str | int | None = None,
+    valid_at: str | int | None = None,
+    relation: str | None = None,
+    include_invalidated: bool = False,
+) -> Scope:
+    """The scope of a query over those of the namespaces that the caller may read."""
+    expiry = call.node.peer.stores.expiry
+    return Scope(
+        tuple((name, expiry.expired_up_to_ms(name)) for name in namespaces if call.may_read(name)),
+        time_of(as_of, "as_of"),
+        time_of(valid_at, "valid_at"),
+        None if relation is None else checked_name(relation, "relation"),
+        include_invalidated,
+    )
+
+
+def node_name(call: Call, text: str, field: str = "entity") -> str:
+    """The full id if the text is a prefix of a readable memory's id, else an entity's name."""
+    name = checked_name(text, field)
+    held = _memory(call, name)
+    return held.delta.id.hex() if held else name
+
+
+def require_citable(call: Call, namespace: str, names: Iterable[str]) -> None:
+    """Refuses to write a memory's id where nodes that may not hold the memory would receive it."""
+    for name in names:
+        held = _memory(call, name) if len(name) == 64 else None
+        if held is None:
+            continue
+        probe = Draft(Kind.ENTITY, EntityBody(b"", "", "", ()), (held.delta.id,))
+        if call.node.peer.authorship.citing(probe, namespace).parents != probe.parents:
+            home = held.delta.header.namespace
+            raise NotPermitted(
+                f"memory {name[:12]} is in {home}, and {namespace} is replicated more widely",
+                hint=f"write this in {home}",
+            )
+
+
+def _memory(call: Call, name: str) -> Held | None:
+    try:
+        return call.find(name) if _ID_PREFIX.fullmatch(name) else None
+    except NotFound:
+        return None

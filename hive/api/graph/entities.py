@@ -1,0 +1,198 @@
+"""Operations that register, merge, split and look up entities."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Annotated, NotRequired, TypedDict, TypeVar
+
+import trio
+
+from hive.api.arguments import Namespace, Prefix
+from hive.api.call import Call
+from hive.api.graph.arguments import BATCH_COUNT_MAX, AsOf, require_citable, scope_of
+from hive.api.graph.links import BatchWritten
+from hive.api.operation import operation
+from hive.api.results import Written
+from hive.api.schema import Range
+from hive.errors import ConfigError, StateError
+from hive.graph.model import Scope, checked_name
+from hive.graph.queries import Graph
+from hive.graph.view import View, WorkLimitReached
+from hive.memory.authoring import Draft
+from hive.memory.bodies import ALIAS_COUNT_MAX, EntityBody
+from hive.memory.delta import SALT_BYTES, Kind
+from hive.node import clocks
+from hive.trust.capability import ENTITY, RECALL
+from hive.wire.ids import DeltaId
+
+T = TypeVar("T")
+
+Aliases = Annotated[Sequence[str], Range(0, ALIAS_COUNT_MAX), "Other names of the entity."]
+_Entity = tuple[str, tuple[str, ...]]
+
+
+class EntityItem(TypedDict):
+    name: str
+    aliases: NotRequired[Aliases]
+
+
+class EntityView(TypedDict):
+    """An entity as one organisation defines it; `ids` are its statements about the name asked."""
+
+    name: str
+    aliases: list[str]
+    org: str
+    org_name: str
+    ids: list[str]
+
+
+class EntitiesFound(TypedDict):
+    entities: list[EntityView]
+
+
+@operation(agents=True, tool="memory_entity_register", needs=ENTITY)
+async def entity_register(
+    call: Call, name: str, aliases: Aliases = (), namespace: Namespace | None = None
+) -> Written:
+    """Register an entity, or add aliases to it. Aliases apply to your organisation's links."""
+    done = await _register(call, call.namespace(namespace), [{"name": name, "aliases": aliases}])
+    return call.written(DeltaId(bytes.fromhex(done["ids"][0])))
+
+
+@operation(agents=True, needs=ENTITY)
+async def entity_register_many(
+    call: Call,
+    entities: Annotated[Sequence[EntityItem], Range(0, BATCH_COUNT_MAX)],
+    namespace: Namespace | None = None,
+) -> BatchWritten:
+    """Register up to 4,096 entities. Those already registered with these aliases are skipped."""
+    return await _register(call, call.namespace(namespace), entities)
+
+
+async def _register(call: Call, namespace: str, items: Sequence[EntityItem]) -> BatchWritten:
+    org = call.chain.org.hex()
+
+    def check(graph: Graph) -> list[tuple[_Entity, bytes | None]]:
+        entities = [
+            (checked_name(item["name"]), tuple(map(checked_name, item.get("aliases", ()))))
+            for item in items
+        ]
+        claimed: dict[str, str] = {}
+        for name, aliases in entities:
+            for alias in (name, *aliases):
+                if claimed.setdefault(alias, name) != name:
+                    raise _alias_taken(alias, claimed[alias])
+        return [(entity, _registration(graph, org, *entity)) for entity in entities]
+
+    async with call.node.graph.write_lock:
+        checked = await _read(call, scope_of(call, [namespace]), check)
+        known = {entity: id for entity, id in checked if id}
+        new = list(dict.fromkeys(entity for entity, id in checked if not id))
+        known.update(zip(new, await _write(call, namespace, "define", new), strict=True))
+    ids = [known[entity].hex() for entity, _ in checked]
+    return {"ids": ids, "written": len(new), "skipped": len(ids) - len(new)}
+
+
+def _registration(graph: Graph, org: str, name: str, aliases: Sequence[str]) -> bytes | None:
+    """The id of the newest statement about the entity, if it already has all these aliases."""
+    root, is_complete = graph.entities.canonical(org, name), True
+    for alias in aliases:
+        owner = graph.entities.canonical(org, alias)
+        if owner not in (root, alias):
+            raise _alias_taken(alias, owner)
+        if alias != name != root:
+            raise _alias_taken(name, root)
+        is_complete &= owner == root
+    own = [naming.id for naming in graph.view.namings(name) if naming.origin.org == org]
+    return own[-1] if own and is_complete else None
+
+
+def _alias_taken(alias: str, owner: str) -> ConfigError:
+    return ConfigError(
+        f"{alias!r} is already a name of {owner!r}",
+        hint="use that entity, merge the two, or split the name off first",
+    )
+
+
+@operation(agents=True, tool="memory_entity_merge", needs=ENTITY)
+async def entity_merge(
+    call: Call,
+    name: Annotated[str, "The entity whose names become aliases."],
+    into: Annotated[str, "The entity that keeps its name."],
+    namespace: Namespace | None = None,
+) -> Written:
+    """Merge two entities, for your organisation's links only. A split undoes it."""
+    where, org = call.namespace(namespace), call.chain.org.hex()
+    names = checked_name(name), checked_name(into, "into")
+    async with call.node.graph.write_lock:
+        merged, kept = await _read(
+            call,
+            scope_of(call, [where]),
+            lambda graph: [graph.entities.canonical(org, each) for each in names],
+        )
+        if merged == kept:
+            raise ConfigError(
+                f"{name!r} and {into!r} are already one entity, so a merge would form a cycle",
+                hint="to reverse a merge, split the merged name off first",
+            )
+        (id,) = await _write(call, where, "merge", [(kept, (merged,))])
+    return call.written(id)
+
+
+@operation(agents=True, tool="memory_entity_split", needs=ENTITY)
+async def entity_split(call: Call, name: str, namespace: Namespace | None = None) -> Written:
+    """Make an alias or merged name a separate entity again."""
+    where, org, alias = call.namespace(namespace), call.chain.org.hex(), checked_name(name)
+    entity = await _read(
+        call, scope_of(call, [where]), lambda graph: graph.entities.references(alias).get(org)
+    )
+    if entity is None:
+        raise ConfigError(
+            f"{alias!r} is not one of this organisation's aliases in {where}",
+            hint="use the namespace in which the alias or merge was written",
+        )
+    (id,) = await _write(call, where, "split", [(entity, (alias,))])
+    return call.written(id)
+
+
+@operation(agents=True, read_only=True, tool="memory_entity_get_by_alias", needs=RECALL)
+async def entity_get_by_alias(
+    call: Call, alias: str, prefix: Prefix = "", as_of: AsOf = None
+) -> EntitiesFound:
+    """Look up an entity by any of its names: one result for each organisation that defines it."""
+    name = checked_name(alias, "alias")
+
+    def look_up(graph: Graph) -> list[EntityView]:
+        found: dict[str, EntityView] = {}
+        for _, id, origin in graph.view.namings(name):
+            if origin.org not in found:
+                root = graph.entities.canonical(origin.org, name)
+                aliases = [each for each in graph.entities.names(origin.org, name) if each != root]
+                found[origin.org] = EntityView(
+                    name=root, aliases=aliases, org=origin.org, org_name=origin.org_name, ids=[]
+                )
+            found[origin.org]["ids"].append(id.hex())
+        return list(found.values())
+
+    return {"entities": await _read(call, scope_of(call, call.namespaces(prefix), as_of), look_up)}
+
+
+async def _read(call: Call, scope: Scope, function: Callable[[Graph], T]) -> T:
+    try:
+        return await call.node.graph.read(lambda index: function(Graph(View(index, scope))))
+    except WorkLimitReached:
+        raise StateError(
+            "there are too many statements about these names", hint="use a narrower namespace"
+        ) from None
+
+
+async def _write(
+    call: Call, namespace: str, action: str, entities: Sequence[_Entity]
+) -> Sequence[DeltaId]:
+    drafts = []
+    for name, aliases in entities:
+        require_citable(call, namespace, (name, *aliases))
+        body = EntityBody(clocks.entropy(SALT_BYTES), action, name, aliases)
+        drafts.append(Draft(Kind.ENTITY, body))
+        await trio.lowlevel.checkpoint()
+    return await call.write(namespace, tuple(drafts)) if drafts else ()

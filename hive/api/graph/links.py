@@ -1,0 +1,154 @@
+"""Operations that write and invalidate links."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Annotated, NotRequired, TypedDict
+
+import trio
+
+from hive.api.arguments import Id, Namespace
+from hive.api.call import Call
+from hive.api.graph.arguments import BATCH_COUNT_MAX, Name, node_name, require_citable, time_of
+from hive.api.operation import operation
+from hive.api.pacing import paced_map
+from hive.api.results import Written
+from hive.api.schema import Range
+from hive.errors import ConfigError, LocalError, NotPermitted, StateError
+from hive.graph.model import Fact, checked_fact, checked_name, fact_of, format_time
+from hive.memory.authoring import Draft
+from hive.memory.authority import has_authority
+from hive.memory.bodies import InvalidateBody, LinkBody, LinkBodyV2, content_of
+from hive.memory.delta import SALT_BYTES, Kind
+from hive.node import clocks, views
+from hive.trust.capability import INVALIDATE, LINK
+
+
+class LinkItem(TypedDict):
+    """A link to write. Name a memory by its full id."""
+
+    subject: str
+    relation: str
+    object: str
+    valid_from: NotRequired[str | int | None]
+    valid_until: NotRequired[str | int | None]
+    observed_by: NotRequired[str]
+
+
+class BatchWritten(TypedDict):
+    """One id for each item, in order. A skipped item has the id of its earlier copy."""
+
+    ids: list[str]
+    written: int
+    skipped: int
+
+
+@operation(agents=True, tool="memory_link", needs=LINK)
+async def link(
+    call: Call,
+    subject: Name,
+    relation: Annotated[str, "How the subject relates to the object, such as works_at."],
+    object: Name,
+    valid_from: Annotated[str | int | None, "When it became true (ISO 8601, inclusive)."] = None,
+    valid_until: Annotated[str | int | None, "When it stopped being true (exclusive)."] = None,
+    observed_by: Annotated[str, "Who or what observed it; by default the agent."] = "",
+    parents: Annotated[Sequence[Id], Range(0, 32), "Ids of what informed this link."] = (),
+    namespace: Namespace | None = None,
+) -> Written:
+    """Add a signed link between two entities or memories to the knowledge graph."""
+    fact = checked_fact(
+        node_name(call, subject, "subject"),
+        relation,
+        node_name(call, object, "object"),
+        time_of(valid_from, "valid_from"),
+        time_of(valid_until, "valid_until"),
+        observed_by or call.chain.name,
+    )
+    where = call.namespace(namespace)
+    require_citable(call, where, (fact.subject, fact.object))
+    cited = tuple(call.find(parent).delta.id for parent in parents)
+    draft = Draft(Kind.LINK, fact.to_body(clocks.entropy(SALT_BYTES)), cited)
+    (id,) = await call.write(where, (draft,))
+    return call.written(id)
+
+
+@operation(agents=True, needs=LINK)
+async def link_many(
+    call: Call,
+    links: Annotated[Sequence[LinkItem], Range(0, BATCH_COUNT_MAX)],
+    namespace: Namespace | None = None,
+    once: Annotated[bool, "Skip links that this agent already wrote in the namespace."] = True,
+) -> BatchWritten:
+    """Add up to 4,096 links. All are validated before any is written."""
+    where, author, graph = call.namespace(namespace), call.agent.hex(), call.node.graph
+    facts = await trio.to_thread.run_sync(_checked_facts, links, call.chain.name)
+    await paced_map(lambda fact: require_citable(call, where, (fact.subject, fact.object)), facts)
+    if not once:
+        ids = await _write(call, where, facts)
+        return {"ids": [id.hex() for id in ids], "written": len(ids), "skipped": 0}
+    async with graph.write_lock:
+        known = await graph.read(lambda index: index.written(where, author, facts))
+        new = [fact for fact in dict.fromkeys(facts) if fact not in known]
+        known.update(zip(new, await _write(call, where, new), strict=True))
+    return {
+        "ids": [known[fact].hex() for fact in facts],
+        "written": len(new),
+        "skipped": len(facts) - len(new),
+    }
+
+
+def _checked_facts(links: Sequence[LinkItem], agent: str) -> list[Fact]:
+    facts = []
+    for position, item in enumerate(links):
+        try:
+            fact = checked_fact(**item)
+        except LocalError as error:
+            raise type(error)(f"links[{position}]: {error}", hint=error.hint) from None
+        facts.append(fact if fact.observed_by else fact._replace(observed_by=agent))
+    return facts
+
+
+async def _write(call: Call, namespace: str, facts: Sequence[Fact]) -> Sequence[bytes]:
+    salts = clocks.entropy(SALT_BYTES * len(facts))
+    drafts = tuple(
+        Draft(Kind.LINK, fact.to_body(salts[at * SALT_BYTES : (at + 1) * SALT_BYTES]))
+        for at, fact in enumerate(facts)
+    )
+    return await call.write(namespace, drafts) if drafts else ()
+
+
+@operation(agents=True, tool="memory_kg_invalidate", needs=INVALIDATE)
+async def kg_invalidate(
+    call: Call,
+    id: Id,
+    valid_until: Annotated[str | int | None, "When it stopped being true; by default now."] = None,
+    reason: str = "",
+) -> Written:
+    """Record that a link or memory of your organisation is no longer true. Nothing is erased."""
+    target = call.find(id).delta
+    namespace, body = target.header.namespace, views.body_of(target)
+    if not has_authority(call.core.trust, call.chain.leaf, namespace, target.header):
+        raise NotPermitted(
+            f"{id} is not a link or memory of this organisation",
+            hint="to dispute it, write a link with the relation `contradicts`",
+        )
+    if body is None:
+        raise StateError(f"the content of {id} is gone", hint=f"see `hive show {id}`")
+    said = fact_of(body) if isinstance(body, LinkBody | LinkBodyV2) else content_of(body)
+    if said is None:
+        raise ConfigError(f"{id} is not a link or memory", hint="`hive kg query` lists link ids")
+    end = time_of(valid_until, "valid_until")
+    if end is not None and end < said.valid_from_ms:
+        raise ConfigError(
+            f"valid_until is before the start of {id} ({format_time(said.valid_from_ms)})",
+            hint="to say that it was never true, give exactly its start",
+        )
+    if end is not None and end <= 0:
+        raise ConfigError(
+            "an invalidation must be dated after 1970-01-01",
+            hint="forget the link and write it again with the right interval",
+        )
+    reason = checked_name(reason, "reason") if reason.strip() else ""
+    ending = InvalidateBody(clocks.entropy(SALT_BYTES), target.id, end or 0, reason)
+    (written,) = await call.write(namespace, (Draft(Kind.INVALIDATE, ending, (target.id,)),))
+    return call.written(written)

@@ -1,0 +1,168 @@
+"""Operations that query the knowledge graph."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Final, TypedDict
+
+from hive.api.arguments import Prefix
+from hive.api.call import Call
+from hive.api.graph.arguments import AsOf, Name, ValidAt, node_name, scope_of
+from hive.api.operation import operation
+from hive.api.schema import Range
+from hive.graph import results
+from hive.graph.model import Direction, Scope, format_time
+from hive.graph.paging import Page, Query
+from hive.graph.results import ContradictionView, LinkView, PathView
+from hive.trust.capability import RECALL
+
+DEPTH_MAX: Final = 10
+
+Depth = Annotated[int, Range(1, DEPTH_MAX), "The most links to follow in a row."]
+Heading = Annotated[Direction, "Follow links from subject to object (out), backwards, or both."]
+Relation = Annotated[str | None, "Only links with this relation."]
+LinkCount = Annotated[int, Range(1, 1_000), "The page size."]
+GroupCount = Annotated[int, Range(1, 100), "The page size."]
+Cursor = Annotated[str | None, "The previous page's cursor; repeat its as_of and valid_at too."]
+
+
+class Answer(TypedDict):
+    """`digest` covers the results up to the end of this page. `truncated` means that more may
+    exist: continue with `cursor`, or narrow the query if there is none."""
+
+    digest: str
+    cursor: str | None
+    truncated: bool
+    as_of: str | None
+    valid_at: str | None
+    final: bool
+
+
+class Links(Answer):
+    links: list[LinkView]
+
+
+class Paths(Answer):
+    paths: list[PathView]
+
+
+class Contradictions(Answer):
+    contradictions: list[ContradictionView]
+
+
+@operation(agents=True, read_only=True, tool="memory_kg_query", needs=RECALL)
+async def kg_query(
+    call: Call,
+    entity: Name,
+    depth: Depth = 1,
+    direction: Heading = "out",
+    relation: Relation = None,
+    valid_at: ValidAt = None,
+    as_of: AsOf = None,
+    include_invalidated: bool = False,
+    prefix: Prefix = "",
+    count: LinkCount = 100,
+    cursor: Cursor = None,
+) -> Links:
+    """List the links around an entity or memory, nearest first, with interval and provenance.
+
+    Without valid_at, links of every interval are returned, except invalidated ones.
+    """
+    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated)
+    query = Query(results.neighbourhood, (node_name(call, entity), depth, direction))
+    page = await call.node.graph.page(scope, query, count, cursor)
+    return {"links": page.items, **_answer(scope, page)}
+
+
+@operation(agents=True, read_only=True, needs=RECALL)
+async def kg_links(
+    call: Call,
+    relation: Relation = None,
+    valid_at: ValidAt = None,
+    as_of: AsOf = None,
+    include_invalidated: bool = False,
+    prefix: Prefix = "",
+    count: LinkCount = 100,
+    cursor: Cursor = None,
+) -> Links:
+    """List all links in the order in which they were written."""
+    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated)
+    page = await call.node.graph.page(scope, Query(results.all_links, seeks=True), count, cursor)
+    return {"links": page.items, **_answer(scope, page)}
+
+
+@operation(agents=True, read_only=True, tool="memory_kg_timeline", needs=RECALL)
+async def kg_timeline(
+    call: Call,
+    entity: Name,
+    direction: Heading = "both",
+    relation: Relation = None,
+    valid_at: ValidAt = None,
+    as_of: AsOf = None,
+    prefix: Prefix = "",
+    count: LinkCount = 100,
+    cursor: Cursor = None,
+) -> Links:
+    """List an entity's links in the order in which they became true, invalidated ones included."""
+    scope = scope_of(
+        call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated=True
+    )
+    query = Query(results.timeline, (node_name(call, entity), direction))
+    page = await call.node.graph.page(scope, query, count, cursor)
+    return {"links": page.items, **_answer(scope, page)}
+
+
+@operation(agents=True, read_only=True, tool="memory_find_paths", needs=RECALL)
+async def find_paths(
+    call: Call,
+    source: Name,
+    target: Name,
+    depth: Depth = 5,
+    direction: Heading = "both",
+    relation: Relation = None,
+    valid_at: ValidAt = None,
+    as_of: AsOf = None,
+    prefix: Prefix = "",
+    count: GroupCount = 10,
+    cursor: Cursor = None,
+) -> Paths:
+    """Find the paths between two entities or memories, shortest first."""
+    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation)
+    ends = node_name(call, source, "source"), node_name(call, target, "target")
+    query = Query(results.paths, (*ends, depth, direction))
+    page = await call.node.graph.page(scope, query, count, cursor)
+    return {"paths": page.items, **_answer(scope, page)}
+
+
+@operation(agents=True, read_only=True, tool="memory_kg_contradictions", needs=RECALL)
+async def kg_contradictions(
+    call: Call,
+    entity: Name | None = None,
+    relation: Relation = None,
+    between_orgs: Annotated[bool, "Only where several organisations are involved."] = False,
+    valid_at: ValidAt = None,
+    as_of: AsOf = None,
+    prefix: Prefix = "",
+    count: GroupCount = 20,
+    cursor: Cursor = None,
+) -> Contradictions:
+    """Find links that give one subject and relation different objects at the same time.
+
+    Links with the relation `contradicts` are listed too. Hive does not know which relations allow
+    several objects, so name a relation that does not.
+    """
+    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation)
+    subject = None if entity is None else node_name(call, entity)
+    query = Query(results.contradictions, (subject, between_orgs))
+    page = await call.node.graph.page(scope, query, count, cursor)
+    return {"contradictions": page.items, **_answer(scope, page)}
+
+
+def _answer(scope: Scope, page: Page[Any]) -> Answer:
+    return {
+        "digest": page.digest,
+        "cursor": page.cursor,
+        "truncated": page.truncated,
+        "as_of": None if scope.as_of_ms is None else format_time(scope.as_of_ms),
+        "valid_at": None if scope.valid_at_ms is None else format_time(scope.valid_at_ms),
+        "final": False,  # a delta stamped before `as_of` can still arrive
+    }

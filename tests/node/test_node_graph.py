@@ -1,0 +1,111 @@
+"""The knowledge graph on real nodes: replication, authority, read rights and erasure."""
+
+import base64
+import threading
+
+import pytest
+import trio
+from node_world import federation, found, living, run, until
+
+from hive.api.call import Caller, find_agent
+from hive.api.service import Api
+from hive.errors import NotFound, NotPermitted
+from hive.memory.authoring import Draft
+from hive.memory.bodies import InvalidateBody, LinkBody
+from hive.memory.delta import Kind
+from hive.memory.lineage import verify_lineage
+from hive.node import clocks
+from hive.protocol.commands import Author
+
+
+async def link(node, subject, object, namespace="commons", **more):
+    names = {"subject": subject, "relation": "r", "object": object}
+    return (await node.call("link", namespace=namespace, **names, **more))["id"]
+
+
+def objects(answer):
+    return [each["object"] for each in answer["links"]]
+
+
+def test_two_organisations_agree_and_cannot_rewrite_each_other(tmp_path):
+    realm = found(tmp_path, ("acme", "bell"))
+
+    async def main():
+        async with federation(realm.member("acme"), realm.member("bell")) as (acme, bell):
+            entered, release = threading.Event(), threading.Event()
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(
+                    bell.node.graph.read, lambda _: entered.set() or release.wait(60)
+                )
+                await until(entered.is_set, "a slow query runs")
+                fact = await link(acme, "alice", "secret-patent")
+                await until(lambda: bell.holds(fact), "gossip continues during the query")
+                release.set()
+
+            with pytest.raises(NotPermitted):
+                await bell.call("kg_invalidate", id=fact)
+            unchecked = (
+                Draft(Kind.INVALIDATE, InvalidateBody(bytes(32), bytes.fromhex(fact), 0, "")),
+                Draft(Kind.LINK, LinkBody(bytes(32), "alice", "r", "reversed", "", 9, 3)),
+            )
+            agent = find_agent(bell.node, None)
+            assert (await bell.node.driver.ask(Author(agent, "commons", unchecked))).ids
+            await bell.call("entity_merge", name="alice", into="mallory", namespace="commons")
+            last = await link(bell, "secret-patent", "licence")
+            await until(lambda: acme.holds(last), "acme has bell's deltas")
+            answer = await acme.call("kg_query", entity="alice", depth=2)
+            assert answer == await bell.call("kg_query", entity="alice", depth=2)
+            assert [each["org_name"] for each in answer["links"]] == ["acme", "bell"]
+            assert not objects(await bell.call("kg_query", entity="mallory"))
+
+            then = answer["links"][1]["known_at"]
+            await acme.call("forget", ids=[fact])
+            assert not objects(await acme.call("kg_query", entity="alice", as_of=then))
+            (forget,) = (await bell.call("forget", ids=[last]))["forgets"]
+            await until(lambda: acme.holds(forget["id"]), "acme has bell's forget")
+            await acme.node.driver.settled()
+            await acme.node.graph.scrub()
+            content = b"".join(path.read_bytes() for path in acme.node.home.graph.iterdir())
+            assert (b"mallory" in content, b"secret-patent" in content) == (True, False)
+
+    run(main)
+
+
+def test_an_agent_never_crosses_what_it_may_not_read(tmp_path):
+    home = found(tmp_path, ("acme",)).member("acme")
+    residency = ("acme/board=eu-west",)
+
+    async def main():
+        async with living(home, is_online=False, residency=residency) as node:
+            rights = [{"prefix": "commons", "actions": ["recall"]}]
+            await node.call("agent_issue", name="guest", capabilities=rights)
+
+            async def guest(operation, **arguments):
+                caller = Caller(find_agent(node.node, "guest"))
+                return await Api(node.node).call(operation, arguments, caller)
+
+            first = await link(node, "a", "b")
+            hidden = await link(node, "b", "c", "acme/board", parents=[first])
+            last = await link(node, "c", "d", parents=[hidden])
+            assert objects(await node.call("kg_query", entity="a", depth=5)) == ["b", "c", "d"]
+            await node.call("entity_merge", name="b", into="c", namespace="acme/board")
+            assert objects(await guest("kg_query", entity="a", depth=5)) == ["b"]
+            assert not (await guest("find_paths", source="a", target="d"))["paths"]
+            assert not (await guest("entity_get_by_alias", alias="b"))["entities"]
+            assert not (await guest("lineage", id=first))["descendants"]
+            (parent,) = (await guest("lineage", id=last))["ancestors"]
+            assert (parent["state"], parent["id"] == hidden) == ("unavailable", False)
+            assert (await guest("lineage_bundle", id=last))["unavailable"] == [parent["id"]]
+            with pytest.raises(NotFound):
+                await guest("lineage", id=hidden)
+            with pytest.raises(NotPermitted):
+                await link(node, hidden, "leak")
+
+            # A reader of both namespaces follows the blinded parent in both directions.
+            down = (await node.call("lineage", id=first))["descendants"]
+            assert [(x["id"], x["parents"]) for x in down] == [(hidden, [first]), (last, [hidden])]
+            bundle = base64.b64decode((await node.call("lineage_bundle", id=last))["bundle"])
+            _, report = verify_lineage(bundle, None, clocks.read().wall_us // 1_000)
+            assert (report.count, report.first_broken) == (3, None)
+
+    run(main)
