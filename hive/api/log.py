@@ -23,7 +23,7 @@ from hive.trust.capability import RECALL, covers_namespace
 LOG_COUNT_MAX: Final = 10_000
 WAIT_S_MAX: Final = 60
 POLL_S: Final = 0.05
-SCAN_COUNT: Final = 128
+SCAN_COUNT: Final = 32
 
 
 class Shown(Provenance):

@@ -301,7 +301,7 @@ def test_errors_have_a_hint_and_leave_stdout_to_data(empty: Laptop) -> None:
     done = empty.type("remember", "-", stdin="x" * 70_000)
     assert done.stdout == ""
     assert done.stderr.startswith("error: the text on stdin is more than 65,536 bytes")
-    assert "\nhint: split it" in done.stderr
+    assert "\nhint: split the text" in done.stderr
 
 
 def test_after_an_init_that_was_broken_off_the_hint_says_what_to_do(laptop: Laptop) -> None:
@@ -383,7 +383,7 @@ def test_metrics_and_status_speak_to_people_and_to_programs(laptop: Laptop) -> N
     assert laptop.ask("peers") == {"peers": []}
     drawn = laptop.type("peers", "--tree").stdout
     assert "cluster cell-1" in drawn
-    assert "laptop: this node, well" in drawn
+    assert "laptop: this node, healthy" in drawn
 
 
 def test_compacting_takes_the_forgotten_off_the_disk_and_the_laptop_goes_on(
@@ -418,7 +418,7 @@ def test_lost_settings_are_named_until_they_are_back(laptop: Laptop) -> None:
     kept = file.read_text(encoding="utf-8")
     file.unlink()
     gone = laptop.type("status")
-    assert (gone.exit_code, "config.toml is gone" in gone.stderr) == (2, True)
+    assert (gone.exit_code, "config.toml is missing" in gone.stderr) == (2, True)
     for text in ("", f'federation = "{"00" * 32}"'):
         file.write_text(text, encoding="utf-8")
         named = laptop.type("status")
