@@ -32,7 +32,7 @@ class RankingConfig:
     """Rows that an approximate search takes by words, and again by vectors. 1..10000."""
     all_terms_percent: int = 25
     """Bonus for containing every query term, relative to the best BM25 score. 0..100."""
-    context_percent: int = 30
+    context_percent: int = 40
     """What a term in a neighbouring memory counts, relative to one in the memory. 0..100."""
     similarity_percent_min: int = 10
     """The cosine similarity that a hit needs if no word matches. 0..100."""

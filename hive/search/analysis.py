@@ -36,6 +36,8 @@ _UNSPACED: Final = re.compile(f"[{_IDEOGRAPHS}{_KANA}{_THAI_LAO_MYANMAR_KHMER}]+
 _IDEOGRAPH: Final = re.compile(f"[{_IDEOGRAPHS}]")
 # Soft hyphens, accents, Hebrew and Arabic vowel marks, and emoji variation selectors.
 _OPTIONAL_MARKS: Final = re.compile("[\u00ad\u0300-\u036f\u0591-\u05bd\u064b-\u065f\u0640\ufe0f]")
+# Normalising a run of combining marks takes quadratic time, so text is folded in chunks.
+_CHUNK: Final = re.compile(r".{1,128}\S{0,128}", re.DOTALL)
 _HYPHENS: Final = re.compile("[\u2010-\u2013\u2212]")
 # The `v` of v2.4.1 and the `t` of 2024-08-03T10:00 would otherwise stick to a number.
 _NUMBER_PREFIX: Final = re.compile(r"v(?<!\wv)(?=\d+\.\d)|t(?<=-\d\dt)(?=\d\d:)")
@@ -114,11 +116,15 @@ def _split_scripts(text: str) -> tuple[str, list[str]]:
     """Returns the folded text without its unspaced runs, and those runs."""
     runs: list[str] = []
     if not text.isascii():
-        text = unicodedata.normalize("NFKD", text.encode("utf-8", "replace").decode()).casefold()
-        text = unicodedata.normalize("NFC", _OPTIONAL_MARKS.sub("", text))
+        text = _CHUNK.sub(_fold, text.encode("utf-8", "replace").decode())
         runs = _UNSPACED.findall(text)
         text = _HYPHENS.sub("-", _UNSPACED.sub(" ", text))
     return _NUMBER_PREFIX.sub(" ", text.lower()), runs
+
+
+def _fold(chunk: re.Match[str]) -> str:
+    decomposed = unicodedata.normalize("NFKD", chunk[0]).casefold()
+    return unicodedata.normalize("NFC", _OPTIONAL_MARKS.sub("", decomposed))
 
 
 def _identifiers(text: str) -> Iterator[str]:

@@ -6,6 +6,7 @@ so a forgotten, unreadable or filtered-out memory has no influence.
 
 Context works like a BM25F field that holds the text of the previous and next memory of the same
 source. It is computed from the postings at query time, so no row stores its neighbours' terms.
+A row's similarity also moves part of the way towards that of a more similar neighbour.
 """
 
 from __future__ import annotations
@@ -123,7 +124,12 @@ class Corpus:
     def combine(self, words: WordScores, similarities: NDArray[np.int32]) -> Integers:
         """The final score of every row."""
         config = self._config
-        scores = np.maximum(similarities, 0, dtype=np.int64)
+        own = np.maximum(similarities, 0)
+        if self._has_context:
+            padded = np.append(own, np.int32(0))
+            nearest = np.maximum(padded.take(self._previous), padded.take(self._next))
+            own += np.maximum(nearest - own, 0) * config.context_percent // 100
+        scores = own.astype(np.int64)
         scores *= SIMILARITY_GAIN * config.vectors_weight
         scores += words.scores * config.words_weight
         scores[words.has_all] += UNIT * config.words_weight * config.all_terms_percent // 100

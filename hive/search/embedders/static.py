@@ -154,7 +154,7 @@ class Vocabulary:
 
 
 def _weighted_sum(table: NDArray[np.int8], counts: Counter[int]) -> NDArray[np.int64]:
-    rows = table[list(counts)].astype(np.int32)
+    rows = table.take(list(counts), axis=0)
     weights = np.array([math.isqrt(count << 16) for count in counts.values()], dtype=np.int64)
     total: NDArray[np.int64] = weights @ rows
     return total
@@ -169,7 +169,7 @@ def normalised(total: NDArray[np.int64]) -> NDArray[np.int64]:
     total = total >> max(0, largest.bit_length() - SUM_BITS_MAX)
     length = max(1, math.isqrt(int(total @ total)))
     scaled = (total * (2 * VECTOR_LENGTH) + length) // (2 * length)
-    return np.clip(scaled, -COMPONENT_MAX, COMPONENT_MAX)
+    return np.minimum(np.maximum(scaled, -COMPONENT_MAX), COMPONENT_MAX)
 
 
 def _installed_directory() -> Path:
