@@ -6,11 +6,14 @@ checking it: then read the diff.
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
+from hive.custody.file import create_keyring
+from hive.trust.secrets_at_rest import INTERACTIVE, RANDOM_PASSPHRASE
 from tests.compatibility import release as releases
 
 Interpret = Callable[[str], str]
@@ -62,3 +65,21 @@ def released_federation(release, tmp_path):
     """A `Federation` of acme and bell that the release founded just now; no node runs yet."""
     with releases.federation(release, tmp_path) as made:
         yield made
+
+
+@pytest.fixture(scope="module", autouse=True)
+def cheap_keyrings(request):
+    """New keyrings use the lowest Argon2 cost, which saves 0.1 s each time one is opened.
+
+    The custody tests, and keyrings made by child processes, keep the real cost.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        if request.path.parent.name != "custody":
+            assert create_keyring.__defaults__ == (INTERACTIVE,)
+            patch.setattr(create_keyring, "__defaults__", (RANDOM_PASSPHRASE,))
+        yield
+
+
+def pytest_collection_finish():
+    """Spares the garbage collector from scanning thousands of collected tests again and again."""
+    gc.freeze()

@@ -299,6 +299,7 @@ def test_a_report_names_machine_versions_commit_seeds_and_intervals(tmp_path: Pa
         assert forbidden not in made.html
 
 
+@pytest.mark.slow  # compiles a kernel
 def test_fleets_and_kernels_write_rows_that_the_plot_of_scaling_shows(tmp_path: Path) -> None:
     small = ("--peers", "40", "--cell", "20", "--seconds", "3", "--workers", "1")
     for command in (["fleet"], ["kernel", "membership"]):
@@ -320,6 +321,7 @@ def test_fleets_and_kernels_write_rows_that_the_plot_of_scaling_shows(tmp_path: 
     assert "membership, compiled kernel" in memory
 
 
+@pytest.mark.slow  # compiles a kernel
 def test_runs_of_other_histories_are_rows_of_their_own(tmp_path: Path) -> None:
     fleet = ("fleet", "--peers", 40, "--cell", 20, "--seconds", 2)
     trees = ("kernel", "dissemination", "--peers", 20, "--deltas", 2, "--authors", 2)

@@ -34,6 +34,7 @@ from simulations.experiments.membership_kernel import run_twin
 from simulations.kernels import layout, streams
 from simulations.kernels.compiled import Overflow
 from simulations.kernels.membership import Twin, settings_of, stream_key
+from tests.cli import shell
 from tests.simulations.changed_lines import Change, interpreted
 
 pytestmark = pytest.mark.slow  # compiling the kernel takes about a minute
@@ -120,6 +121,11 @@ def test_a_thousand_members_have_one_history_by_machines_and_by_the_kernel() -> 
     assert report.real_digest == report.digest
     assert report.is_equal
     assert report.suspected_count > 0
+
+
+def test_the_command_compares_both_histories() -> None:
+    line = "simulate kernel membership --peers 250 --seconds 20 --loss 0.02 --beside-real"
+    assert ": equal" in shell.done(line).stdout
 
 
 def test_one_and_two_processes_give_one_history_and_another_seed_gives_another() -> None:
