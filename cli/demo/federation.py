@@ -180,4 +180,4 @@ class Federation:
 
     def digests(self) -> set[str]:
         """The different replica digests."""
-        return {member.call("status")["replica_digest"] for member in self.members}
+        return {member.call("status")["shared_digest"] for member in self.members}

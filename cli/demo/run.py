@@ -15,7 +15,7 @@ import click
 from hive.errors import HiveError, StateError
 
 from ..output import as_json, plain
-from . import attacking, crashing, forgetting, joining, recalling, spreading
+from . import attacking, boundaries, crashing, forgetting, joining, recalling, spreading
 from .corpus import texts
 from .federation import Federation
 from .stage import Stage
@@ -66,6 +66,7 @@ def _play(stage: Stage, federation: Federation) -> None:
     own = [memory for memory in written if memory.org == "acme"]
     crashing.play(stage, federation, own[0].id)
     forgetting.play(stage, federation, own[1])
+    boundaries.play(stage, federation)
 
 
 # What is left behind.

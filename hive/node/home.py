@@ -18,7 +18,7 @@ from hive.custody.folder import is_keyring
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
 from hive.custody.signer import HeldKey, MissingPassphrase
 from hive.errors import ConfigError, StateError, StoreError
-from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
+from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
 from hive.node.config import NodeConfig
 from hive.node.placement import CELL, ZONE, require_place
@@ -35,7 +35,6 @@ from hive.wire.ids import digest
 ROOT, ORG, ISSUER, NODE, DATAGRAM = "root", "org", "issuer", "node", "datagram"
 AGENT_PREFIX: Final = "agent-"
 SESSION_PREFIX: Final = "session-"
-COMMONS: Final = "commons"
 PLACE_META: Final = "place"
 _SOCKET_PATH_MAX: Final = 100
 

@@ -216,13 +216,6 @@ class Core:
             peer, prefix
         )
 
-    def foreign_namespaces(self) -> list[str]:
-        """The stored namespaces that this node's organisation may not hold."""
-        if not self.holders.prefixes(self.own.org):
-            return []  # without the organisation's own record, everything would look foreign
-        names = self.reader.namespaces()
-        return [name for name in names if self.own.org not in self.holders.of(name)]
-
     def may_reside(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
         """The region half of `may_hold`: by policy, and by the regions that authors signed."""
         if self.is_free(namespace) and not residency:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import shutil
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -38,6 +38,7 @@ from hive.store.errors import DAMAGED_HINT, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.integrity import mark_directory, require_sound_file, require_sound_pages
+from hive.store.lmdb.purge import drop_logs, drop_traces
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import load_counters
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig, open_environment
@@ -84,13 +85,15 @@ def back_up(store: LmdbStore, destination: Path) -> Contents:
     return contents
 
 
-def compact(store: LmdbStore, settle: Callable[[Path], Sequence[Write]]) -> tuple[int, int]:
+def compact(
+    store: LmdbStore, settle: Callable[[Path], Sequence[Write]], without: Collection[str] = ()
+) -> tuple[int, int]:
     """Replaces the file of a store by a compacted, verified copy; its bytes before and after.
 
     The copy holds no page and no gap with what was erased, and no receipt that only cut deltas
     needed. `settle` says what else to write into it, told where it lies. The swap is one rename: a
     kill leaves the old file or the new one. The store is to be closed next: what it wrote from now
-    on would be lost with the old file.
+    on would be lost with the old file. The namespaces in `without` are left out of the copy.
     """
     data = store.directory / DATA_FILE
     partial = store.directory.with_name(store.directory.name + ".compact")
@@ -98,7 +101,10 @@ def compact(store: LmdbStore, settle: Callable[[Path], Sequence[Write]]) -> tupl
     try:
         partial.mkdir(mode=0o700)
         store.copy_to(partial)
-        _sweep(partial, store.config)
+        if without:
+            with LmdbStore(partial, store.config) as copy:
+                drop_logs(copy, without)
+        _sweep(partial, store.config, without)
         (partial / DATA_FILE).chmod(0o600)
         verify_backup(partial)
         with LmdbStore(partial, store.config) as copy:
@@ -114,14 +120,16 @@ def compact(store: LmdbStore, settle: Callable[[Path], Sequence[Write]]) -> tupl
     return before, after
 
 
-def _sweep(copy: Path, config: LmdbStoreConfig) -> None:
+def _sweep(copy: Path, config: LmdbStoreConfig, without: Collection[str] = ()) -> None:
     """Leaves out of a copy what cuts left behind; written anew where that was something."""
     again = copy / "swept"
     env, tables = open_environment(copy, config, is_readonly=False)
     try:
         with env.begin(write=True) as txn:
+            if without:
+                drop_traces(txn, tables, without)
             count = sweep(txn, tables)
-        if not count:
+        if not count and not without:
             return
         again.mkdir(mode=0o700)
         with env.begin() as txn:

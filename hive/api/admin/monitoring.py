@@ -10,7 +10,7 @@ from hive.api.call import Call
 from hive.api.operation import operation
 from hive.node import clocks
 from hive.node.metrics import ARRIVAL_COUNT_MAX
-from hive.node.monitoring import prometheus, topology
+from hive.node.monitoring import holder_checks, prometheus, topology
 from hive.node.monitoring import status as reports
 from hive.node.views import View
 
@@ -42,7 +42,9 @@ async def peer_tree(call: Call) -> View:
 @operation(read_only=True)
 async def status(call: Call) -> View:
     """Report the node's identity, store, peers and policies."""
-    return reports.status(call.node, await trio.to_thread.run_sync(reports.held, call.node))
+    held = await trio.to_thread.run_sync(reports.held, call.node)
+    shared = await trio.to_thread.run_sync(reports.shared, call.node, held)
+    return {**reports.status(call.node, held), "shared_digest": shared.hex()}
 
 
 @operation(read_only=True)
@@ -69,6 +71,12 @@ async def doctor(call: Call) -> View:
     """Diagnose problems and suggest a fix for each."""
     await becomes_fresh(call)
     return await trio.to_thread.run_sync(reports.doctor, call.node)
+
+
+@operation(read_only=True)
+async def foreign_data(call: Call) -> View:
+    """Count the stored deltas of each namespace that this organisation may not hold."""
+    return {"namespaces": await trio.to_thread.run_sync(holder_checks.foreign_data, call.core)}
 
 
 @operation()

@@ -171,8 +171,8 @@ def settled_here(home: Home) -> tuple[Write, ...]:
     return PutMeta(PLACE_META, home.place()), PutMeta(RESTORED, b"")
 
 
-def compact(home: Home) -> tuple[int, int]:
-    """Takes what was erased off the disk; the store's bytes before and after.
+def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
+    """Rewrites the store without erased data and the given namespaces; returns both sizes.
 
     No node may run. Raises `StateError` for a copy: it would pass for the original afterwards.
     """
@@ -182,7 +182,9 @@ def compact(home: Home) -> tuple[int, int]:
                 "this store was restored or copied and has no identity of its own yet",
                 hint="start the node once, then compact the store",
             )
-        sizes = compact_store(store, lambda data: [PutMeta(PLACE_META, home.place(data))])
+        if without:  # first, so that a kill cannot leave them in the index alone
+            shutil.rmtree(home.recall, ignore_errors=True)
+        sizes = compact_store(store, lambda data: [PutMeta(PLACE_META, home.place(data))], without)
     shutil.rmtree(home.recall, ignore_errors=True)
     shutil.rmtree(home.graph, ignore_errors=True)
     return sizes

@@ -12,7 +12,7 @@ from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_is
 from hive.memory.delta import DELTA_BYTES_MAX, Kind
 from hive.memory.fork import ForkProof
 from hive.node import clocks
-from hive.node.monitoring import network_checks
+from hive.node.monitoring import holder_checks, network_checks
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.views import View
@@ -43,8 +43,15 @@ def freshness_age_ms(core: Core) -> int | None:
 
 
 def held(node: Node) -> Digest:
-    """One digest over all that is held, the same on every replica; reads the whole time index."""
+    """One digest over all stored namespaces; reads the whole time index."""
     return replica_digest(node.store, node.store.namespaces())
+
+
+def shared(node: Node, held: Digest) -> Digest:
+    """The digest of the namespaces that every node may hold: comparable across organisations."""
+    core, stored = node.peer.core, node.store.namespaces()
+    names = tuple(name for name in stored if core.holders.is_shared(name) and core.is_free(name))
+    return held if names == stored else replica_digest(node.store, names)
 
 
 def status(node: Node, held: Digest) -> View:
@@ -213,6 +220,7 @@ def doctor(node: Node) -> View:
         *ending_findings(node.peer.core, clocks.read().wall_us // 1_000),
         *_write_findings(node),
         *_store_findings(node),
+        *holder_checks.findings(node.peer),
         *_other_findings(node),
     ]
     findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))

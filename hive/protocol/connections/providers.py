@@ -352,7 +352,12 @@ class Providers:
         named = [each for each in found.records if isinstance(each.record, ProviderRecord)]
         named = [each for each in named if not self._scope.excludes(_peer_of(each))]
         if name.startswith(_ORG_MARK):
-            return self._unmet([each for each in named if _org_name(each.record.org) == name]), []
+            unmet = self._unmet([each for each in named if _org_name(each.record.org) == name])
+            if (unmet or len(named) < 2) and name in self._org_reads:  # perhaps a partition
+                due_at, waited_us = self._org_reads[name]
+                soon = now.monotonic_us + self._config.seek_interval_us
+                self._org_reads[name] = min(due_at, soon), waited_us
+            return unmet, []
         named.sort(key=lambda each: self._preference(each, name))
         chosen = in_turn(named, lambda each: each.record.org)[: self._config.holders_max]
         holders = dict.fromkeys(_peer_of(each) for each in chosen)

@@ -36,11 +36,12 @@ class Holders:
     def owners(self, namespace: str) -> tuple[Inception, ...]:
         """The known organisations that own the namespace, sorted."""
         self._refresh()
-        found = self._cache.get(namespace)
+        cache = self._cache
+        found = cache.get(namespace)
         if found is None:
             prefixes = (*prefixes_of(namespace), "")
             found = tuple(sorted({org for each in prefixes for org in self._owners.get(each, ())}))
-            self._cache.put(namespace, found)
+            cache.put(namespace, found)
         return found
 
     def of(self, namespace: str) -> tuple[Inception, ...]:
@@ -71,9 +72,9 @@ class Holders:
         return all(org in allowed for org in self.of(namespace))
 
     def _refresh(self) -> None:
-        if self._version == self._trust.version:
+        version = self._trust.version
+        if self._version == version:
             return
-        self._version = self._trust.version
         ranked = sorted(
             (record.generation, record.not_before_ms, signed.id, record)
             for signed in self._trust.records_of(OrgRecord)
@@ -81,8 +82,9 @@ class Holders:
             for record in (cast("OrgRecord", signed.record),)
         )
         newest = {record.inception: record for _, _, _, record in ranked}
-        self._owners = {}
+        owners: dict[str, list[Inception]] = {}
         for org, record in newest.items():
             for prefix in record.namespaces:
-                self._owners.setdefault(prefix, []).append(Inception(org))
-        self._cache.clear()
+                owners.setdefault(prefix, []).append(Inception(org))
+        # Replaced, not mutated: reports read these from worker threads.
+        self._owners, self._cache, self._version = owners, BoundedMap(CACHED_COUNT_MAX), version

@@ -1,0 +1,36 @@
+"""Removes whole namespaces from a closed copy of a store."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from hive.memory.fork import parse_fork_untrusted
+from hive.protocol.limits.quota import NOTHING_COUNTED
+from hive.protocol.ports import Truncate
+from hive.store.lmdb.schema import Tables, Transaction, space_name, unpack_forget, unpack_fork
+from hive.store.lmdb.store import LmdbStore
+
+DELTAS_AT_ONCE = 4_096
+
+
+def drop_logs(store: LmdbStore, namespaces: Collection[str]) -> None:
+    """Truncates every log of the namespaces, and has the quotas recounted at the next start."""
+    for head in [head for name in namespaces for head in store.heads(name)]:
+        for last in reversed(range(0, head.sequence, DELTAS_AT_ONCE)):
+            store.apply([Truncate(head.chain, last)])
+    store.apply(NOTHING_COUNTED)
+
+
+def drop_traces(txn: Transaction, tables: Tables, namespaces: Collection[str]) -> None:
+    """Deletes what outlives a truncated log: forgets, fork proofs and the namespace's name."""
+    with txn.cursor(db=tables.forgets) as cursor:
+        forgets = [key for key, kept in cursor if unpack_forget(key, kept).namespace in namespaces]
+    with txn.cursor(db=tables.forks) as cursor:
+        proofs = [(key, parse_fork_untrusted(unpack_fork(key, kept).proof)) for key, kept in cursor]
+    for key in forgets:
+        txn.delete(key, db=tables.forgets)
+    for key, proof in proofs:
+        if proof.first.header.namespace in namespaces:
+            txn.delete(key, db=tables.forks)
+    for name in namespaces:
+        txn.delete(space_name(name), db=tables.spaces)

@@ -1,0 +1,79 @@
+"""Upgrades a federation in which the release leaked private data and obeyed a foreign forget."""
+
+import pytest
+
+from cli.loopback import free_addresses
+from hive import HiveError, connect
+from tests.cli.shell import Laptop
+from tests.compatibility.release import CURRENT, eventually
+
+
+def call(world, node, operation, **arguments):
+    with connect(world.home(node)) as client:
+        return client.call(operation, **arguments)
+
+
+def state(world, node, id):
+    try:
+        return call(world, node, "show", id=id)["state"]
+    except HiveError as error:
+        return str(error)
+
+
+def findings(world, node):
+    return {each["code"]: each["detail"] for each in call(world, node, "doctor")["findings"]}
+
+
+def files_of(home):
+    return b"".join(path.read_bytes() for path in home.rglob("*") if path.is_file())
+
+
+@pytest.mark.slow
+def test_upgrade_keeps_erasures_and_foreign_data_until_it_is_purged(release, released_federation):
+    world = released_federation
+
+    def remember(text, namespace):
+        eventually(lambda: call(world, "acme", "status")["freshness"]["is_fresh"])
+        return call(world, "acme", "remember", text=text, namespace=namespace)["id"]
+
+    for name in ("acme", "bell"):
+        world.start(name, release)
+    leaked, dropped = remember("we bid 41 million", "acme/board"), remember("draft", "acme/board")
+    call(world, "acme", "forget", ids=[dropped])
+    erased = remember("the ferry leaves at nine", "commons/news")
+    eventually(lambda: state(world, "bell", dropped) == "forgotten")
+    eventually(lambda: state(world, "bell", erased) == "live")
+    call(world, "bell", "forget", ids=[erased])
+    eventually(lambda: state(world, "acme", erased) == "forgotten")
+
+    world.stop("bell")
+    world.start("bell")
+    remember("we bid 43 million", "acme/board")
+    shared = remember("lunch is at noon", "commons/news")
+    eventually(lambda: state(world, "bell", shared) == "live")
+    assert findings(world, "bell")["foreign_data"] == "3 deltas in acme/board"
+    assert state(world, "bell", leaked) == "live"
+
+    world.hive("acme", "invite acme-2 -o late.invite")
+    CURRENT.hive(f"join late.invite --home late --listen {free_addresses(1)[0]}", cwd=world.folder)
+    world.start("late")
+    eventually(lambda: state(world, "late", leaked) == "live")
+    assert findings(world, "late")["old_protocol"] == "acme-1"
+    world.stop("acme")
+    world.start("acme")
+    eventually(lambda: state(world, "late", erased) == "forgotten")
+    eventually(lambda: len({call(world, n, "status")["shared_digest"] for n in world.running}) == 1)
+    assert "old_protocol" not in findings(world, "late")
+
+    bell = Laptop(world.home("bell"))
+    assert "hive down" in bell.type("purge", "--yes").stderr
+    world.stop("bell")
+    assert "--yes" in bell.type("purge").stderr
+    assert b"41 million" in files_of(bell.home)
+    assert bell.ask("purge", "--yes")["namespaces"] == {"acme/board": 3}
+    world.start("bell")
+    assert "foreign_data" not in findings(world, "bell")
+    assert state(world, "bell", shared) == "live"
+    left = files_of(bell.home)
+    for trace in (b"million", b"acme/board", bytes.fromhex(leaked), bytes.fromhex(dropped)):
+        assert trace not in left

@@ -1,0 +1,66 @@
+"""An organisation's nodes converge across cells and regions whose super-peers are all foreign."""
+
+from __future__ import annotations
+
+from itertools import combinations
+
+from hive.protocol.config import PeerConfig
+from hive.protocol.membership.election import rank
+from hive.protocol.membership.place import Place
+from hive.trust.issuing import NodePlace
+from simulations.world.federation import own_node
+from tests.protocol.peer.peer_federation import found
+from tests.protocol.peer.peer_world import World
+from tests.protocol.peer.test_peer_holders import BOARD, id_of, write
+
+FOREIGN = ("bell", "corp", "dora")
+CELLS = (("eu", "rhine/a"), ("eu", "rhine/b"), ("us", "ohio/a"))
+
+
+def unelected_names(org, region, cell):
+    """Node names, those that rank worst in the cell's election first."""
+    scope, place = Place.of(region, cell).cell_scope, NodePlace(region, "zone-a", cell)
+    names = [f"acme-{region}-{cell[-1]}{number}" for number in range(40)]
+    return sorted(names, key=lambda name: rank(scope, own_node(org.node(name, place), 1).peer))[
+        ::-1
+    ]
+
+
+def test_private_data_converges_although_every_super_peer_is_foreign():
+    federation = found("acme", *FOREIGN, threshold=1)
+    world, org = World(federation), federation.orgs["acme"]
+    ann = org.agent("ann")
+    foreign = [
+        world.add(name, f"{name}-{at}", region, cell=cell, is_issuer=not at)
+        for at, (region, cell) in enumerate(CELLS)
+        for name in FOREIGN
+    ]
+
+    def add_acme(at, choice=0, **options):
+        region, cell = CELLS[at]
+        name = unelected_names(org, region, cell)[choice]
+        return world.add("acme", name, region, agents=(ann,), cell=cell, **options)
+
+    acme = [add_acme(at) for at in range(3)]
+    narrow = add_acme(1, 1, config=PeerConfig(interest=("acme/payroll",)))
+    # They must not meet by chance while they join: only the DHT introduces them later.
+    for one, other in combinations(acme, 2):
+        world.partition([one], [other])
+    world.partition([narrow], acme[::2])
+    world.join_all(*foreign, *acme, narrow)
+    world.run(40)
+    assert not any(node.peer.hierarchy.is_super_peer for node in (*acme, narrow))
+    assert id_of(acme[2]) not in acme[0].peer.introductions.known
+    apart = [write(world, node, ann, BOARD, node.name) for node in acme]
+    world.heal()
+    world.run_until(lambda: all(node.store.has(id) for node in acme for id in apart), 120)
+
+    world.run(15)
+    pushed = write(world, acme[2], ann, "acme/payroll")
+    world.run_until(lambda: all(node.store.has(pushed) for node in (*acme, narrow)), 3)
+
+    world.stop(acme[1])
+    later = write(world, narrow, ann, "acme/payroll", "after the crash")
+    world.run_until(lambda: all(node.store.has(later) for node in acme[::2]), 60)
+    assert narrow.store.namespaces() == ("acme/payroll",)
+    assert not any(node.store.namespaces() for node in foreign)

@@ -1,0 +1,182 @@
+"""P15 between whole peers: who receives a private namespace, and how its holders meet."""
+
+from __future__ import annotations
+
+import pytest
+
+from hive.memory.authoring import Draft
+from hive.memory.bodies import MemoryBody
+from hive.memory.delta import Kind
+from hive.memory.fork import fork_proof
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.node.issuer.seals import all_heads, seal_of
+from hive.protocol import events as ev
+from hive.protocol.commands import AdmitRecords, Author
+from hive.protocol.connections.pins import Pin
+from hive.protocol.dissemination.messages import IHave
+from hive.protocol.messages import Deltas, Forks, WantDeltas
+from hive.protocol.ports import PutDelta
+from hive.trust.envelope import sign_record
+from hive.trust.revocation import RETIRED, make_revocation
+from simulations.world.federation import FOUNDED_MS
+from tests.protocol.peer.peer_federation import EU, found, key
+from tests.protocol.peer.peer_history import pen
+from tests.protocol.peer.peer_world import Grants, World
+
+BOARD = "acme/board"
+
+
+def id_of(node):
+    return node.peer.core.own.peer
+
+
+def write(world, node, agent, namespace, text="the bid"):
+    request = world.remember(node, agent, text, namespace=namespace)
+    world.run(0.5)
+    return node.answers[request].ids[0]
+
+
+class Mesh:
+    """Two nodes of acme and one each of bell and corp. `heard` is all that bell receives."""
+
+    def __init__(self):
+        self.federation = found("acme", "bell", "corp", threshold=1)
+        self.world = world = World(self.federation)
+        self.law = law = Grants(self.federation, {})
+        self.ann = self.federation.orgs["acme"].agent("ann")
+        self.acme = world.add("acme", "acme-1", agents=(self.ann,), is_issuer=True, law=law)
+        self.twin, self.bell, self.corp = (
+            world.add(org, f"{org}-2", law=law) for org in self.federation.orgs
+        )
+        self.heard, handle = b"", self.bell.peer.handle
+
+        def listen(event, now):
+            self.heard += getattr(event, "untrusted_payload", b"")
+            return handle(event, now)
+
+        self.bell.peer.handle = listen
+        world.join_all(*world.nodes.values())
+        world.run(10)
+
+    def write(self, namespace, text="the bid"):
+        return write(self.world, self.acme, self.ann, namespace, text)
+
+    def send(self, sender, receiver, message):
+        self.world._put(0, id_of(receiver), ev.FrameReceived(id_of(sender), message.to_body()))
+        self.world.run(0.05)
+
+
+@pytest.fixture
+def mesh():
+    return Mesh()
+
+
+def test_a_policy_adds_a_holder_and_takes_it_away(mesh):
+    first, other = mesh.write(BOARD), mesh.write("acme/payroll")
+    mesh.send(mesh.bell, mesh.acme, WantDeltas((first,)))
+    assert mesh.twin.store.has(first)
+    assert first[:16] not in mesh.heard
+    assert b"the bid" not in mesh.heard
+    mesh.law.grants[BOARD] = ("bell",)
+    mesh.world.run_until(lambda: mesh.bell.store.has(first), 120)
+    assert not mesh.bell.store.has(other)
+    assert not mesh.corp.store.namespaces()
+    mesh.law.grants.clear()
+    mesh.write(BOARD, "the second bid")
+    assert b"the second bid" not in mesh.heard
+
+
+def test_foreign_data_that_is_already_stored_is_kept_and_not_passed_on(mesh):
+    mesh.world.partition([mesh.acme], [mesh.twin])
+    held = mesh.acme.store.delta(mesh.write(BOARD))
+    mesh.corp.store.apply([PutDelta(held.delta, held.state)])
+    for asker in (mesh.bell, mesh.twin):
+        mesh.send(asker, mesh.corp, WantDeltas((held.delta.id,)))
+    mesh.world.run(20)
+    assert mesh.corp.store.has(held.delta.id)
+    assert not mesh.twin.store.has(held.delta.id)
+    assert BOARD.encode() not in mesh.heard
+
+
+def test_an_old_node_that_sends_private_data_is_refused_but_not_shunned(mesh):
+    delta = mesh.acme.store.delta(mesh.write(BOARD)).delta
+    for _ in range(40):
+        mesh.send(mesh.acme, mesh.bell, Deltas((delta.to_bytes(),)))
+        mesh.send(mesh.acme, mesh.bell, IHave(BOARD, delta.id[:16], b"\1"))
+    assert not mesh.bell.store.namespaces()
+    assert id_of(mesh.acme) in mesh.bell.peer.core.connected
+
+
+def test_an_old_node_gets_no_new_frames_and_is_asked_for_no_foreign_data(mesh):
+    mesh.acme.peer.introductions.known.get(id_of(mesh.bell)).version = 4
+    mesh.acme.peer.replication.pins.keep("test", [id_of(mesh.bell), id_of(mesh.corp)])
+    mesh.world.run(10)
+    assert Pin(True).to_body() not in mesh.heard
+    assert id_of(mesh.acme) in mesh.corp.peer.replication.disseminator.pinned
+    link = mesh.bell.peer.replication.disseminator.tree.links[id_of(mesh.acme)]
+    assert link.wants("commons")
+    assert not link.wants("bell/board")
+
+
+def test_a_fork_proof_stays_with_the_holders(mesh):
+    author = pen(mesh.federation, mesh.ann, mesh.federation.orgs["acme"].node("acme-1", EU))
+    proof = fork_proof(*(author.write(text, namespace=BOARD) for text in ("yes", "no")))
+    mesh.send(mesh.twin, mesh.acme, Forks((proof.to_bytes(),)))
+    mesh.world.partition([mesh.acme], [mesh.bell])
+    mesh.world.heal()
+    mesh.world.run(20)
+    assert mesh.twin.store.forks()
+    assert BOARD.encode() not in mesh.heard
+
+
+def test_parents_are_blinded_only_towards_more_holders(mesh):
+    secret, public = mesh.write(BOARD), mesh.write("commons/news")
+    blinded = mesh.acme.store.delta(secret).delta.blinded_id
+    draft = Draft(Kind.MEMORY, MemoryBody(bytes(32), "so", "", (), 0, 0), (secret, public))
+    for namespace, cited in (("commons/news", blinded), ("acme/plans", secret)):
+        request = mesh.world.ask(mesh.acme, Author(mesh.ann.record.inception, namespace, (draft,)))
+        mesh.world.run(1)
+        header = mesh.acme.store.delta(mesh.acme.answers[request].ids[0]).delta.header
+        assert set(header.parents) == {cited, public}
+    assert secret[:16] not in mesh.heard
+
+
+def test_receipts_are_shared_only_within_one_holder_set(mesh):
+    tops = ["acme"] * 5 + ["commons"] * 3
+    requests = [
+        mesh.world.remember(mesh.acme, mesh.ann, "x", namespace=f"{top}/{n}")
+        for n, top in enumerate(tops)
+    ]
+    mesh.world.run(1)
+    covered = {}
+    for top, request in zip(tops, requests, strict=True):
+        delta = mesh.acme.store.delta(mesh.acme.answers[request].ids[0]).delta
+        covered.setdefault(parse_receipt_untrusted(delta.receipt).body, set()).add(top)
+    assert len(covered) < len(tops)
+    assert all(len(each) == 1 for each in covered.values())
+
+
+def test_a_seal_names_no_private_id(mesh):
+    secret, public = mesh.write(BOARD), mesh.write("commons/news")
+    heads = [entry.head for entry in seal_of(mesh.acme.store, all_heads(mesh.acme.store))]
+    assert public in heads
+    assert secret not in heads
+
+
+def test_an_expelled_organisation_keeps_its_private_data(mesh):
+    secret, public = mesh.write(BOARD), mesh.write("commons/news")
+    org = mesh.acme.peer.core.own.org
+    revocation = make_revocation(
+        federation=mesh.federation.id,
+        org=org,
+        signer_record=mesh.federation.root.id,
+        subject=org,
+        generation=0,
+        reason=RETIRED,
+        at_ms=FOUNDED_MS + 5_000,
+        seal=[],
+    )
+    mesh.world.ask(mesh.acme, AdmitRecords((sign_record(revocation, key("bell-root")).to_bytes(),)))
+    mesh.world.run(1)
+    assert not mesh.acme.store.has(public)
+    assert mesh.acme.store.has(secret)
