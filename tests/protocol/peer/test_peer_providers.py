@@ -39,7 +39,7 @@ from hive.wire.ids import Inception, PeerId, digest, peer_id
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
 
-SPACE = "acme/otters"
+SPACE = "commons/otters"
 EVERYBODY = Scope((), lambda peer: None)
 MINUTE_US = 60 * SECOND_US
 SPARSE = DisseminationConfig(
@@ -162,21 +162,21 @@ def test_a_restricted_name_is_neither_provided_nor_sought_in_the_global_dht(
     federation = found("acme", "bell", threshold=1)
     world = World(federation)
     said = datagrams_of(world, monkeypatch)
-    law = CapabilityRules({"acme/patients": ("eu",), "commons/wards": ("eu",)})
+    law = CapabilityRules({"commons/patients": ("eu",), "commons/wards": ("eu",)})
     agent = federation.orgs["acme"].agent("ann")
     config = PeerConfig(interest=("commons/notes", "commons/wards/x"))
     one = world.add("acme", "one", agents=(agent,), is_issuer=True, law=law, config=config)
     two = world.add("bell", "two", region="us", law=law)
     world.join_all(one, two)
     world.run(5)
-    world.remember(one, agent, "free", namespace="acme/notes")
-    world.remember(one, agent, "confined", namespace="acme/patients/a")
-    world.recall(one, agent, "whatever", prefix="acme/patients/b")
+    world.remember(one, agent, "free", namespace="commons/notes")
+    world.remember(one, agent, "confined", namespace="commons/patients/a")
+    world.recall(one, agent, "whatever", prefix="commons/patients/b")
     world.run(60)
-    assert count_held(one, "acme/patients/a") == 1
-    assert names_told(said, "acme/notes"), "what everybody may know is told"
+    assert count_held(one, "commons/patients/a") == 1
+    assert names_told(said, "commons/notes"), "what everybody may know is told"
     assert names_told(said, "commons")
-    for name in ("acme/patients", "acme/patients/a", "acme/patients/b", "commons/wards/x"):
+    for name in ("commons/patients", "commons/patients/a", "commons/patients/b", "commons/wards/x"):
         assert names_told(said, name) == is_twin, name
 
 
@@ -233,7 +233,7 @@ def test_what_is_held_no_more_is_withdrawn_and_its_record_ends() -> None:
 def test_names_beyond_the_bound_are_divided_among_the_peers_that_hold_them() -> None:
     world, one, two, agent = pair(ProviderConfig(provided_max=6))
     for number in range(20):
-        world.remember(one, agent, "x", namespace=f"acme/topic-{number}")
+        world.remember(one, agent, "x", namespace=f"commons/topic-{number}")
     world.run(60)
     provided = one.peer.neighbours.directory.providers.provided
     assert len(provided) == 6
