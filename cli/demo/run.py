@@ -111,7 +111,7 @@ def _say_how_to_play(stage: Stage, federation: Federation) -> None:
         f"hive status --home {federation['bell-2'].home}",
         f"hive peers --home {federation['bell-2'].home}",
         f'hive recall "temporary directory" --home {federation["corp-1"].home}',
-        f'hive remember "otters hold hands" --home {federation["acme-1"].home}',
+        f'hive remember "otters hold hands" --namespace commons --home {federation["acme-1"].home}',
     ):
         stage.console.print(f"  {line}", markup=False, soft_wrap=True)
     stage.console.print("Stop it:")

@@ -10,11 +10,11 @@ from hive.protocol.membership.messages import Standing
 from hive.protocol.ports import KeptFork
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.wire.ids import Digest
-from simulations.invariants.holders import Ownership
 
 from ..world.nodes import Node
 from ..world.simulation import World
 from .ground_truth import GroundTruth
+from .holders import Ownership
 from .residency import Residency
 
 MISSING_COUNT_MAX = 100_000

@@ -23,7 +23,6 @@ from hive.trust.capability import covers_namespace
 from hive.trust.keys import PublicKey
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
-from simulations.invariants.holders import Ownership
 
 from ..faults.catalogue import ClockFault, Fault, LyingDisk, OtherDisk, TornRecord
 from ..world.federation import COMMONS, START_US
@@ -31,6 +30,7 @@ from ..world.nodes import Node
 from ..world.simulation import World
 from .convergence import Comparison, Convergence
 from .ground_truth import GroundTruth
+from .holders import Ownership
 from .residency import Residency, Table
 from .table_sizes import ENTRY_COUNT_MAX, largest_table
 

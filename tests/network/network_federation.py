@@ -210,7 +210,7 @@ class Federation:
     def _write(self, host: Host) -> str:
         self._count += 1
         text = f"{host.name} noticed fact number {self._count}"
-        written: str = host.call("remember", text=text)["id"]
+        written: str = host.call("remember", text=text, namespace="commons/notes")["id"]
         return written
 
     # -- what must be true
