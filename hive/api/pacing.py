@@ -15,6 +15,7 @@ T = TypeVar("T")
 R = TypeVar("R")
 
 SLICE_S: Final = 0.002
+JOIN_BYTES_MAX: Final = 2**20
 ENCODE_COUNT: Final = 16
 """List items encoded at once: about 1 MB of the largest memories."""
 
@@ -31,12 +32,15 @@ async def paced_map(function: Callable[[T], R], items: Iterable[T]) -> list[R]:
     return results
 
 
-async def encode_result(result: Mapping[str, Any], prefix: bytes = b"") -> bytearray:
-    """An operation's result as JSON, appended to `prefix`."""
-    encoded = bytearray(prefix)
+async def encode_result(
+    result: Mapping[str, Any], prefix: bytes = b"", suffix: bytes = b""
+) -> bytes:
+    """An operation's result as JSON, between `prefix` and `suffix`."""
     pieces = _pieces(result) if any(map(_is_long, result.values())) else [json.dumps(result)]
-    await paced_map(lambda piece: encoded.extend(piece.encode()), pieces)
-    return encoded
+    chunks = [prefix, *await paced_map(str.encode, pieces), suffix]
+    if sum(map(len, chunks)) < JOIN_BYTES_MAX:
+        return b"".join(chunks)
+    return await trio.to_thread.run_sync(b"".join, chunks)  # a large join releases the GIL
 
 
 def _is_long(value: object) -> bool:

@@ -133,6 +133,8 @@ class Searched:
     request: RequestId
     hits: tuple[tuple[DeltaId, int], ...]
     is_exact: bool
+    is_partial: bool = False
+    """Whether more hits follow in another event."""
 
 
 @dataclass(frozen=True, slots=True)

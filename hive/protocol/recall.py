@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from hive.memory.delta import commitment_of
 from hive.memory.log import State
@@ -24,6 +24,17 @@ SOUGHT_COUNT_MAX = 4_096
 _CHANGED = Refusal(refusals.BODY_MISMATCH, "corrupted on the local disk: run `hive doctor`")
 
 
+@dataclass(slots=True)
+class _Pending:
+    """A search in progress, and what its events have delivered so far."""
+
+    command: Recall
+    search: Search
+    seen_count: int = 0
+    hits: list[Hit] = field(default_factory=list)
+    changed: Effects = field(default_factory=list)
+
+
 class RecallHandler:
     """The part of a peer that answers questions."""
 
@@ -31,7 +42,7 @@ class RecallHandler:
         self._core = core
         self._expiry = expiry
         self._agents = agents
-        self._asked: BoundedMap[RequestId, tuple[Recall, Search]] = BoundedMap(PENDING_COUNT_MAX)
+        self._asked: BoundedMap[RequestId, _Pending] = BoundedMap(PENDING_COUNT_MAX)
 
     def ask(self, request: RequestId, command: Recall, now: Now) -> Effects:
         """Restricts the question to what the agent may read, then searches."""
@@ -52,7 +63,7 @@ class RecallHandler:
             command.filter,
             command.is_keyword,
         )
-        self._asked.put(request, (command, search))
+        self._asked.put(request, _Pending(command, search))
         return [search]
 
     def sought(self, command: Recall, now: Now) -> str:
@@ -84,9 +95,8 @@ class RecallHandler:
         asked = self._asked.pop(event.request)
         if asked is None:
             return []
-        command, search = asked
-        hits: list[Hit] = []
-        changed: Effects = []
+        command, search, hits, changed = asked.command, asked.search, asked.hits, asked.changed
+        asked.seen_count += len(event.hits)
         for identifier, score in event.hits:
             if len(hits) == command.count:
                 break
@@ -100,9 +110,12 @@ class RecallHandler:
                 hits.append(Hit(held, score))
             else:
                 changed.append(RefusedNews(_CHANGED, None, identifier))
-        if len(hits) < command.count and len(event.hits) == search.count < SOUGHT_COUNT_MAX:
+        if event.is_partial:
+            self._asked.put(event.request, asked)
+            return []
+        if len(hits) < command.count and asked.seen_count == search.count < SOUGHT_COUNT_MAX:
             wider = replace(search, count=min(4 * search.count, SOUGHT_COUNT_MAX))
-            self._asked.put(event.request, (command, wider))
+            self._asked.put(event.request, _Pending(command, wider))
             return [wider]
         answer = Recalled(tuple(hits), search.namespaces, event.is_exact)
         return [*changed, Reply(event.request, answer)]

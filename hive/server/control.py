@@ -159,12 +159,10 @@ async def _line(stream: trio.SocketStream, buffer: bytearray) -> bytes | None:
     return line
 
 
-async def _answered(api: Api, line: bytes) -> bytes | bytearray:
+async def _answered(api: Api, line: bytes) -> bytes:
     """The answer; a defect of ours ends this request and not the node."""
     try:
-        response = await encode_result(await _run(api, line), b'{"ok":')
-        response += b"}\n"
-        return response
+        return await encode_result(await _run(api, line), b'{"ok":', b"}\n")
     except HiveError as error:
         return _failure(error)
     except Exception as defect:  # noqa: BLE001 (told to the user and the log; the node goes on)

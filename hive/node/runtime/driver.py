@@ -40,6 +40,8 @@ from hive.wire.ids import PeerId
 QUEUE_COUNT_MAX: Final = 4_096
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 """Frames that wait for the peer; a frame may have megabytes."""
+HITS_PER_EVENT: Final = 16
+"""The peer reads and hashes each hit, so a long result must not arrive as one event."""
 YIELD_EVERY: Final = 32
 YIELD_AFTER_US: Final = 2_000
 """Events and time in a row before other tasks have their turn: whoever brings a user's command or
@@ -434,6 +436,9 @@ class Driver:
             if waiting is not None:
                 waiting.fail(error)
             hits, is_exact = (), False
+        while len(hits) > HITS_PER_EVENT:
+            self.post(ev.Searched(effect.request, hits[:HITS_PER_EVENT], is_exact, is_partial=True))
+            hits = hits[HITS_PER_EVENT:]
         self.post(ev.Searched(effect.request, hits, is_exact))
 
 

@@ -242,6 +242,7 @@ def test_other_tasks_run_while_a_recall_result_is_built_and_encoded(tmp_path, mo
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(take_turns)
                 result = await node.call("recall", text="pump", count=100)
+                assert len(set(ids(result["hits"]))) == 100
                 assert len(seen) >= 50
                 turns.clear()
                 await pacing.encode_result(result)
