@@ -18,7 +18,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Operate": ("status", "peers", "doctor", "metrics", "backup", "restore", "compact", "bench"),
     "Simulate": ("simulate",),
     "Permissions and keys": ("agent", "token", "capabilities", "keys", "revoke"),
-    "Federation": ("found", "org"),
+    "Federation": ("found", "org", "governance"),
     "Shell": ("completion",),
 }
 _LOCATIONS: Final = {

@@ -37,7 +37,7 @@ _EXITS: Final[dict[str, int]] = {
     **dict.fromkeys(("CorruptKeyFile", "CustodyUnavailable", "MissingPassphrase"), KEY),
     **dict.fromkeys(("Refused", "NotPermitted"), REFUSED),
     **dict.fromkeys(("ConfigError", "DeltaTooLarge"), USAGE),
-    "TransportError": UNREACHABLE,
+    **dict.fromkeys(("TransportError", "QuorumNotMet"), UNREACHABLE),
     **dict.fromkeys(("StoreError", "StoreInUse"), STORE),
 }
 """By name of class, so that no command loads the floor that defines it."""

@@ -23,6 +23,7 @@ TOPICS: Final = (
     "admin.data",
     "admin.trust",
     "admin.tokens",
+    "admin.governance",
 )
 """Modules below `hive.api`, most used first: a command imports only as many as it needs."""
 

@@ -57,6 +57,7 @@ from hive.policy.durability import LocalDurability
 from hive.policy.epochs import OneEpoch
 from hive.protocol.commands import AdmitRecords, Join, Leave
 from hive.protocol.config import PeerPorts
+from hive.protocol.consensus.service import TransferLeadership
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import Address
 from hive.protocol.peer import Peer
@@ -111,6 +112,7 @@ class Node:
         self.signers.refresh()
         self.is_copy = identity.is_copy
         self.peer = self._make_peer(identity.own)
+        self.peer.governance.log.is_copy = self.is_copy
         self.peer.recover(clocks.read(), is_restored=bool(store.meta(RESTORED)))
         core = self.peer.core
         self.desk = IssuerService(core.trust, core.own, self.signers, store, self.metrics.counts)
@@ -470,6 +472,8 @@ async def _say_goodbye(node: Node, is_online: bool) -> None:
         node.store.submit(node.kin.remembered(node.tls_address), lambda error: None)
     if is_online and len(node.peer.introductions.known):
         with trio.move_on_after(GOODBYE_S):
+            if node.peer.governance.log.is_leader:
+                await node.driver.ask(TransferLeadership())
             await node.driver.ask(Leave())
             await trio.sleep(GOODBYE_S / 2)
 

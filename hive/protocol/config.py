@@ -8,6 +8,7 @@ from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig
 from hive.protocol.connections.handshake import HandshakeConfig
 from hive.protocol.connections.providers import ProviderConfig
+from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.core import CustodyPort
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.dissemination.config import DisseminationConfig
@@ -45,6 +46,7 @@ class PeerConfig:
     providers: ProviderConfig = field(default_factory=ProviderConfig)
     dissemination: DisseminationConfig = field(default_factory=DisseminationConfig.for_lan)
     reconciliation: ReconciliationConfig = field(default_factory=ReconciliationConfig.for_lan)
+    governance: GovernanceConfig = field(default_factory=GovernanceConfig)
     interest: tuple[str, ...] = ("",)
     """Namespace prefixes that this node keeps, beside what its agents write to; "" is everything
     it may hold. A super-peer in a ring also keeps what its cell wants."""

@@ -46,6 +46,7 @@ from hive.protocol.commands import (
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.connections.handshake import Handshakes
 from hive.protocol.connections.pins import Pin
+from hive.protocol.consensus.service import Governance
 from hive.protocol.core import Core, Effects, OwnNode
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.records import SignedRecord
@@ -183,6 +184,10 @@ class Peer:
         self.replication.reconciler.notices = legacy.notices
         self.register(legacy)
         self.register(self.replication.pins)
+        self.governance = Governance(
+            self.core, config.governance, self.replication.pins, self.consequences.of_records
+        )
+        self.register(self.governance)
 
     def register(self, extension: Extension) -> None:
         """Adds an extension. Call it before `recover`."""

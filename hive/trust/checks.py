@@ -298,8 +298,7 @@ def freshness_not_named(case: Case) -> str | None:
         return None
     if isinstance(signer.record, IssuerRecord) and signer.record.inception != record.issuer:
         return "the statement's issuer is not its signer"
-    root = case.known.newest_root()
-    if root is None or record.issuer not in root.record.freshness_issuers:
+    if record.issuer not in case.known.freshness_issuers:
         return "the root does not list its issuer"
     return None
 

@@ -59,6 +59,10 @@ class Known(Protocol):
     def federation(self) -> FederationId:
         """The federation that every record must name."""
 
+    @property
+    def freshness_issuers(self) -> tuple[bytes, ...]:
+        """The issuers whose freshness statements count."""
+
     def signed(self, record_id: RecordId) -> Signed[Record] | None:
         """An admitted record."""
 

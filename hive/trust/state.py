@@ -123,6 +123,7 @@ class TrustState:
         self._sound_keys: OrderedDict[PublicKey, bool] = OrderedDict()
         self._org_record_count = 0
         self._orgs: dict[bytes, None] = {}
+        self._appointed: tuple[bytes, ...] = ()
         self._version = 0
 
     @property
@@ -148,6 +149,25 @@ class TrustState:
     def newest_root(self) -> Signed[RootRecord] | None:
         """The same, as the checks ask for it."""
         return self._roots.newest
+
+    def appoint_issuers(self, issuers: tuple[bytes, ...]) -> None:
+        """Replaces the root's freshness issuers with those of a verified charter, if any."""
+        if issuers != self._appointed:
+            self._appointed = issuers
+            self._version += 1
+
+    @property
+    def freshness_issuers(self) -> tuple[bytes, ...]:
+        """The issuers whose freshness statements count."""
+        root = self._roots.newest
+        return self._appointed or (root.record.freshness_issuers if root else ())
+
+    @property
+    def freshness_threshold(self) -> int:
+        """How many of them must be recent."""
+        root = self._roots.newest
+        needed = root.record.freshness_threshold if root else 1
+        return min(needed, len(self._appointed) or needed)
 
     def reign_ends_ms(self, root: RecordId) -> int:
         """When the root's successor began; 0 for one that never reigned."""

@@ -55,10 +55,11 @@ PROMISES: Final[dict[str, str]] = {
     "P13": "no input crashes a node, and its memory is bounded",
     "P14": "same seed, same history",
     "P15": "only its holders receive a namespace",
+    "G1": "the governance log is linearizable, and recovers when the faults end",
     "M1": "a live, reachable node is not declared dead",
 }
-NOT_BUILT: Final = ("P6", "P10", "P12")
-"""Their machinery (rail, frontier, hive-wide recall) is not there yet."""
+NOT_BUILT: Final = ("P6", "P12")
+"""Guarantees that no scenario checks yet."""
 
 
 @dataclass(frozen=True, slots=True)

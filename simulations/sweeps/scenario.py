@@ -28,6 +28,7 @@ from ..engine.randomness import MILLION
 from ..engine.topology import ONE_WAY_US, REGIONS, matrix_of_round_trips
 from ..faults.byzantine import LIES
 from ..faults.swarm import DRAWS
+from ..governance.settings import GOVERNANCE_SITUATIONS, GovernanceSettings
 from ..invariants.coverage import SITUATIONS
 from ..invariants.guarantees import PROMISES
 from ..world.federation import COMMONS
@@ -139,6 +140,7 @@ class Scenario:
     users: UserConfig = field(default_factory=UserConfig)
     faults: tuple[tuple[str, float], ...] = ()
     liars: LiarConfig = field(default_factory=LiarConfig)
+    governance: GovernanceSettings = field(default_factory=GovernanceSettings)
     exercises: tuple[str, ...] = ()
     occurs: tuple[str, ...] = ()
     residency: tuple[tuple[str, tuple[str, ...]], ...] = ()
@@ -165,6 +167,7 @@ _SECTIONS: Final[dict[str, type]] = {
     "phases": PhaseConfig,
     "users": UserConfig,
     "liars": LiarConfig,
+    "governance": GovernanceSettings,
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
 _KINDS: Final = {
@@ -209,8 +212,10 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     parts = {section: _made(file, cls, data, section) for section, cls in _SECTIONS.items()}
     about, faults = data.get("about", ""), _chances(file, data)
     exercises = _names(file, data, "exercises", PROMISES)
-    occurs = _names(file, data, "occurs", SITUATIONS)
+    occurs = _names(file, data, "occurs", (*SITUATIONS, *GOVERNANCE_SITUATIONS))
     residency = _bounds(file, data, parts["world"].regions)
+    if parts["governance"].voters > parts["world"].nodes:
+        raise file.wrong("voters must not exceed the number of nodes", "governance", "voters")
     if not isinstance(about, str):
         raise file.wrong("about must be a string", "", "about")
     try:
@@ -392,6 +397,8 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         }
         for section, cls in _SECTIONS.items()
     }
+    if not scenario.governance.voters:
+        del data["governance"]  # keeps the fingerprints of recorded results
     data["world"]["matrix"] = ""
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about

@@ -30,6 +30,7 @@ from ..faults import catalogue as fault_data
 from ..faults.byzantine import ASKED_FOR, LIES, wrap
 from ..faults.catalogue import Absent, Fault, start_again
 from ..faults.swarm import Ground, draw_faults
+from ..governance.workload import GovernanceWorkload, shortened
 from ..invariants.coverage import Coverage, note_rings
 from ..invariants.guarantees import NOT_BUILT, REVOKED_WITHIN_US, Guarantees, Violation
 from ..invariants.residency import law_of
@@ -245,6 +246,9 @@ class Trial:
         self.promises = Guarantees(self.world, self.liars, dict(scenario.residency))
         self.world.watchers += [self.promises, Coverage(self.world)]
         self.world.listeners.append(self.promises)
+        self.governance: GovernanceWorkload | None = None
+        if scenario.governance.voters:
+            self.governance = GovernanceWorkload(self.world, scenario.governance, self.promises)
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
         self._active: dict[int, Fault] = {}
         self._fault_counts: dict[str, int] = {}
@@ -271,15 +275,21 @@ class Trial:
         world.run((phases.warm_s + phases.inject_s) * SECOND_US)
         self._heal()
         healed_us = world.now_us
-        left = self.promises.unconverged()
+        left = self._is_unsettled()
         while left and world.now_us < healed_us + phases.converge_s * SECOND_US:
             world.run(world.now_us + SECOND_US)
             on_second(world.now_us)
             if world.now_us == healed_us + REVOKED_WITHIN_US:
                 self.promises.expect_revocations()
-            left = self.promises.unconverged()
+            left = self._is_unsettled()
         self.promises.conclude()
+        if self.governance is not None:
+            self.governance.conclude()
         return None if left else world.now_us - healed_us
+
+    def _is_unsettled(self) -> bool:
+        has_recovered = self.governance is None or self.governance.recover()
+        return not has_recovered or bool(self.promises.unconverged())
 
     def _start(self) -> None:
         """In turn, a tenth of a second apart, each greeting some who run already."""
@@ -300,6 +310,11 @@ class Trial:
             actions.append((fault.ends_us, 0, number, self._ending(number, fault)))
         for number, deed in enumerate(self.case.deeds):
             actions.append((deed.at_us, 2, number, self._doing(deed)))
+        if self.governance is not None:
+            phases = self.case.scenario.phases
+            span = phases.warm_s * SECOND_US, (phases.warm_s + phases.inject_s) * SECOND_US
+            planned = enumerate(self.governance.actions(*span))
+            actions += [(at_us, 3, number, act) for number, (at_us, act) in planned]
         return [(at_us, act) for at_us, _, _, act in sorted(actions, key=lambda each: each[:3])]
 
     def _beginning(self, number: int, fault: Fault) -> Callable[[], None]:
@@ -393,7 +408,7 @@ def _build(case: Case, make: Make, journal: Journal | None) -> World:
         federation,
         topology,
         _key(case.seed),
-        config=peer_config(node),
+        config=shortened(peer_config(node)) if scenario.governance.voters else peer_config(node),
         datagrams=datagram_config(node),
         law=law,
         make=make,

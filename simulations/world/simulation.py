@@ -116,6 +116,8 @@ class World:
         self.watchers: list[Watcher] = []
         self.listeners: list[Listener] = []
         self.wraps: dict[int, Wrap] = {}
+        self.on_start: list[Callable[[Peer, Node], None]] = []
+        """Called with each new peer before it recovers."""
         self.surrounded: dict[int, None] = {}
         self.flipped: dict[DeltaId, None] = {}
         self.seed = seed
@@ -180,6 +182,8 @@ class World:
         seed = self.seed + node.boot.to_bytes(4, "big")
         self.links.begin(node, shown, seed)
         peer = self._make(self._config, self.federation.id, own, signed, ports, seed=seed)
+        for started in self.on_start:
+            started(peer, node)
         wrap = self.wraps.get(node.number)
         node.peer = peer if wrap is None else wrap(peer, node)
         try:

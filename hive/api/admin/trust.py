@@ -9,10 +9,12 @@ from typing import Annotated, Any
 from hive.api.admin import agents, identities, revocations
 from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import Call
+from hive.api.governance import require_listed_key
 from hive.api.operation import operation
 from hive.errors import ConfigError
 from hive.federation.file import lineage
 from hive.federation.renewal import revoked_issuers
+from hive.node.home import NODE
 from hive.node.views import View
 from hive.trust.envelope import parse_untrusted
 
@@ -98,6 +100,8 @@ async def admit_records(call: Call, records: Sequence[str]) -> View:
 @operation(destructive=True)
 async def rotate(call: Call, name: str, ssh_key: str = "") -> View:
     """Rotate the key of the node or of an agent, and seal the old generation."""
+    if name == NODE:
+        await require_listed_key(call.node)
     return await identities.rotate(call.node, name, ssh_key)
 
 

@@ -70,14 +70,11 @@ class FreshnessGossip:
 
     def duties(self, now: Now) -> list[tuple[RecordId, IssuerRecord]]:
         """The issuer records named by the root whose keys this node holds, newest of each."""
-        root = self._core.trust.root
-        if root is None:
-            return []
         found: dict[Inception, tuple[RecordId, IssuerRecord]] = {}
         for signed in self._core.trust.records_of(IssuerRecord):
             record = signed.record
             assert isinstance(record, IssuerRecord)
-            if record.inception not in root.record.freshness_issuers:
+            if record.inception not in self._core.trust.freshness_issuers:
                 continue
             if not self._core.custody.holds(record.key.digest):
                 continue

@@ -163,10 +163,7 @@ class Freshness:
         return any(revocation in listed for listed in self._lacking.values())
 
     def _counting(self) -> list[_Heard]:
-        root = self._trust.root
-        if root is None:
-            return []
-        named = map(self._counting_of, map(Inception, root.record.freshness_issuers))
+        named = map(self._counting_of, map(Inception, self._trust.freshness_issuers))
         return [heard for heard in named if heard is not None]
 
     def _counting_of(self, issuer: Inception) -> _Heard | None:
@@ -176,11 +173,8 @@ class Freshness:
 
     def age_us(self, now: Now) -> int:
         """The age of this peer's knowledge in microseconds; `NEVER_US` where there is none."""
-        root = self._trust.root
-        if root is None:
-            return NEVER_US
         ages = sorted(_age_us(heard, now) for heard in self._counting())
-        needed = root.record.freshness_threshold
+        needed = self._trust.freshness_threshold
         return ages[needed - 1] if len(ages) >= needed else NEVER_US
 
     def described(self, now: Now) -> str:
@@ -196,9 +190,8 @@ class Freshness:
 
     def index(self, now: Now) -> int:
         """What receipts cite: the time (ms) of the statement that decides this peer's age."""
-        root = self._trust.root
         times = sorted((heard.at_ms for heard in self._counting()), reverse=True)
-        needed = root.record.freshness_threshold if root else 1
+        needed = self._trust.freshness_threshold
         return times[needed - 1] if len(times) >= needed else 0
 
     def is_clock_ahead(self, now: Now) -> bool:

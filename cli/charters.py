@@ -1,0 +1,148 @@
+"""The file handling behind `hive governance`: charters and exported logs."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Sequence
+from functools import reduce
+from pathlib import Path
+from typing import Any
+
+import click
+
+from hive.errors import MalformedFrame, NotPermitted, StateError
+from hive.federation.governance_files import LOG_TITLE, CharterFile, read_lines, verify_log
+from hive.protocol.consensus.charter import VOTERS, check_voters
+from hive.protocol.consensus.quorum import quorum_size
+from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
+
+from .ceremonies import present_ms, read_founded, write_made
+from .inputs import read_file_bounded
+from .keyrings import opened
+from .output import outline
+from .session import Session
+from .times import moment
+
+
+def draft(
+    session: Session, action: str, directories: Sequence[Path], output: Path | None, **options: Any
+) -> None:
+    """Drafts a charter, signs it with the keys at hand, and applies or writes it."""
+    # Keyrings open first: a reset must be applied before the log moves on.
+    keyrings = {directory: opened(session, directory) for directory in directories}
+    with session.client() as client:
+        drafted = client.call("governance_draft", action=action, **options)
+        file = CharterFile.read(drafted["charter"].encode())
+        for directory, keyring in keyrings.items():
+            file = _require_signed(file.signed_by(keyring, present_ms()), directory)
+        shown = _describe(file)
+        if output is not None:
+            write_made(session, output, file.to_text(), shown)
+            session.say(
+                "Next: `hive governance sign` by each holder, then `hive governance apply`."
+            )
+            return
+        if len(shown["signed_by"]) < shown["signatures_needed"]:
+            raise NotPermitted(
+                f"{shown['signatures_needed']} of the root's holders must sign this change",
+                hint="write the charter with `-o FILE` for them to sign, or add their `--dir`",
+            )
+        _report(session, file, client.call("governance_apply", charter=file.to_text().decode()))
+
+
+def sign_file(
+    session: Session, path: Path, directory: Path, output: Path, *, is_agreed: bool
+) -> None:
+    """Shows a charter, asks a person at a terminal, and writes a signed copy."""
+    file = _read(path)
+    check_voters(file.signed.charter.voters, file.signed.charter.faults)
+    session.say(outline(_describe(file)))
+    if not is_agreed and sys.stdin.isatty():
+        click.confirm("Sign this charter?", abort=True, err=True)
+    file = _require_signed(file.signed_by(opened(session, directory), present_ms()), directory)
+    write_made(session, output, file.to_text(), _describe(file))
+
+
+def apply_files(session: Session, paths: Sequence[Path]) -> None:
+    """Merges the signatures of all copies and submits the charter."""
+    file = reduce(CharterFile.merged, map(_read, paths))
+    _report(session, file, session.call("governance_apply", charter=file.to_text().decode()))
+
+
+def _read(path: Path) -> CharterFile:
+    try:
+        return CharterFile.read(read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX))
+    except MalformedFrame as error:
+        raise MalformedFrame(f"{path}: {error}", hint=error.hint) from None
+
+
+def _require_signed(file: CharterFile | None, directory: Path) -> CharterFile:
+    if file is None:
+        raise NotPermitted(
+            f"{directory} holds no key of this federation's root",
+            hint="use the keyring that `hive found card` made for a founder",
+        )
+    return file
+
+
+def _describe(file: CharterFile) -> dict[str, Any]:
+    charter, root = file.signed.charter, file.root(present_ms())
+    return {
+        "action": charter.action,
+        "federation": root.name,
+        "drafted": moment(charter.at_ms),
+        "after_entry": charter.index,
+        "head": charter.head.hex(),
+        "voters": [
+            {"name": each.name, "region": each.region, "id": each.peer.hex()[:12]}
+            | {"key": each.key.digest.hex()[:16]}
+            for each in charter.voters
+        ],
+        "faults": charter.faults,
+        "quorum": quorum_size(len(charter.voters), charter.faults),
+        "new_freshness_issuers": [each.hex()[:16] for each in charter.issuers],
+        "signed_by": file.signed.holders(root),
+        "signatures_needed": root.threshold,
+    }
+
+
+def _report(session: Session, file: CharterFile, position: dict[str, Any]) -> None:
+    charter = file.signed.charter
+    what = "The voter change starts" if charter.action == VOTERS else "The governance log starts"
+    quorum = f"{quorum_size(len(charter.voters), charter.faults)} of {len(charter.voters)}"
+    session.emit(position, f"{what} at entry {position['index']}, with a quorum of {quorum}.")
+
+
+def _exported_lines(session: Session) -> Iterator[bytes]:
+    with session.client() as client:
+        page = client.call("governance_export")
+        yield from (LOG_TITLE, page["header"].encode())
+        done, count = 0, page["count"]
+        while lines := page["lines"][: count - done]:
+            yield from (line.encode() for line in lines)
+            done += len(lines)
+            page = client.call("governance_export", after=done)
+
+
+def export_log(session: Session, output: Path) -> None:
+    """Writes this node's whole log."""
+    lines = list(_exported_lines(session))
+    write_made(session, output, b"\n".join([*lines, b""]), {"entries": len(lines) - 2})
+
+
+def verify_export(session: Session, path: Path | None, federation: Path | None) -> None:
+    """Verifies an exported log, or this node's."""
+    trusted = read_founded(federation).state.federation if federation else None
+    if path is None:
+        verifier = verify_log(list(_exported_lines(session)), present_ms())
+    else:
+        with path.open("rb") as file:
+            verifier = verify_log(read_lines(file), present_ms())
+    found = verifier.trust.federation
+    if trusted not in (None, found):
+        raise StateError("the log belongs to another federation", hint="do not trust this log")
+    report = {"verified": True, "entries": verifier.index, "head": verifier.head.hex()}
+    report["federation"] = found.hex()
+    session.emit(report, outline(report))
+    if path is not None and trusted is None:
+        session.say("Checked against the file's own root only: add --federation to pin it.")

@@ -1,0 +1,280 @@
+"""Operator operations on the governance log."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Annotated, Final, Literal, TypedDict
+
+import trio
+
+from hive.api.call import Call
+from hive.api.charters import draft_charter, find_voter, org_names
+from hive.api.governance import POLL_S, decide, propose, read_index
+from hive.api.operation import operation
+from hive.api.schema import Range
+from hive.errors import ConfigError, QuorumNotMet, StateError
+from hive.federation.governance_files import CharterFile, LogHeader, encode_line, roots_of
+from hive.node import clocks
+from hive.protocol.consensus.application import Probe
+from hive.protocol.consensus.charter import RESET, SignedCharter, verify_charter
+from hive.protocol.consensus.entries import Certified, Voter
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, quorum_size
+from hive.protocol.consensus.service import SubmitCharter, TransferLeadership
+from hive.wire.ids import PeerId
+
+PROBE_S: Final = 1.5
+TRANSFER_S: Final = 5
+
+
+class VoterView(TypedDict):
+    """A voter or learner."""
+
+    name: str
+    org: str
+    region: str
+    peer: str
+    role: Literal["leader", "voter", "learner", "leaving"]
+    connected: bool
+
+
+class GovernanceStatus(TypedDict):
+    """The log as one node sees it. `available`: a quorum just confirmed that it is current."""
+
+    enabled: bool
+    available: bool
+    role: str
+    generation: int
+    index: int
+    head: str
+    term: int
+    faults: int
+    quorum: int
+    voters: list[VoterView]
+    changing: bool
+    nodes: int
+    frontier_ms: int
+    warnings: list[str]
+
+
+class CommandView(TypedDict):
+    """One command of an entry."""
+
+    kind: str
+    node: str
+    org: str
+
+
+class EntryView(TypedDict):
+    """One certified entry."""
+
+    index: int
+    generation: int
+    term: int
+    at_ms: int
+    hash: str
+    kind: str
+    commands: list[CommandView]
+    signatures: int
+
+
+class LogPage(TypedDict):
+    """Entries, newest first."""
+
+    entries: list[EntryView]
+
+
+class ExportPage(TypedDict):
+    """Lines of an exported log that has `count` entries."""
+
+    header: str
+    count: int
+    lines: list[str]
+
+
+class Drafted(TypedDict):
+    """The text of a charter file."""
+
+    charter: str
+
+
+class Position(TypedDict):
+    """The entry at which a change took effect."""
+
+    generation: int
+    index: int
+
+
+async def _is_available(call: Call) -> bool:
+    if call.node.peer.governance.log.is_enabled:
+        with trio.move_on_after(PROBE_S), suppress(QuorumNotMet):
+            await read_index(call.node)
+            return True
+    return False
+
+
+def _leader(log: GovernanceLog) -> PeerId | None:
+    return log.voter.raft.leader if log.voter else log.requests.reported_leader
+
+
+@operation(read_only=True)
+async def governance_status(call: Call) -> GovernanceStatus:
+    """Show the governance log's voters and position, and whether a quorum answers."""
+    is_available, governance = await _is_available(call), call.node.peer.governance
+    log, voters = governance.log, governance.log.ledger.voters
+    views = [_voter_view(call, each) for each in voters.members]
+    own = (each["role"] for each in views if each["peer"] == call.core.own.peer.hex())
+    configuration = voters.configuration
+    return {
+        "enabled": log.is_enabled,
+        "available": is_available,
+        "role": next(own, "replica") if log.voter else "replica",
+        "generation": log.generation,
+        "index": log.index,
+        "head": log.ledger.head.hex(),
+        "term": log.ledger.last.term if log.ledger.last else 0,
+        "faults": configuration.faults,
+        "quorum": quorum_size(len(configuration.voters), configuration.faults) if views else 0,
+        "voters": views,
+        "changing": log.reconfiguration.next_step(voters) is not None,
+        "nodes": len(log.members.nodes),
+        "frontier_ms": governance.anchoring.frontier_ms,
+        "warnings": _warnings(call),
+    }
+
+
+def _voter_view(call: Call, voter: Voter) -> VoterView:
+    log, peer = call.node.peer.governance.log, voter.peer
+    configuration = log.ledger.voters.configuration
+    view: VoterView = {
+        "name": voter.name,
+        "org": org_names(call.node).get(voter.org, voter.org.hex()[:12]),
+        "region": voter.region,
+        "peer": peer.hex(),
+        "role": "learner" if peer in configuration.learners else "leaving",
+        "connected": peer == call.core.own.peer or peer in call.core.connected,
+    }
+    if peer in configuration.voters:
+        view["role"] = "leader" if peer == _leader(log) and view["connected"] else "voter"
+    return view
+
+
+def _warnings(call: Call) -> list[str]:
+    governance, trust = call.node.peer.governance, call.core.trust
+    log, warnings = governance.log, []
+    if log.has_lost_votes:
+        warnings.append(
+            "this node is listed as a voter but lost its store, so it does not vote: "
+            "remove it with `hive governance voters`"
+        )
+    if log.is_catching_up or log.ledger.position.first > 1:
+        warnings.append("this node is still fetching the log")
+    for voter in log.ledger.voters.members:
+        if (chain := trust.node_chain(voter.node)) and trust.is_revoked(chain):
+            warnings.append(f"voter {voter.name!r} is revoked: replace it")
+    if awaited := [repr(each.name) for each in governance.anchoring.awaited(clocks.read())]:
+        names = ", ".join(awaited[:10])
+        warnings.append(f"nothing is final until these nodes anchor their history: {names}")
+    if log.sync.last_refusal:
+        warnings.append(f"last refused message {log.sync.last_refusal}")
+    return warnings
+
+
+@operation(read_only=True)
+async def governance_log(
+    call: Call,
+    count: Annotated[int, Range(1, 1_000)] = 20,
+    before: Annotated[int, "List entries below this index; 0 starts at the newest."] = 0,
+) -> LogPage:
+    """List the certified entries of the governance log, newest first."""
+    log, entries = call.node.peer.governance.log, []
+    last, orgs = min(before - 1, log.index) if before else log.index, org_names(call.node)
+    for index in range(last, max(0, last - count), -1):
+        if certified := log.entry(index):
+            entries.append(_entry_view(log, certified, orgs))
+        await trio.lowlevel.checkpoint()
+    return {"entries": entries}
+
+
+def _entry_view(log: GovernanceLog, certified: Certified, orgs: dict[bytes, str]) -> EntryView:
+    entry, nodes = certified.entry, log.members.nodes
+    kind = "voter change" if entry.voters else "commands" if entry.commands else "new leader"
+    commands: list[CommandView] = [
+        {
+            "kind": each.kind,
+            "node": nodes[each.node].name if each.node in nodes else each.node.hex()[:12],
+            "org": orgs.get(each.org, each.org.hex()[:12]),
+        }
+        for each in entry.commands
+    ]
+    return {
+        "index": entry.index,
+        "generation": entry.generation,
+        "term": entry.term,
+        "at_ms": entry.at_ms,
+        "hash": entry.hash.hex(),
+        "kind": SignedCharter.of(certified).charter.action if entry.charter else kind,
+        "commands": commands,
+        "signatures": len(certified.certificate),
+    }
+
+
+@operation(read_only=True)
+async def governance_export(call: Call, after: Annotated[int, Range(0, 2**62)] = 0) -> ExportPage:
+    """Export one page of the governance log with its certificates."""
+    log = call.node.peer.governance.log
+    if not log.is_enabled:
+        raise StateError("governance is not enabled", hint="run `hive governance enable`")
+    if not log.index or log.ledger.position.first > 1:
+        raise StateError("this node is still fetching the log", hint="try again later")
+    return {
+        "header": encode_line(LogHeader(roots_of(call.core.trust), log.index)),
+        "count": log.index,
+        "lines": [encode_line(each) for each in log.sync.page(range(after + 1, log.index + 1))],
+    }
+
+
+@operation()
+async def governance_draft(
+    call: Call,
+    action: Literal["enable", "voters", "reset"],
+    voters: Annotated[Sequence[str], "Nodes, each as NAME, ORG/NAME or id."] = (),
+    faults: Annotated[int, Range(0, VOTER_COUNT_MAX)] | None = None,
+    issuers: Annotated[Sequence[str], "Organisations that issue freshness statements."] = (),
+) -> Drafted:
+    """Draft a charter for the root's holders. It is signed if this node holds a root key."""
+    if action == RESET:
+        await _is_available(call)  # brings this node level with the voters that still answer
+    return {"charter": draft_charter(call.node, action, voters, faults, issuers).to_text().decode()}
+
+
+@operation(destructive=True)
+async def governance_apply(call: Call, charter: str) -> Position:
+    """Put a fully signed charter into effect."""
+    signed = CharterFile.read(charter.encode(errors="replace")).signed
+    verify_charter(signed, call.core.trust)
+    index = await decide(call.node, SubmitCharter(signed.to_body()))
+    return {"generation": signed.charter.generation, "index": index}
+
+
+@operation()
+async def governance_probe(call: Call) -> Position:
+    """Commit a command without effect, to check that the log works."""
+    index = await propose(call.node, Probe.name, b"")
+    return {"generation": call.node.peer.governance.log.generation, "index": index}
+
+
+@operation()
+async def governance_transfer(call: Call, voter: str) -> VoterView:
+    """Hand this node's leadership to another voter."""
+    log = call.node.peer.governance.log
+    target = find_voter(call.node, voter, log.ledger.voters.members)
+    if target.peer not in log.ledger.voters.configuration.voters:
+        raise ConfigError(f"{voter!r} is not a voter", hint="see `hive governance voters`")
+    await decide(call.node, TransferLeadership(target.peer))
+    with trio.move_on_after(TRANSFER_S):
+        while _leader(log) != target.peer:  # noqa: ASYNC110
+            await trio.sleep(POLL_S)
+        return _voter_view(call, target)
+    raise QuorumNotMet(f"{voter!r} did not take over", hint="see `hive governance status`")

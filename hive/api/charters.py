@@ -1,0 +1,108 @@
+"""Drafts charters from the names that an operator types."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from hive.errors import ConfigError, StateError
+from hive.federation.governance_files import CharterFile, roots_of
+from hive.node import clocks
+from hive.node.node import Node
+from hive.protocol.consensus.charter import ENABLE, VOTERS, Charter, SignedCharter, check_voters
+from hive.protocol.consensus.entries import Voter
+from hive.trust.chain import Chain
+from hive.trust.records import KEY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
+from hive.wire.schema import Record
+from hive.wire.version import EXTENSIONS
+
+ID_DIGITS_MIN: Final = 8
+
+
+def draft_charter(
+    node: Node,
+    action: str,
+    voters: Sequence[str] = (),
+    faults: int | None = None,
+    issuers: Sequence[str] = (),
+) -> CharterFile:
+    """A charter that continues this node's log, signed if the node holds a root key."""
+    log, core, now_ms = node.peer.governance.log, node.peer.core, clocks.read().wall_us // 1_000
+    if action == ENABLE and log.is_enabled:
+        hint = "change the voters with `hive governance voters`"
+        raise StateError("governance is already enabled", hint=hint)
+    if action != ENABLE and not log.index:
+        raise StateError("this node has no governance log", hint="run `hive governance enable`")
+    target, root, known = log.reconfiguration.target, core.trust.root, log.ledger.charter
+    kept = target.voters if action == VOTERS else ()
+    chosen = tuple(find_voter(node, name, kept) for name in voters)
+    chosen = chosen or kept or (find_voter(node, core.own.inception.hex()),)
+    faults = (target.faults if action == VOTERS else 0) if faults is None else faults
+    check_voters(chosen, faults)
+    assert root is not None
+    charter = Charter(
+        action=action,
+        root=root.id,
+        generation=(known.generation if known else 0) + (action != VOTERS),
+        index=log.index,
+        head=log.ledger.head,
+        at_ms=now_ms,
+        voters=chosen,
+        faults=faults,
+        issuers=_issuers(node, issuers) or target.issuers,
+    )
+    file = CharterFile(SignedCharter(charter), roots_of(core.trust))
+    return file.signed_by(node.keyring, now_ms) or file
+
+
+def org_names(node: Node) -> dict[bytes, str]:
+    """The name of each organisation."""
+    records = (each.record for each in node.peer.core.trust.records_of(OrgRecord))
+    return {each.inception: each.name for each in records if isinstance(each, OrgRecord)}
+
+
+def _live(node: Node, kind: type[Record]) -> list[tuple[Chain, Record]]:
+    """The valid records of a kind, oldest first."""
+    core, now = node.peer.core, clocks.read()
+    found = [(core.live_chain(each.id, now), each.record) for each in core.trust.records_of(kind)]
+    live = [(chain, record) for chain, record in found if chain]
+    return sorted(live, key=lambda each: (each[0].generation, each[0].not_before_ms))
+
+
+def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
+    """A node by NAME, ORG/NAME or id prefix. One that is in `kept` keeps its nomination."""
+    records = (record for _, record in _live(node, NodeRecord))
+    nodes = {each.inception: Voter.of(each) for each in records if isinstance(each, NodeRecord)}
+    nodes |= {each.node: each for each in kept}
+    orgs, digits = org_names(node), name.lower() if len(name) >= ID_DIGITS_MIN else "-"
+    found = [
+        each
+        for each in nodes.values()
+        if name in (each.name, f"{orgs.get(each.org)}/{each.name}")
+        or any(id.hex().startswith(digits) for id in (each.node, each.peer))
+    ]
+    if not found:
+        raise ConfigError(
+            f"this node knows no valid node named {name[:80]!r}",
+            hint="start both nodes with `hive up`; `hive peers` lists the known ones",
+        )
+    if len(found) > 1:
+        ids = ", ".join(f"{each.peer.hex()[:12]} ({orgs.get(each.org)})" for each in found)
+        raise ConfigError(f"several nodes are named {name!r}", hint=f"use one of the ids: {ids}")
+    contact = node.peer.introductions.known.get(found[0].peer)
+    if contact is not None and 0 < contact.version < EXTENSIONS:
+        raise ConfigError(f"{name!r} runs a release without governance", hint="upgrade it first")
+    return found[0]
+
+
+def _issuers(node: Node, orgs: Sequence[str]) -> tuple[bytes, ...]:
+    newest = {chain.org_name: chain.identity for chain, _ in _live(node, IssuerRecord)}
+    for name in orgs:
+        if name not in newest:
+            raise ConfigError(
+                f"no organisation named {name[:80]!r} has a valid issuer",
+                hint=f"choose from: {', '.join(newest)}",
+            )
+    if len(orgs) > KEY_COUNT_MAX:
+        raise ConfigError(f"at most {KEY_COUNT_MAX} organisations can issue freshness statements")
+    return tuple(sorted({newest[name] for name in orgs}))

@@ -1,0 +1,92 @@
+"""How operations use the governance log. Its own operations are in `admin.governance`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import trio
+
+from hive.api.call import Call
+from hive.api.charters import draft_charter
+from hive.errors import QuorumNotMet, StateError
+from hive.node import clocks
+from hive.node.node import Node
+from hive.protocol.commands import ExtensionCommand
+from hive.protocol.consensus.charter import ENABLE
+from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.requests import NO_QUORUM
+from hive.protocol.consensus.service import Decided, Propose, ReadIndex, RequestClose, SubmitCharter
+
+ANSWER_TIMEOUT_S: Final = 30
+"""The log times out by itself. This covers an answer that a failing disk holds back."""
+CLOSE_WAIT_S: Final = 1.0
+KEY_WAIT_S: Final = 10
+POLL_S: Final = 0.01
+
+
+async def decide(node: Node, command: ExtensionCommand) -> int:
+    """Runs a governance command; returns its index. Raises `QuorumNotMet` or `StateError`."""
+    outcome = NO_QUORUM
+    with trio.move_on_after(ANSWER_TIMEOUT_S):
+        answer = await node.driver.ask(command)
+        assert isinstance(answer, Decided)
+        outcome = answer.outcome
+    if outcome.is_unavailable:
+        raise QuorumNotMet(
+            outcome.refusal,
+            hint="see `hive governance status`; a proposal may still take effect. If the voters "
+            "are lost for good, or this is a restored laptop, run `hive governance reset`",
+        )
+    if outcome.refusal:
+        raise StateError(outcome.refusal, hint="see `hive governance status`")
+    return outcome.index
+
+
+async def propose(node: Node, kind: str, payload: bytes) -> int:
+    """Appends a command, and returns its entry's index once this node has applied it."""
+    return await decide(node, Propose(kind, payload))
+
+
+async def read_index(node: Node) -> int:
+    """Waits until this node has applied everything that was certified before the call."""
+    return await decide(node, ReadIndex())
+
+
+async def enable_solo(node: Node) -> None:
+    """Makes a node that holds the only root key its own voter, unless the log is enabled."""
+    if node.peer.governance.log.is_enabled:
+        return
+    file, now_ms = draft_charter(node, ENABLE), clocks.read().wall_us // 1_000
+    if len(file.signed.signatures) < file.root(now_ms).threshold:
+        raise StateError(
+            "governance is not enabled in this federation",
+            hint="the root's holders enable it with `hive governance enable`",
+        )
+    await decide(node, SubmitCharter(file.signed.to_body()))
+
+
+async def require_listed_key(node: Node) -> None:
+    """Waits until the log lists a voter's current key: it can follow one rotation at a time."""
+    ledger, own = node.peer.governance.log.ledger, node.peer.core.own
+    with trio.move_on_after(KEY_WAIT_S):
+        while (listed := ledger.voters.find(own.peer)) and listed.key != own.key:  # noqa: ASYNC110
+            await trio.sleep(POLL_S)
+        return
+    raise QuorumNotMet(
+        "this node is a voter, and the governance log lacks its previous key rotation",
+        hint="rotate again when `hive governance status` shows that a quorum answers",
+    )
+
+
+async def past(call: Call, prefix: str | None, as_of_ms: int | None) -> Past:
+    """How to answer as of a time. Call it before the query reads its index."""
+    governance = call.node.peer.governance
+    anchoring = governance.anchoring
+    if as_of_ms is None or not governance.log.is_enabled:
+        return Past()
+    if anchoring.is_closable(as_of_ms, clocks.read()):
+        with trio.move_on_after(CLOSE_WAIT_S):
+            await call.node.driver.ask(RequestClose(as_of_ms))
+            while anchoring.index.cursor.frontier_ms < as_of_ms:  # noqa: ASYNC110
+                await trio.sleep(POLL_S)
+    return anchoring.finality.past(prefix or "", as_of_ms, call.may_read)

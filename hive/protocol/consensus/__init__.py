@@ -1,0 +1,13 @@
+"""The governance log: Raft orders entries, and certificates of voter signatures give them effect.
+
+quorum, raft            elections and replication among the voters
+entries, messages       what is signed, stored and sent
+charter, certificates   offline verification, from the root keys to each entry
+storage, ledger         the certified log on disk, and the state built from it
+voter, requests, sync   a node as voter, as client and as replica
+log                     the three roles composed into one sans-I/O machine
+application             the interface of state machines on top of the log
+members, reconfiguration        built in: the roster, and voter changes
+anchors, anchoring, finality    built in: which part of the past is final
+service                 the adapter between the log and the peer
+"""

@@ -1,0 +1,239 @@
+"""Reports new heads of author logs, and as leader moves the frontier.
+
+A writer anchors its own logs. Any other owner of the namespace anchors what stays unanchored, which
+covers writers that are gone or run an older release. An idle log adds no entries: its frontier
+moves when a query asks for it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from typing import Annotated, Final
+
+from hive.memory.log import Head
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.protocol.consensus.anchors import (
+    ANCHOR,
+    ANCHOR_COUNT_MAX,
+    CLOSE,
+    Anchor,
+    AnchoredHead,
+    AnchorIndex,
+    Anchors,
+    AuthorLog,
+    Close,
+    blinded,
+    path_of,
+)
+from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
+from hive.protocol.consensus.entries import Command, Number
+from hive.protocol.consensus.finality import Finality
+from hive.protocol.consensus.ledger import STATE_BYTES_MAX
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.consensus.members import Member
+from hive.protocol.consensus.messages import WantClose
+from hive.protocol.messages import WantRecords
+from hive.trust.capability import covers_namespace
+from hive.trust.records import OrgRecord
+from hive.trust.state import TrustState
+from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
+from hive.wire.codec import INTEGER_MAX, Array, Octets
+from hive.wire.ids import DIGEST_BYTES, RecordId
+from hive.wire.schema import Record, record
+
+RECORD_SOURCE_COUNT: Final = 3
+
+
+@record("governance-frontier", 1, bytes_max=STATE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class _State(Record):
+    frontier_ms: Number = 0
+    anchored_ms: Number = 0
+    reported: Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), 2**20)] = ()
+
+
+class Anchoring(Application):
+    """The frontier, and this node's part in moving it."""
+
+    name = "anchors"
+    kinds = (ANCHOR, CLOSE)
+    frontier_ms: int
+    _reported: dict[bytes, None]
+
+    def __init__(self, log: GovernanceLog) -> None:
+        self._log, self._core, self._config = log, log.core, log.config
+        self.index = AnchorIndex(log.storage, log.ledger)
+        self.finality = Finality(log.core, self.index, log.members)
+        self._due_us = self._wanted_ms = 0
+        self._is_proposing = False
+        self.restore(b"")
+
+    # Replicated state.
+
+    def validate(self, command: Command, check: Validation) -> str:
+        if command.kind == ANCHOR:
+            owned = _owned(check.trust, command.record)
+            anchors = Anchors.from_body_untrusted(command.payload).anchors
+            is_owner = all(each.log.scope in owned and each.head.sequence for each in anchors)
+            return "" if is_owner else "an anchor lies outside the organisation's namespaces"
+        if not any(each.node == command.node for each in self._log.ledger.voters.members):
+            return "only a voter moves the frontier"
+        is_past = Close.from_body_untrusted(command.payload).at_ms <= check.at_ms - HLC_AHEAD_MS_MAX
+        return "" if is_past else "the frontier must lie in the past"
+
+    def apply(self, command: Command, at: Applied) -> str:
+        if command.kind == CLOSE:
+            closed_ms = Close.from_body_untrusted(command.payload).at_ms
+            self.frontier_ms, self._reported = max(self.frontier_ms, closed_ms), {}
+            return ""
+        self._anchored_ms = at.at_ms
+        if not self.frontier_ms and Anchors.from_body_untrusted(command.payload).is_complete:
+            self._reported[command.node] = None
+        return ""
+
+    def snapshot(self) -> bytes:
+        return _State(self.frontier_ms, self._anchored_ms, tuple(self._reported)).to_body()
+
+    def restore(self, state: bytes) -> None:
+        kept = _State.from_body_untrusted(state) if state else _State()
+        self.frontier_ms = kept.frontier_ms
+        self._anchored_ms = kept.anchored_ms
+        self._reported = dict.fromkeys(kept.reported)
+        self._covered: dict[bytes, bytes] = {}
+        self._reported_at: dict[bytes, int] = {}
+        self._noticed: dict[bytes, int] = {}
+        self._scanned: tuple[int, int] | None = None
+
+    def awaited(self, now: Now) -> list[Member]:
+        """The nodes that must anchor their existing history before the frontier first moves."""
+        trust, now_ms = self._core.trust, now.wall_us // MILLISECOND_US
+        awaited = []
+        for member in () if self.frontier_ms else self._log.members.nodes.values():
+            chain = trust.chain_of(RecordId(member.record))
+            is_gone = member.not_after_ms < now_ms or (chain and trust.is_revoked(chain))
+            if not is_gone and member.node not in self._reported:
+                awaited.append(member)
+        return awaited
+
+    # This node's part.
+
+    def is_closable(self, at_ms: int, now: Now) -> bool:
+        """Whether a time is open but old enough to be closed."""
+        return self.frontier_ms < at_ms <= (now.wall_us - self._config.grace_us) // MILLISECOND_US
+
+    def request_close(self, at_ms: int, now: Now) -> None:
+        """Asks the leader to close a time."""
+        self.close_wanted(at_ms, now)
+        for peer in self._log.ledger.voters.configuration.electorate:
+            self._log.storage.send(peer, WantClose(at_ms))
+
+    def close_wanted(self, at_ms: int, now: Now) -> None:
+        """Notes that a query waits for a time to be closed."""
+        if self.is_closable(at_ms, now):
+            if self._wanted_ms <= self.frontier_ms:
+                self.deadline = self._due_us = 0
+            self._wanted_ms = max(self._wanted_ms, at_ms)
+
+    def poll(self, now: Now) -> None:
+        has_more = self.index.advance()
+        is_due = now.monotonic_us >= self._due_us
+        if is_due:
+            self._due_us = now.monotonic_us + self._config.anchor_us
+        self.deadline = now.monotonic_us + MILLISECOND_US if has_more else self._due_us
+        if not is_due or self._is_proposing or self._log.is_catching_up:
+            return
+        self._fetch_records()
+        if self.index.cursor.index == self._log.index:
+            self._anchor(now)
+
+    def _anchored(self, began: Now, is_complete: bool, outcome: Outcome) -> None:
+        self._is_proposing = False
+        if outcome.ok and is_complete:
+            self._close(began)
+        elif outcome.ok:
+            self.deadline = self._due_us = 0
+
+    def _close(self, now: Now) -> None:
+        """Moves the frontier, once this node has anchored all it wrote until `now`."""
+        if self._should_close(now):
+            at_ms = (now.wall_us - self._config.grace_us) // MILLISECOND_US
+            self._log.propose(CLOSE, Close(at_ms).to_body(), now)
+
+    def _should_close(self, now: Now) -> bool:
+        log, frontier_ms = self._log, self.frontier_ms
+        if log.voter is None or not log.is_leader:
+            return False
+        # After an outage, writers get the grace period to anchor what they wrote meanwhile.
+        is_new = now.monotonic_us - log.voter.raft.leader_since_us < self._config.grace_us
+        if (is_new and len(log.members.nodes) > 1) or self.awaited(now):
+            return False
+        if not frontier_ms and not log.members.is_complete(now):
+            return False
+        step_ms = self._config.grace_us // MILLISECOND_US // 2
+        is_due = self._anchored_ms > frontier_ms and self.is_closable(frontier_ms + step_ms, now)
+        return is_due or self.is_closable(self._wanted_ms, now)
+
+    def _anchor(self, now: Now) -> None:
+        core, due = self._core, []
+        is_first = not self.frontier_ms and core.own.inception not in self._reported
+        version = core.reader.last_row(), core.trust.version
+        if version != self._scanned:
+            due = self._unanchored(is_first=is_first)
+            self._scanned = None if self._noticed else version
+        anchors = tuple(filter(None, (self._describe(*each) for each in due[:ANCHOR_COUNT_MAX])))
+        if not anchors and not is_first:
+            self._close(now)
+            return
+        self._is_proposing, is_complete = True, len(due) <= ANCHOR_COUNT_MAX
+        done = partial(self._anchored, now, is_complete)
+        self._log.propose(ANCHOR, Anchors(anchors, is_complete).to_body(), now, done)
+
+    def _unanchored(self, *, is_first: bool) -> list[tuple[Head, str]]:
+        core, due, noticed = self._core, [], {}
+        owned = _owned(core.trust, core.own.record)
+        for namespace in core.reader.namespaces():
+            scope = next((each for each in owned if covers_namespace(each, namespace)), None)
+            if scope is None:
+                continue
+            for head in core.reader.heads(namespace):
+                if self._covered.get(head.chain) == head.delta:
+                    continue
+                sequence, is_held = self.finality.anchored(head, INTEGER_MAX)
+                is_overdue = is_first or self._noticed.get(head.chain, 0) > sequence
+                if sequence >= head.sequence:
+                    self._covered[head.chain] = head.delta
+                elif head.writer == core.own.inception or (is_held and is_overdue):
+                    due.append((head, scope))
+                if sequence < head.sequence:
+                    noticed[bytes(head.chain)] = head.sequence
+        # Logs that were left over last time go first, so that busy ones starve none.
+        due.sort(key=lambda each: self._reported_at.get(each[0].chain, 0))
+        self._noticed = noticed
+        return due
+
+    def _describe(self, head: Head, scope: str) -> Anchor | None:
+        self._reported_at[head.chain] = self._log.index
+        held = self._core.reader.delta(head.delta)
+        if held is None:
+            return None
+        header, receipt = held.delta.header, parse_receipt_untrusted(held.delta.receipt).receipt
+        path = path_of(self._core.federation, head.namespace)
+        signers = header.leaf, receipt.node_record
+        return Anchor(
+            AuthorLog(blinded(head.chain), scope, path, header.residency),
+            AnchoredHead(head.sequence, blinded(head.delta), *signers),
+        )
+
+    def _fetch_records(self) -> None:
+        wanted, self.finality.wanted = tuple(self.finality.wanted), {}
+        if wanted:
+            for peer in self._core.stream.sample(list(self._core.connected), RECORD_SOURCE_COUNT):
+                self._log.storage.send(peer, WantRecords(wanted))
+
+
+def _owned(trust: TrustState, node_record: bytes) -> tuple[str, ...]:
+    """The prefixes that a node's organisation owns."""
+    chain = trust.chain_of(RecordId(node_record))
+    org = trust.signed(chain.record_ids[1]) if chain else None
+    return org.record.namespaces if org and isinstance(org.record, OrgRecord) else ()

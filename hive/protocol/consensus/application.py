@@ -1,0 +1,138 @@
+"""The interface between the governance log and the state machines that it replicates."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Container
+from dataclasses import dataclass, field
+from typing import Final, TypeAlias
+
+from hive.protocol.consensus.entries import Command
+from hive.trust.chain import Chain
+from hive.trust.envelope import Signed
+from hive.trust.state import TrustState
+from hive.wire.clock import Now
+from hive.wire.ids import RecordId
+from hive.wire.schema import Record
+
+RETRY: Final = "not valid yet"
+"""A verdict of `Application.validate`: ask again shortly."""
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """The end of a proposal or a read. A proposal that ends unavailable may still be applied."""
+
+    index: int = 0
+    refusal: str = ""
+    is_unavailable: bool = False
+
+    @property
+    def ok(self) -> bool:
+        """Whether the request succeeded; the local state then includes entry `index`."""
+        return not self.refusal
+
+
+Done: TypeAlias = Callable[[Outcome], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Applied:
+    """The entry that holds a command."""
+
+    generation: int
+    index: int
+    at_ms: int
+
+
+@dataclass(slots=True)
+class Validation:
+    """What a voter judges a command by. `at_ms` is the time of the entry that will hold it."""
+
+    trust: TrustState
+    revocations: Container[bytes]
+    """The revocations that the log has anchored."""
+    now: Now
+    at_ms: int
+    is_leader: bool
+    used: dict[RecordId, None] = field(default_factory=dict)
+    missing: list[RecordId] = field(default_factory=list)
+
+    def record(self, record: bytes) -> Signed[Record] | None:
+        """A trust record. If it is unknown it is fetched, and the verdict becomes `RETRY`."""
+        signed = self.trust.recalled(RecordId(record))
+        if signed is None:
+            self.missing.append(RecordId(record))
+        elif (chain := self.trust.chain_of(signed.id)) is not None:
+            self.used |= dict.fromkeys(chain.record_ids)
+        return signed
+
+    def chain(self, record: bytes) -> Chain | None:
+        """The chain of a record that is valid at the entry's time and not revoked."""
+        chain = self.trust.chain_of(RecordId(record)) if self.record(record) else None
+        if chain is None or not chain.is_valid_at(self.at_ms) or self.is_revoked(chain):
+            return None
+        return chain
+
+    def is_revoked(self, chain: Chain) -> bool:
+        """The leader counts every revocation that it knows, a follower only anchored ones."""
+        ended = self.trust.ended_by(chain)
+        return ended is not None and (self.is_leader or ended.revocation in self.revocations)
+
+
+class Application(ABC):
+    """A replicated state machine that owns some kinds of command.
+
+    `MalformedFrame` from `validate` or `apply` counts as a refusal.
+    """
+
+    name: str
+    kinds: tuple[str, ...]
+    deadline: int | None = None
+    """When `poll` is next wanted, in monotonic microseconds."""
+
+    @abstractmethod
+    def validate(self, command: Command, check: Validation) -> str:
+        """Runs on each voter before it acknowledges. Returns "", `RETRY` or a reason to refuse.
+
+        What an honest leader accepts, every honest voter must accept eventually. A check that can
+        turn from yes to no belongs under `check.is_leader`.
+        """
+
+    @abstractmethod
+    def apply(self, command: Command, at: Applied) -> str:
+        """Runs on every node in log order. Returns "" or why the command had no effect.
+
+        It may depend only on its arguments and on replicated state. All commands of an entry were
+        validated against the same state, so conflicts between them are decided here.
+        """
+
+    @abstractmethod
+    def snapshot(self) -> bytes:
+        """The replicated state in a canonical encoding; empty for the initial state."""
+
+    @abstractmethod
+    def restore(self, state: bytes) -> None:
+        """Replaces the replicated state with a snapshot."""
+
+    def poll(self, now: Now) -> None:  # noqa: B027 (optional hook)
+        """Runs after the state changed and when `deadline` is due. It may propose and read."""
+
+
+class Probe(Application):
+    """A command without effect, with which an operator checks that the log commits."""
+
+    name = "probe"
+    kinds = ("probe",)
+
+    def validate(self, command: Command, check: Validation) -> str:
+        return "a probe has no payload" if command.payload else ""
+
+    def apply(self, command: Command, at: Applied) -> str:
+        return ""
+
+    def snapshot(self) -> bytes:
+        return b""
+
+    def restore(self, state: bytes) -> None:
+        """There is no state."""

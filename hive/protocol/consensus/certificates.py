@@ -1,0 +1,71 @@
+"""Offline verification of the log. It needs the root records and nothing else."""
+
+from __future__ import annotations
+
+from hive.errors import LocalError, MalformedFrame, ProtocolViolation
+from hive.protocol.consensus.charter import VOTERS, SignedCharter, verify_charter
+from hive.protocol.consensus.entries import Certified, Endorsement, Entry, VoterSet, verify_cached
+from hive.trust.state import TrustState
+from hive.wire.ids import Digest
+
+
+def is_endorsed(voters: VoterSet, entry_hash: Digest, endorsement: Endorsement) -> bool:
+    """Whether a member signed the entry, with its listed key or the one it committed to next."""
+    voter, key = voters.find(endorsement.voter), endorsement.key
+    if voter is None or (key != voter.key and key.digest != voter.next_key_digest):
+        return False
+    return verify_cached(key, Entry.LABEL, entry_hash, endorsement.signature)
+
+
+def verify_certificate(certified: Certified, governing: Entry | None, trust: TrustState) -> None:
+    """Raises `ProtocolViolation` unless the entry is certified.
+
+    `governing` is the last verified entry before it that holds a voter set.
+    """
+    entry = certified.entry
+    if entry.charter:
+        _verify_first(certified, governing, trust)
+        return
+    named = entry.generation, entry.voters_index
+    if governing is None or named != (governing.generation, governing.index):
+        raise ProtocolViolation(f"entry {entry.index} names a voter set that is not in force")
+    voters = governing.voters[0]
+    if not all(is_endorsed(voters, entry.hash, each) for each in certified.certificate):
+        raise ProtocolViolation(f"entry {entry.index} has an invalid signature")
+    signers = {each.voter for each in certified.certificate}
+    if not signers or not voters.configuration.is_quorum(signers):
+        raise ProtocolViolation(
+            f"entry {entry.index} has a short certificate: {len(signers)} voters are no quorum"
+        )
+
+
+def _verify_first(certified: Certified, governing: Entry | None, trust: TrustState) -> None:
+    entry = certified.entry
+    try:
+        signed = SignedCharter.of(certified)
+        verify_charter(signed, trust)
+    except (LocalError, MalformedFrame) as error:
+        raise ProtocolViolation(f"entry {entry.index}: {error}") from None
+    is_newer = governing is None or entry.generation > governing.generation
+    if signed.charter.action == VOTERS or entry != signed.charter.to_entry() or not is_newer:
+        raise ProtocolViolation(f"entry {entry.index} does not match its charter")
+
+
+class ChainVerifier:
+    """Verifies a log entry by entry from its start."""
+
+    def __init__(self, trust: TrustState) -> None:
+        self.trust = trust
+        self._governing: Entry | None = None
+        self.index = 0
+        self.head: bytes = trust.federation
+
+    def add(self, certified: Certified) -> None:
+        """Raises `ProtocolViolation` unless this is the certified next entry."""
+        entry = certified.entry
+        if (entry.index, entry.previous) != (self.index + 1, self.head):
+            raise ProtocolViolation(f"entry {entry.index} does not follow entry {self.index}")
+        verify_certificate(certified, self._governing, self.trust)
+        self.index, self.head = entry.index, entry.hash
+        if entry.voters:
+            self._governing = entry

@@ -1,0 +1,37 @@
+"""Timers and bounds of the governance log."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hive.errors import ConfigError
+from hive.wire.clock import MILLISECOND_US, SECOND_US
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GovernanceConfig:
+    """Safety depends on none of these values."""
+
+    heartbeat_us: int = 200 * MILLISECOND_US
+    election_us: int = 800 * MILLISECOND_US
+    """Silence before a follower campaigns; each wait is drawn between this and twice this."""
+    stall_us: int = 3 * SECOND_US
+    """How long a valid proposal may stay uncertified before the leader is replaced."""
+    retry_us: int = 500 * MILLISECOND_US
+    """Between retransmissions of a proposal, read or fetch."""
+    request_timeout_us: int = 5 * SECOND_US
+    announce_us: int = 10 * SECOND_US
+    """Between announcements of an unchanged log position."""
+    checkpoint_entries: int = 256
+    """Entries between snapshots. A node further behind than this installs one."""
+    anchor_us: int = 3 * SECOND_US
+    """Between a node's checks for writes and members that the log lacks."""
+    grace_us: int = 10 * SECOND_US
+    """How far the frontier stays behind the clock, so that writers anchor in time."""
+
+    def __post_init__(self) -> None:
+        for name in self.__slots__:
+            if getattr(self, name) < 1:
+                raise ConfigError(f"{name} must be positive")
+        if self.election_us < 2 * self.heartbeat_us:
+            raise ConfigError("election_us must be at least two heartbeats")

@@ -1,0 +1,194 @@
+"""Decides which deltas belong to the past, and whether this node holds them all (P10).
+
+The answer as of a closed time T consists of the deltas that are stamped at or before T and were
+anchored before T was closed. A delta that was anchored later is kept like any other, but is hidden
+from that answer. So neither backdating nor a healed partition changes the past, and no write is
+ever refused for being late. Revocations and forks can still remove deltas.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from hive.memory.log import Head
+from hive.protocol.consensus.anchors import (
+    AnchoredHead,
+    AnchorIndex,
+    AuthorLog,
+    Listing,
+    Row,
+    blinded,
+    path_of,
+    tag_of,
+)
+from hive.protocol.consensus.members import Members
+from hive.protocol.core import Core
+from hive.trust.capability import covers_namespace
+from hive.trust.chain import Chain
+from hive.trust.records import RevocationRecord, chain_digest
+from hive.trust.revocation import COMPROMISED
+from hive.trust.verdicts import Sealed
+from hive.wire.ids import DeltaId, Digest, RecordId
+
+WANTED_COUNT_MAX: Final = 256
+MISSING_BODY_COUNT_MAX: Final = 1_024
+PAGE_COUNT: Final = 256
+
+
+@dataclass(frozen=True, slots=True)
+class Past:
+    """How to answer as of one time. `final`: nothing will ever be added to that answer."""
+
+    final: bool = False
+    hidden: frozenset[DeltaId] = frozenset()
+    """Deltas stamped at or before that time that must be treated as not yet written."""
+
+
+class Finality:
+    """Compares the anchors with this node's store."""
+
+    def __init__(self, core: Core, index: AnchorIndex, members: Members) -> None:
+        self._core, self._index, self._members = core, index, members
+        self.wanted: dict[RecordId, None] = {}
+        """Trust records whose absence kept an answer from being final."""
+
+    def past(self, prefix: str, at_ms: int, may_read: Callable[[str], bool]) -> Past:
+        """The past of the readable namespaces under a prefix that this node may hold."""
+        if not 0 < at_ms <= self._index.cursor.frontier_ms:
+            return Past()
+        core = self._core
+        held = {path_of(core.federation, name): name for name in core.reader.namespaces()}
+        names = {n: None for n in held.values() if covers_namespace(prefix, n) and may_read(n)}
+        is_final = self._holds_revocations() and self._holds_bodies(names, at_ms)
+        hidden: list[DeltaId] = []
+        heads = {blinded(head.chain): head for name in names for head in core.reader.heads(name)}
+        for head in heads.values():
+            sequence, is_held = self.anchored(head, at_ms)
+            is_final &= is_held
+            if is_held:
+                hidden += self._late(head, sequence + 1, at_ms)
+        for chain, listings in self._index.chains.items():
+            for log, listing in listings.items() if is_final and chain not in heads else ():
+                name = held.get(log.path)
+                if self._is_expected(log, prefix) if name is None else name in names:
+                    is_final &= self._resolve(listing, name, at_ms)[1]
+        return Past(is_final, frozenset(hidden))
+
+    def _is_expected(self, log: AuthorLog, prefix: str) -> bool:
+        """Whether a namespace that this node has never seen may arrive under the prefix."""
+        core = self._core
+        if prefix and tag_of(core.federation, prefix) not in log.path:
+            return False
+        if not covers_namespace(log.scope, prefix) and not covers_namespace(prefix, log.scope):
+            return False
+        known = (log.scope, prefix, *core.law.holder_prefixes())
+        ancestors = [each for each in known if tag_of(core.federation, each) in log.path]
+        return core.may_hold(core.own.peer, max(ancestors, key=len, default=""), log.residency)
+
+    def anchored(self, head: Head, at_ms: int) -> tuple[int, bool]:
+        """Up to which sequence a held log was anchored before `at_ms` was closed, as far as this
+        node can check, and whether it could check every anchor."""
+        path, listings = path_of(self._core.federation, head.namespace), self._index.chains
+        results = [
+            self._resolve(listing, head.namespace, at_ms)
+            for log, listing in listings.get(blinded(head.chain), {}).items()
+            if log.path == path
+        ]
+        return max((each[0] for each in results), default=0), all(each[1] for each in results)
+
+    def _resolve(self, listing: Listing, namespace: str | None, at_ms: int) -> tuple[int, bool]:
+        if namespace is not None and not covers_namespace(listing.log.scope, namespace):
+            return 0, True
+        log, sequence, is_held = listing.log, 0, True
+        number = self._index.count_before(listing, at_ms)
+        while number:
+            row = self._index.row(listing, number)
+            if self._is_void(row, namespace, log):
+                number -= 1
+                continue
+            reached = self._reached(log, row.head, namespace)
+            sequence, is_held = max(sequence, reached or 0), is_held and reached is not None
+            number = row.higher
+        return sequence, is_held
+
+    def _reached(self, log: AuthorLog, head: AnchoredHead, namespace: str | None) -> int | None:
+        """The sequence that an anchor still covers; None unless this node holds that much."""
+        reader, signers = self._core.reader, self._signers(log, head, namespace)
+        if signers is None:
+            return None
+        if namespace is None:
+            return 0 if any(self._is_wholly_revoked(log, each) for each in signers) else None
+        chain = chain_digest(signers[0].identity, signers[1].identity, namespace)
+        fork = self._core.quarantine.begins(chain, signers[0].generation)
+        last = min(fork - 1, *(self._sealed_at(each, chain, head.sequence) for each in signers))
+        held = reader.at(chain, last) if last else None
+        if last < head.sequence:
+            return last if held or not last else None
+        return last if held and blinded(held) == head.commitment else None
+
+    def _signers(
+        self, log: AuthorLog, head: AnchoredHead, namespace: str | None
+    ) -> tuple[Chain, Chain] | None:
+        """The author and writer that an anchor names, if they are known and own that log."""
+        author, writer = self._chain(head.leaf), self._chain(head.writer_record)
+        if author is None or writer is None:
+            return None
+        chain = chain_digest(author.identity, writer.identity, namespace or "")
+        return (author, writer) if namespace is None or blinded(chain) == log.chain else None
+
+    def _is_void(self, row: Row, namespace: str | None, log: AuthorLog) -> bool:
+        """Whether a compromised node reported another node's log. Its own logs have a seal."""
+        trust = self._core.trust
+        reporter = self._chain(row.reporter_record) if trust.revocation_index else None
+        ended = trust.ended_by(reporter) if reporter else None
+        if reporter is None or ended is None or ended.reason != COMPROMISED:
+            return False
+        signers = self._signers(log, row.head, namespace)
+        return signers is None or signers[1].identity != reporter.identity
+
+    def _is_wholly_revoked(self, log: AuthorLog, signer: Chain) -> bool:
+        ended = self._core.trust.ended_by(signer)
+        signed = self._core.trust.signed(ended.revocation) if ended else None
+        if signed is None or not isinstance(signed.record, RevocationRecord):
+            return False
+        return all(blinded(each.chain) != log.chain for each in signed.record.seal)
+
+    def _sealed_at(self, signer: Chain, chain: Digest, sequence: int) -> int:
+        """The last sequence up to this one that the signer's revocations leave valid."""
+        trust, position, tried = self._core.trust, (sequence, b""), []
+        while position not in tried:
+            tried.append(position)
+            standing = trust.standing(signer, chain, *position)
+            signed = trust.signed(standing.revocation) if isinstance(standing, Sealed) else None
+            if signed is not None and isinstance(signed.record, RevocationRecord):
+                sealed = (each for each in signed.record.seal if each.chain == chain)
+                position = next(((each.last_sequence, each.head) for each in sealed), (0, b""))
+        return position[0]
+
+    def _chain(self, record: bytes) -> Chain | None:
+        chain = self._core.trust.chain_of(RecordId(record))
+        if chain is None and len(self.wanted) < WANTED_COUNT_MAX:
+            self.wanted[RecordId(record)] = None
+        return chain
+
+    def _holds_revocations(self) -> bool:
+        return all(self._core.trust.signed(each) for each in self._members.revocations)
+
+    def _holds_bodies(self, names: dict[str, None], at_ms: int) -> bool:
+        reader = self._core.reader
+        missing = reader.missing_bodies(MISSING_BODY_COUNT_MAX)
+        headers = [held.delta.header for held in map(reader.delta, missing) if held]
+        is_awaited = any(each.namespace in names and each.hlc >> 16 <= at_ms for each in headers)
+        return not is_awaited and len(missing) < MISSING_BODY_COUNT_MAX
+
+    def _late(self, head: Head, first: int, at_ms: int) -> Iterator[DeltaId]:
+        """The deltas from `first` on that are stamped at or before a time. Stamps only rise."""
+        count = 1
+        while first <= head.sequence:
+            for held in self._core.reader.chain_slice(head.chain, first, count):
+                if held.delta.header.hlc >> 16 > at_ms:
+                    return
+                yield held.delta.id
+            first, count = first + count, PAGE_COUNT

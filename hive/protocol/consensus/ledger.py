@@ -1,0 +1,298 @@
+"""The certified log of one node, and the applications' state at its end.
+
+Every node keeps all entries: they are the audit trail. A restart loads the last snapshot and
+replays the entries after it. A node that installed a snapshot fetches the older entries later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Annotated, Final
+
+from hive.errors import MalformedFrame, ProtocolViolation, StoreError
+from hive.protocol.consensus.application import Application, Applied, Outcome
+from hive.protocol.consensus.certificates import verify_certificate
+from hive.protocol.consensus.charter import Charter, SignedCharter
+from hive.protocol.consensus.entries import Certified, Command, Entry, Id, Name, Number, VoterSet
+from hive.protocol.consensus.quorum import Configuration
+from hive.protocol.consensus.storage import Storage
+from hive.protocol.limits.bounded import BoundedMap
+from hive.trust.state import TrustState
+from hive.wire.codec import Array, Flag, Integer, Octets
+from hive.wire.schema import Many, Part, Record, part, record
+
+COMMAND_LIFE_ENTRIES: Final = 128
+STATE_BYTES_MAX: Final = 256 * 1024 * 1024
+CHARTER_KIND: Final = "charter"
+"""The first entry of a generation reaches the applications as a command of this kind."""
+_NO_VOTERS: Final = VoterSet(Configuration(), ())
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class _State(Part):
+    application: Name
+    state: Annotated[bytes, Octets(1, STATE_BYTES_MAX)]
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class _Seen(Part):
+    command: Id
+    index: Number
+
+
+@record("governance-snapshot", 1, bytes_max=STATE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Snapshot(Record):
+    """All replicated state between two entries."""
+
+    states: Annotated[tuple[_State, ...], Many(64)] = ()
+    seen: Annotated[tuple[_Seen, ...], Many(2**16)] = ()
+
+    @property
+    def digest(self) -> bytes:
+        """What a checkpoint entry holds."""
+        return self.id_of(self.to_body())
+
+
+@record("governance-position", 1, bytes_max=1024 * 1024)
+@dataclass(frozen=True, slots=True)
+class Position(Record):
+    """Which part of the log this node holds."""
+
+    first: Number = 1
+    last: Number = 0
+    checkpoint: Number = 0
+    milestones: Annotated[tuple[int, ...], Array(Integer(), 2**16)] = ()
+    """The entries that hold a voter set. They are kept even below `first`."""
+    charter: Annotated[tuple[SignedCharter, ...], Many(1)] = ()
+    """The newest charter that starts a generation; the log may not have reached it yet."""
+    is_synced: Annotated[bool, Flag()] = False
+    rollbacks: Number = 0
+
+
+class Ledger:
+    """Verifies, stores and applies certified entries."""
+
+    def __init__(self, storage: Storage, trust: TrustState) -> None:
+        self._storage, self._trust = storage, trust
+        self.applications: list[Application] = []
+        self.by_kind: dict[str, Application] = {}
+        self.position = Position()
+        self.last: Entry | None = None
+        self.governing: Entry | None = None
+        self.seen: dict[bytes, int] = {}
+        self.outcomes: BoundedMap[bytes, Outcome] = BoundedMap(8_192)
+        self.version = 0
+        """Grows with every change."""
+
+    @property
+    def index(self) -> int:
+        """The last applied entry."""
+        return self.position.last
+
+    @property
+    def head(self) -> bytes:
+        """The hash of the last applied entry."""
+        return self.last.hash if self.last else self._trust.federation
+
+    @property
+    def generation(self) -> int:
+        """The generation of the last applied entry."""
+        return self.last.generation if self.last else 0
+
+    @property
+    def charter(self) -> Charter | None:
+        """The newest charter that starts a generation."""
+        return self.position.charter[0].charter if self.position.charter else None
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the log has reached the newest charter."""
+        charter = self.charter
+        return charter is not None and charter.generation == self.generation
+
+    @property
+    def voters(self) -> VoterSet:
+        """Who certifies the next entry."""
+        return self.governing.voters[0] if self.governing else _NO_VOTERS
+
+    def entry(self, index: int) -> Certified | None:
+        """A stored entry; None if this node does not hold it."""
+        is_held = self.position.first <= index <= self.index or index in self.position.milestones
+        return self.load(index) if is_held else None
+
+    def load(self, index: int) -> Certified:
+        """An entry that this node holds. Raises `StoreError` if it is lost."""
+        certified = self._storage.get(f"entry/{index}", Certified)
+        if certified is None:
+            raise _damaged(f"entry {index}")
+        return certified
+
+    def recover(self) -> None:
+        """Rebuilds the state from the store. Raises `StoreError` if the hash chain is broken."""
+        position = self._storage.get("position", Position)
+        if position is None:
+            return
+        self.position = position
+        if position.checkpoint:
+            snapshot = self.stored_snapshot()
+            if snapshot.digest != self.load(position.checkpoint).entry.checkpoint:
+                raise _damaged("the snapshot")
+            self._restore(snapshot)
+        for index in range(position.checkpoint or 1, position.last + 1):
+            entry = self.load(index).entry
+            if self.last is not None and entry.previous != self.last.hash:
+                raise _damaged(f"entry {index - 1}")
+            self._apply(entry)
+        if position.milestones:
+            self.governing = self.load(position.milestones[-1]).entry
+        self.version += 1
+
+    def _move(self, position: Position) -> None:
+        self.position = position
+        self._storage.put("position", position)
+        self.version += 1
+
+    def mark_synced(self) -> None:
+        """Notes that this node has caught up with a peer in the current generation."""
+        if self.is_current and not self.position.is_synced:
+            self._move(replace(self.position, is_synced=True))
+
+    # Entries.
+
+    def adopt(self, signed: SignedCharter) -> None:
+        """Takes the verified charter of a newer generation."""
+        self._move(replace(self.position, charter=(signed,), is_synced=False))
+        self._reach_charter()
+
+    def _reach_charter(self) -> None:
+        signed = self.position.charter[0]
+        if self.is_current or self.index < signed.charter.index:
+            return
+        if (self.index, self.head) == (signed.charter.index, signed.charter.head):
+            self._add(Certified(signed.charter.to_entry(), signed.signatures))
+        else:
+            self.roll_back()
+
+    def roll_back(self) -> None:
+        """Drops a log that a reset abandoned. The node then fetches the chosen one."""
+        self._restore(Snapshot())
+        self.last = self.governing = None
+        self._move(Position(charter=self.position.charter, rollbacks=self.position.rollbacks + 1))
+
+    def append(self, certified: Certified) -> None:
+        """Applies the next entry. Raises `ProtocolViolation` unless it is certified."""
+        entry = certified.entry
+        if (entry.index, entry.previous) != (self.index + 1, self.head):
+            raise ProtocolViolation(f"entry {entry.index} does not follow entry {self.index}")
+        self._verify(certified, self.governing)
+        self._add(certified)
+        self._reach_charter()
+
+    def _verify(self, certified: Certified, governing: Entry | None) -> None:
+        entry, charter = certified.entry, self.charter
+        if charter is None or (
+            entry.charter and entry.generation >= charter.generation and entry != charter.to_entry()
+        ):
+            raise ProtocolViolation(f"entry {entry.index} holds a charter that was not adopted")
+        verify_certificate(certified, governing, self._trust)
+
+    def _add(self, certified: Certified) -> None:
+        entry = certified.entry
+        # The digests differ if the voters run an application that this release lacks.
+        if entry.checkpoint and (snapshot := self.snapshot()).digest == entry.checkpoint:
+            self._storage.put("snapshot", snapshot)
+            self.position = replace(self.position, checkpoint=entry.index)
+        self._keep(certified)
+        self._apply(entry)
+        self._move(replace(self.position, last=entry.index))
+
+    def _keep(self, certified: Certified) -> None:
+        entry = certified.entry
+        self._storage.put(f"entry/{entry.index}", certified)
+        if entry.voters:
+            self.governing = entry
+            milestones = (*self.position.milestones, entry.index)
+            self.position = replace(self.position, milestones=milestones)
+
+    def _apply(self, entry: Entry) -> None:
+        self.last = entry
+        at = Applied(entry.generation, entry.index, entry.at_ms)
+        if entry.charter:
+            voter = entry.voters[0].members[0]
+            origin = voter.node, voter.org, entry.previous, entry.generation, entry.index, 0
+            self._run(Command(CHARTER_KIND, entry.charter, *origin), at)
+        for command in entry.commands:
+            command_id = command.id
+            if command_id not in self.seen:
+                self.seen[command_id] = entry.index
+                self.outcomes.put(command_id, Outcome(entry.index, self._run(command, at)))
+        while self.seen and next(iter(self.seen.values())) < entry.index - COMMAND_LIFE_ENTRIES:
+            del self.seen[next(iter(self.seen))]
+
+    def _run(self, command: Command, at: Applied) -> str:
+        application = self.by_kind.get(command.kind)
+        try:
+            return application.apply(command, at) if application else "unknown kind of command"
+        except MalformedFrame as error:
+            return f"malformed command: {error}"
+
+    def backfill(self, certified: Certified) -> None:
+        """Stores the entry before the first one held. Raises `ProtocolViolation`."""
+        entry = certified.entry
+        if entry.hash != self.load(self.position.first).entry.previous:
+            raise ProtocolViolation(f"entry {entry.index} is not part of this log")
+        governing = self.entry(entry.voters_index)
+        verify_certificate(certified, governing.entry if governing else None, self._trust)
+        self._storage.put(f"entry/{entry.index}", certified)
+        self._move(replace(self.position, first=entry.index))
+
+    # Snapshots.
+
+    def snapshot(self) -> Snapshot:
+        """The state after the last applied entry."""
+        states = sorted((each.name, each.snapshot()) for each in self.applications)
+        return Snapshot(
+            tuple(_State(name, state) for name, state in states if state),
+            tuple(_Seen(*each) for each in self.seen.items()),
+        )
+
+    def stored_snapshot(self) -> Snapshot:
+        """The state before the last checkpoint entry."""
+        return self._storage.get("snapshot", Snapshot) or Snapshot()
+
+    def _restore(self, snapshot: Snapshot) -> None:
+        states = {each.application: each.state for each in snapshot.states}
+        for application in self.applications:
+            application.restore(states.get(application.name, b""))
+        self.seen = {each.command: each.index for each in snapshot.seen}
+
+    def install(self, milestones: Sequence[Certified], checkpoint: Certified, state: bytes) -> None:
+        """Jumps to a checkpoint. Raises `ProtocolViolation` unless all of it is certified."""
+        milestones = [each for each in milestones if each.entry.index > self.index]
+        governing, index = self.governing, self.index
+        for each in (*milestones, checkpoint):
+            if each.entry.index <= index or not (each is checkpoint or each.entry.voters):
+                raise ProtocolViolation("the snapshot's voter changes are out of order")
+            self._verify(each, governing)
+            governing, index = each.entry, each.entry.index
+        if Snapshot.id_of(state) != checkpoint.entry.checkpoint:
+            raise ProtocolViolation("the snapshot does not match its checkpoint")
+        snapshot = Snapshot.from_body_untrusted(state)
+        self._restore(snapshot)
+        self._storage.put("snapshot", snapshot)
+        for each in (*milestones, checkpoint):
+            self._keep(each)
+        self._apply(checkpoint.entry)
+        self._move(replace(self.position, first=index, last=index, checkpoint=index))
+        self._reach_charter()
+
+
+def _damaged(what: str) -> StoreError:
+    return StoreError(
+        f"{what} of the governance log is damaged",
+        hint="restore a backup into a new directory with `hive restore`",
+    )

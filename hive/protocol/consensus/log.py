@@ -1,0 +1,214 @@
+"""The governance log of one node, as a sans-I/O machine.
+
+The host feeds it with `receive`, `propose` and `read`, then calls `advance` and performs the
+result. It also calls `advance` when `deadline` is due. Until a charter arrives the log stores
+nothing, sends nothing and has no deadline.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cached_property
+
+from hive.errors import MalformedFrame, StateError
+from hive.protocol.consensus import messages as m
+from hive.protocol.consensus.application import Application, Probe
+from hive.protocol.consensus.charter import SignedCharter
+from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.ledger import Ledger
+from hive.protocol.consensus.members import Members
+from hive.protocol.consensus.raft import Role
+from hive.protocol.consensus.reconfiguration import Reconfiguration
+from hive.protocol.consensus.requests import Requests
+from hive.protocol.consensus.storage import Output, SignRequest, Storage
+from hive.protocol.consensus.sync import Sync
+from hive.protocol.consensus.voter import VoterRole
+from hive.protocol.core import Core
+from hive.protocol.machine import earliest
+from hive.protocol.ports import PutMeta
+from hive.trust.envelope import parse_untrusted
+from hive.trust.records import NodeRecord
+from hive.wire.clock import MonotonicUs, Now
+from hive.wire.ids import PeerId
+from hive.wire.schema import Record
+
+
+class GovernanceLog:
+    """Composes the roles of replica, client and voter."""
+
+    def __init__(
+        self,
+        core: Core,
+        config: GovernanceConfig,
+        admit_records: Callable[[tuple[bytes, ...], Now], None],
+    ) -> None:
+        self.core, self.config, self.admit_records = core, config, admit_records
+        self.storage = Storage(core.reader)
+        self.ledger = Ledger(self.storage, core.trust)
+        self.sync = Sync(core, config, self.storage, self.ledger)
+        self.requests = Requests(core, config, self.storage, self.ledger)
+        self.propose, self.read = self.requests.propose, self.requests.read
+        self.entry = self.ledger.entry
+        self.voter: VoterRole | None = None
+        self.members = Members(core, config, self.ledger, self.requests)
+        self.reconfiguration = Reconfiguration(core, config, self.ledger, self.requests)
+        for application in (self.members, self.reconfiguration, Probe()):
+            self.register(application)
+        self.is_copy = False
+        """Set by the node if its store was restored or copied."""
+        self._version = 0
+
+    def register(self, application: Application) -> None:
+        """Adds an application. Call it before the peer recovers."""
+        assert not any(kind in self.ledger.by_kind for kind in application.kinds)
+        self.ledger.applications.append(application)
+        self.ledger.by_kind |= dict.fromkeys(application.kinds, application)
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether this node has seen a charter."""
+        return bool(self.ledger.position.charter)
+
+    @property
+    def is_catching_up(self) -> bool:
+        """Whether the state is still incomplete after joining or after a reset."""
+        return self.is_enabled and not self.ledger.position.is_synced
+
+    @property
+    def is_leader(self) -> bool:
+        """Whether this node believes that it leads."""
+        return self.voter is not None and self.voter.raft.role is Role.LEADER
+
+    @property
+    def index(self) -> int:
+        """The last applied entry."""
+        return self.ledger.index
+
+    @property
+    def generation(self) -> int:
+        """1 after enabling, and higher after each reset."""
+        return self.ledger.generation
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        """When `advance` is next needed."""
+        if not self.is_enabled:
+            has_work = self.requests.open or self.sync.sources
+            return earliest(self.requests.deadline, self.sync.deadline) if has_work else None
+        if self._version != self.ledger.version:
+            return MonotonicUs(0)
+        return earliest(
+            self.requests.deadline,
+            self.sync.deadline,
+            self.storage.retry_at_us,
+            self.voter.deadline if self.voter else None,
+            *[each.deadline for each in self.ledger.applications],
+        )
+
+    def start_generation(self, signed: SignedCharter) -> None:
+        """Enables or resets the log for this node's operator. Raises `LocalError`."""
+        charter, ledger = signed.charter, self.ledger
+        if charter == ledger.charter:
+            return
+        if (charter.index, charter.head) != (ledger.index, ledger.head):
+            raise StateError(
+                f"the charter continues entry {charter.index} ({charter.head.hex()[:12]}), but "
+                f"this node's log ends at entry {ledger.index} ({ledger.head.hex()[:12]})"
+            )
+        self.sync.adopt(signed)
+        ledger.mark_synced()
+
+    def receive(self, sender: PeerId, message: Record, now: Now) -> None:
+        """Takes one untrusted message from an authenticated peer."""
+        if isinstance(message, m.Update | m.Fetch | m.InstallSnapshot):
+            self.sync.receive(sender, message)
+            return
+        if isinstance(message, m.Append | m.ReadReply):
+            self.sync.heard(sender, message.generation, message.index)
+        if isinstance(message, m.ReadReply | m.Rejected):
+            self.requests.receive(sender, message)
+        if isinstance(message, m.Read):
+            self._answer_read(sender, message.nonce)
+        elif self.voter and isinstance(message, m.VoterMessage):
+            try:
+                self.voter.receive(sender, message, now)
+            except MalformedFrame as error:  # an oversized entry has no hash
+                self.sync.last_refusal = f"from {sender.hex()[:12]}: {error}"
+
+    def _answer_read(self, sender: PeerId, nonce: int) -> None:
+        reply: Record = m.Update(self.generation, self.index)
+        if self.voter is not None:
+            generation, index = self.voter.raft.generation, self.voter.read_index
+            reply = m.ReadReply(nonce, generation, index, self.is_leader)
+        if self.is_enabled:
+            self.storage.send(sender, reply)
+
+    def advance(self, now: Now) -> tuple[list[Output], tuple[PutMeta, ...]]:
+        """Does all that is due. Returns the outputs to perform now and a batch to store.
+
+        Report the batch's fate to `storage`, then call this again.
+        """
+        outputs: list[Output] = []
+        writes: tuple[PutMeta, ...] = ()
+        has_work = True
+        while has_work:
+            self._step(now)
+            ready, batch = self.storage.flush(now.monotonic_us)
+            writes, has_work = writes or batch, False
+            for output in ready:
+                if isinstance(output, SignRequest) or output[0] != self.core.own.peer:
+                    outputs.append(output)
+                else:
+                    self.receive(*output, now)
+                    has_work = True
+        return outputs, writes
+
+    def _step(self, now: Now) -> None:
+        if self.voter and self.ledger.is_current and (certified := self.voter.certificate()):
+            self.ledger.append(certified)
+            self.ledger.mark_synced()
+        has_changed, self._version = self._version != self.ledger.version, self.ledger.version
+        if has_changed:
+            self.sync.publish(now, is_leader=self.is_leader)
+            self._update_role(now)
+        if self.voter:
+            self.voter.advance(now)
+        for each in self.ledger.applications if self.is_enabled else ():
+            if has_changed or (each.deadline is not None and each.deadline <= now.monotonic_us):
+                each.poll(now)
+        self.requests.advance(now)
+        self.sync.advance(now)
+
+    def _update_role(self, now: Now) -> None:
+        ledger = self.ledger
+        if self.voter and (not ledger.is_current or self.voter.raft.generation != self.generation):
+            self.voter = None
+        is_member = ledger.is_current and ledger.voters.find(self.core.own.peer) is not None
+        if self.voter and not is_member:
+            self.voter.advance(now)  # a removed leader hands over
+            self.voter = None
+        elif is_member and not self.voter and not self.has_lost_votes:
+            self.voter = self.make_voter(now)
+
+    def make_voter(self, now: Now) -> VoterRole:
+        """The role of a node that has become a voter or learner."""
+        return VoterRole(self, now)
+
+    @property
+    def has_lost_votes(self) -> bool:
+        """Whether this node is listed as a voter but may have voted from another store.
+
+        That holds for a restored or copied store, and for one made after the nomination.
+        """
+        listed = self.ledger.voters.find(self.core.own.peer)
+        return listed is not None and (self.is_copy or self._enrolled_ms > listed.since_ms)
+
+    @cached_property
+    def _enrolled_ms(self) -> int:
+        """The start of the first record of this node that entered this store."""
+        for envelope in self.core.reader.records():
+            record = parse_untrusted(envelope).record
+            if isinstance(record, NodeRecord) and record.inception == self.core.own.inception:
+                return record.not_before_ms
+        chain = self.core.trust.chain_of(self.core.own.record)
+        return chain.not_before_ms if chain else 0

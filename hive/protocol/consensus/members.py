@@ -1,0 +1,145 @@
+"""The roster: which nodes were admitted and which revocations were issued, in log order.
+
+Node records are not gossiped, so no node knows them all. Each node reports those that the roster
+lacks, and an issuer knows every node that it enrolled.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated, Final
+
+from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
+from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.entries import Command, Id, Identity, Name, Number
+from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger
+from hive.protocol.consensus.requests import Requests
+from hive.protocol.core import Core
+from hive.trust.chain import Chain
+from hive.trust.records import DAY_MS, NodeRecord, RevocationRecord
+from hive.wire.clock import Now
+from hive.wire.codec import Array, Octets
+from hive.wire.ids import DIGEST_BYTES, Inception, RecordId
+from hive.wire.schema import Many, Part, Record, part, record
+
+REPORT_COUNT_MAX: Final = 64
+EXPIRED_KEPT_MS: Final = 30 * DAY_MS
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class Member(Part):
+    """A node with its newest reported record."""
+
+    node: Identity
+    org: Identity
+    name: Name
+    region: Name
+    record: Id
+    generation: Number
+    not_after_ms: Number
+
+    @classmethod
+    def of(cls, chain: Chain) -> Member:
+        """The member that a node's chain describes."""
+        life = chain.leaf, chain.generation, chain.not_after_ms
+        return cls(chain.identity, chain.org, chain.name, chain.region, *life)
+
+    def replaces(self, other: Member | None) -> bool:
+        """Whether this record is newer than the listed one."""
+        rank = self.generation, self.not_after_ms
+        return other is None or rank > (other.generation, other.not_after_ms)
+
+
+@record("governance-members", 1, bytes_max=STATE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Roster(Record):
+    """Nodes and revocation ids: the additions of a command, or all of them in a snapshot."""
+
+    nodes: Annotated[tuple[Member, ...], Many(2**20)] = ()
+    revocations: Annotated[
+        tuple[RecordId, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), 2**22)
+    ] = ()
+
+
+class Members(Application):
+    """Keeps the roster, and reports what it lacks."""
+
+    name = "members"
+    kinds = ("members",)
+
+    def __init__(
+        self, core: Core, config: GovernanceConfig, ledger: Ledger, requests: Requests
+    ) -> None:
+        self._core, self._config, self._ledger, self._requests = core, config, ledger, requests
+        self.nodes: dict[Inception, Member] = {}
+        self.revocations: dict[RecordId, None] = {}
+        self._is_reporting = False
+        self._noticed: dict[Inception, None] = {}
+
+    def validate(self, command: Command, check: Validation) -> str:
+        roster = Roster.from_body_untrusted(command.payload)
+        if not 0 < len(roster.nodes) + len(roster.revocations) <= 2 * REPORT_COUNT_MAX:
+            return "the report is empty or too long"
+        records = [check.record(each) for each in roster.revocations]
+        chains = [check.chain(each.record) for each in roster.nodes]
+        if not all(each and isinstance(each.record, RevocationRecord) for each in records):
+            return "a listed record is not a revocation"
+        described = tuple(Member.of(each) for each in chains if each and each.kind == "node")
+        return "" if described == roster.nodes else "a listed node does not match a valid record"
+
+    def apply(self, command: Command, at: Applied) -> str:
+        self._add(Roster.from_body_untrusted(command.payload))
+        oldest_ms = at.at_ms - EXPIRED_KEPT_MS
+        for node in [each.node for each in self.nodes.values() if each.not_after_ms < oldest_ms]:
+            del self.nodes[node]
+        return ""
+
+    def _add(self, roster: Roster) -> None:
+        for member in roster.nodes:
+            if member.replaces(self.nodes.get(member.node)):
+                self.nodes[member.node] = member
+        self.revocations |= dict.fromkeys(roster.revocations)
+
+    def snapshot(self) -> bytes:
+        return Roster(tuple(self.nodes.values()), tuple(self.revocations)).to_body()
+
+    def restore(self, state: bytes) -> None:
+        self.nodes.clear()
+        self.revocations.clear()
+        self._add(Roster.from_body_untrusted(state) if state else Roster())
+
+    def is_complete(self, now: Now) -> bool:
+        """Whether every live node that this node knows is on the roster with its newest record."""
+        return not self._unlisted(now)
+
+    def _unlisted(self, now: Now) -> list[Member]:
+        found: dict[Inception, Member] = {}
+        for signed in self._core.trust.records_of(NodeRecord):
+            if chain := self._core.live_chain(signed.id, now):
+                member = Member.of(chain)
+                if member.replaces(found.get(member.node) or self.nodes.get(member.node)):
+                    found[member.node] = member
+        return list(found.values())
+
+    def poll(self, now: Now) -> None:
+        if now.monotonic_us < (self.deadline or 0):
+            return
+        if self._is_reporting or not self._ledger.position.is_synced:
+            self.deadline = now.monotonic_us + self._config.retry_us
+            return
+        self.deadline = now.monotonic_us + self._config.anchor_us
+        # Other nodes get one interval to report themselves.
+        unlisted, own = self._unlisted(now), self._core.own.inception
+        nodes = [each for each in unlisted if each.node == own or each.node in self._noticed]
+        self._noticed = dict.fromkeys(each.node for each in unlisted)
+        is_voter = self._core.own.peer in self._ledger.voters.configuration.electorate
+        known = self._core.trust.revocation_ids() if is_voter else ()
+        revocations = [each for each in known if each not in self.revocations]
+        if nodes or revocations:
+            self._is_reporting = True
+            roster = Roster(tuple(nodes[:REPORT_COUNT_MAX]), tuple(revocations[:REPORT_COUNT_MAX]))
+            self._requests.propose(self.name, roster.to_body(), now, self._reported)
+
+    def _reported(self, outcome: Outcome) -> None:
+        self._is_reporting = False

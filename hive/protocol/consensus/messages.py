@@ -1,0 +1,196 @@
+"""Frames of the governance log (wire protocol 5)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated, Final, TypeAlias
+
+from hive.protocol.consensus.charter import SignedCharter
+from hive.protocol.consensus.entries import (
+    PAYLOAD_BYTES_MAX,
+    Certified,
+    Command,
+    Endorsement,
+    Entry,
+    Id,
+    Number,
+)
+from hive.wire.codec import Array, Flag, Octets, Text
+from hive.wire.framing import FRAME_BYTES_MAX
+from hive.wire.schema import Many, Part, Record, part, record
+
+ENTRY_COUNT_MAX: Final = 64
+MILESTONE_COUNT_MAX: Final = 1_024
+EVIDENCE_COUNT_MAX: Final = 2_048
+EVIDENCE_BYTES_MAX: Final = 2 * 1024 * 1024
+REASON_CHARACTERS_MAX: Final = 500
+
+_Flag = Annotated[bool, Flag()]
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class Slot(Part):
+    """An uncertified entry, with the trust records that a voter needs to validate it."""
+
+    entry: Entry
+    evidence: Annotated[tuple[bytes, ...], Array(Octets(1, 16_384), EVIDENCE_COUNT_MAX)] = ()
+
+
+# Raft.
+
+
+@record("gov-request-vote", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class RequestVote(Record):
+    """A campaign. `is_transfer`: the leader asked for it, so followers do not defend the leader."""
+
+    generation: Number
+    term: Number
+    last_term: Number
+    last_index: Number
+    is_prevote: _Flag
+    is_transfer: _Flag
+
+
+@record("gov-vote", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class Vote(Record):
+    """The answer to `RequestVote`."""
+
+    generation: Number
+    term: Number
+    is_prevote: _Flag
+    is_granted: _Flag
+
+
+@record("gov-append", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Append(Record):
+    """Entries that follow (`index`, `hash`) in the leader's log. Without any it is a heartbeat."""
+
+    generation: Number
+    term: Number
+    index: Number
+    hash: Id
+    commit: Number
+    slots: Annotated[tuple[Slot, ...], Many(ENTRY_COUNT_MAX)]
+
+
+@record("gov-accepted", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class Accepted(Record):
+    """The sender durably holds the log up to this entry."""
+
+    generation: Number
+    term: Number
+    index: Number
+    hash: Id
+
+
+@record("gov-timeout-now", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class TimeoutNow(Record):
+    """The leader hands over: the receiver campaigns at once."""
+
+    generation: Number
+    term: Number
+
+
+@record("gov-endorse", 1, bytes_max=256)
+@dataclass(frozen=True, slots=True)
+class Endorse(Record):
+    """A voter's signature over a committed entry."""
+
+    hash: Id
+    endorsement: Endorsement
+
+
+# Requests.
+
+
+@record("gov-submit", 1, bytes_max=PAYLOAD_BYTES_MAX + 512)
+@dataclass(frozen=True, slots=True)
+class Submit(Record):
+    """A proposal, sent to every voter."""
+
+    command: Command
+
+
+@record("gov-rejected", 1, bytes_max=4_096)
+@dataclass(frozen=True, slots=True)
+class Rejected(Record):
+    """A voter found a proposal invalid."""
+
+    command: Id
+    reason: Annotated[str, Text(4 * REASON_CHARACTERS_MAX)]
+
+
+@record("gov-read", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class Read(Record):
+    """Asks a voter for its read index."""
+
+    nonce: Number
+
+
+@record("gov-read-reply", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class ReadReply(Record):
+    """The sender has signed no entry above `index`."""
+
+    nonce: Number
+    generation: Number
+    index: Number
+    is_leader: _Flag
+
+
+@record("gov-want-close", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class WantClose(Record):
+    """Asks the leader to move the frontier of an idle log past a time."""
+
+    at_ms: Number
+
+
+# Replication of certified entries.
+
+
+@record("gov-update", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Update(Record):
+    """The sender's position, with any entries and newest charter that the receiver may lack."""
+
+    generation: Number
+    index: Number
+    entries: Annotated[tuple[Certified, ...], Many(ENTRY_COUNT_MAX)] = ()
+    charter: Annotated[tuple[SignedCharter, ...], Many(1)] = ()
+
+
+@record("gov-fetch", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class Fetch(Record):
+    """Asks for the entries after `index`, or for those before it, newest first."""
+
+    generation: Number
+    index: Number
+    is_backward: _Flag = False
+
+
+@record("gov-snapshot", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class InstallSnapshot(Record):
+    """A state, the entry that holds its digest, and the voter changes that lead to that entry."""
+
+    milestones: Annotated[tuple[Certified, ...], Many(MILESTONE_COUNT_MAX)]
+    checkpoint: Certified
+    state: Annotated[bytes, Octets(1, FRAME_BYTES_MAX)]
+
+
+RaftMessage: TypeAlias = RequestVote | Vote | Append | Accepted | TimeoutNow
+VoterMessage: TypeAlias = RaftMessage | Endorse | Submit | Rejected
+FRAMES: Final[tuple[type[Record], ...]] = (
+    *(RequestVote, Vote, Append, Accepted, TimeoutNow, Endorse),
+    *(Submit, Rejected, Read, ReadReply, WantClose),
+    *(Update, Fetch, InstallSnapshot),
+)

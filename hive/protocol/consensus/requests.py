@@ -1,0 +1,145 @@
+"""A node as client of the voters: proposals and linearizable reads.
+
+A read asks every voter for its read index, and ends when a quorum has named nothing beyond what
+this node has applied. That quorum shares an honest voter with every certificate, so the node then
+holds every entry that was certified before the read began. No leader or clock is involved.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final
+
+from hive.protocol.consensus.application import Done, Outcome
+from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.entries import COMMAND_LABEL, PAYLOAD_BYTES_MAX, Command
+from hive.protocol.consensus.ledger import Ledger
+from hive.protocol.consensus.messages import Read, ReadReply, Rejected, Submit
+from hive.protocol.consensus.storage import SignRequest, Storage
+from hive.protocol.core import Core
+from hive.wire.clock import Now
+from hive.wire.ids import PeerId
+
+REQUEST_COUNT_MAX: Final = 256
+NO_QUORUM: Final = Outcome(refusal="no quorum of voters answered in time", is_unavailable=True)
+_BUSY: Final = Outcome(refusal="too many governance requests are waiting", is_unavailable=True)
+
+
+@dataclass(slots=True, eq=False)
+class _Request:
+    done: Done | None
+    ends_us: int
+    command: Command | None = None
+    command_id: bytes = b""
+    send_at_us: int = 0
+    refusals: dict[PeerId, str] = field(default_factory=dict)
+    indexes: dict[PeerId, tuple[int, int]] = field(default_factory=dict)
+    outcome: Outcome | None = None
+
+
+class Requests:
+    """This node's unfinished proposals and reads, by nonce."""
+
+    def __init__(
+        self, core: Core, config: GovernanceConfig, storage: Storage, ledger: Ledger
+    ) -> None:
+        self._core, self._config, self._storage, self._ledger = core, config, storage, ledger
+        self.open: dict[int, _Request] = {}
+        self.finished_count = 0
+        self.reported_leader: PeerId | None = None
+
+    @property
+    def deadline(self) -> int | None:
+        """The next retransmission or timeout."""
+        if not self.open:
+            return None
+        return min(min(each.send_at_us, each.ends_us) for each in self.open.values())
+
+    def read(self, now: Now, done: Done) -> None:
+        """Starts a linearizable read."""
+        self._begin(now, done)
+
+    def propose(self, kind: str, payload: bytes, now: Now, done: Done | None = None) -> None:
+        """Starts a proposal."""
+        (nonce, request), own = self._begin(now, done), self._core.own
+        request.command = Command(kind, payload, own.inception, own.org, own.record, 0, 0, nonce)
+        if len(payload) > PAYLOAD_BYTES_MAX:
+            request.outcome = Outcome(refusal=f"the proposal exceeds {PAYLOAD_BYTES_MAX} bytes")
+
+    def _begin(self, now: Now, done: Done | None) -> tuple[int, _Request]:
+        request = _Request(done, now.monotonic_us + self._config.request_timeout_us)
+        if self._ledger.charter is None:
+            request.outcome = Outcome(refusal="governance is not enabled")
+        elif len(self.open) >= REQUEST_COUNT_MAX:
+            request.outcome = _BUSY
+        nonce = self._core.stream.bits(63)
+        self.open[nonce] = request
+        return nonce, request
+
+    def receive(self, sender: PeerId, message: ReadReply | Rejected) -> None:
+        """Takes a voter's answer."""
+        if sender not in self._ledger.voters.configuration.electorate:
+            return
+        if isinstance(message, Rejected):
+            for each in self.open.values():
+                if each.command_id == message.command:
+                    each.refusals[sender] = message.reason or "refused"
+            return
+        if message.is_leader or sender == self.reported_leader:
+            self.reported_leader = sender if message.is_leader else None
+        if request := self.open.get(message.nonce):
+            # Every answer was given after the read began, so the lowest one is enough.
+            position = message.generation, message.index
+            request.indexes[sender] = min(position, request.indexes.get(sender, position))
+
+    def advance(self, now: Now) -> None:
+        """Finishes what is decided, and sends what is due."""
+        for nonce, request in list(self.open.items()):
+            outcome = request.outcome or self._outcome(request)
+            if outcome is not None or now.monotonic_us >= request.ends_us:
+                del self.open[nonce]
+                self.finished_count += 1
+                if request.done is not None:
+                    request.done(outcome or NO_QUORUM)
+            elif now.monotonic_us >= request.send_at_us:
+                request.send_at_us = now.monotonic_us + self._config.retry_us
+                if self._ledger.is_current:
+                    self._send(nonce, request)
+
+    def _outcome(self, request: _Request) -> Outcome | None:
+        ledger = self._ledger
+        if request.command is None:
+            return Outcome(ledger.index) if self.is_confirmed(request.indexes) else None
+        if request.command_id in ledger.seen:
+            return ledger.outcomes.get(request.command_id)
+        if len(request.refusals) > ledger.voters.configuration.liars:
+            return Outcome(refusal=next(reversed(request.refusals.values())))
+        return None
+
+    def is_confirmed(self, indexes: dict[PeerId, tuple[int, int]]) -> bool:
+        """Whether these answers, each a generation and an index, complete a read."""
+        ledger = self._ledger
+        confirmed = [
+            peer
+            for peer, (generation, index) in indexes.items()
+            if generation == ledger.generation and index <= ledger.index
+        ]
+        return ledger.is_current and ledger.voters.configuration.is_quorum(confirmed)
+
+    def _send(self, nonce: int, request: _Request) -> None:
+        command, ledger = request.command, self._ledger
+        if command is None or command.signature:
+            message = Read(nonce) if command is None else Submit(command)
+            for peer in ledger.voters.configuration.electorate:
+                self._storage.send(peer, message)
+            return
+        record = self._core.own.record
+        command = replace(command, record=record, generation=ledger.generation, base=ledger.index)
+        done = partial(self._signed, request, command)
+        self._storage.emit(SignRequest(COMMAND_LABEL, command.id, done))
+
+    def _signed(self, request: _Request, command: Command, signature: bytes) -> None:
+        if not request.command_id:
+            request.command = replace(command, signature=signature)
+            request.command_id, request.send_at_us = command.id, 0

@@ -1,0 +1,220 @@
+"""Runs the governance log as an extension of the peer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from hive.errors import LocalError, MalformedFrame
+from hive.protocol.commands import ExtensionAnswer, ExtensionCommand
+from hive.protocol.connections.pins import StreamPins
+from hive.protocol.consensus import messages as m
+from hive.protocol.consensus.anchoring import Anchoring
+from hive.protocol.consensus.application import Done, Outcome
+from hive.protocol.consensus.charter import VOTERS, SignedCharter
+from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.consensus.storage import SignRequest
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import Reply, RequestId, Store
+from hive.protocol.extension import Extension
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.machine import Sign, Token
+from hive.wire.clock import MonotonicUs, Now
+from hive.wire.ids import PeerId
+from hive.wire.schema import Record
+
+SIGNING_COUNT_MAX: Final = 1_024
+
+
+@dataclass(frozen=True, slots=True)
+class Propose(ExtensionCommand):
+    """Proposes a command and waits until this node has applied it."""
+
+    kind: str
+    payload: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class ReadIndex(ExtensionCommand):
+    """Waits until this node has applied every entry certified before now."""
+
+
+@dataclass(frozen=True, slots=True)
+class SubmitCharter(ExtensionCommand):
+    """Enables the log, changes its voters or resets it. `untrusted` is a `SignedCharter`."""
+
+    untrusted: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class TransferLeadership(ExtensionCommand):
+    """Starts a handover if this node leads; without a target, to the most up-to-date voter."""
+
+    target: PeerId | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RequestClose(ExtensionCommand):
+    """Asks the leader to move the frontier past a time, without waiting for it."""
+
+    at_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Decided(ExtensionAnswer):
+    """The answer to each of these commands."""
+
+    outcome: Outcome
+
+
+class Governance(Extension):
+    """Translates between the peer's events and effects and those of the log."""
+
+    name = "governance"
+    frames = m.FRAMES
+    commands = (Propose, ReadIndex, SubmitCharter, TransferLeadership, RequestClose)
+
+    def __init__(
+        self,
+        core: Core,
+        config: GovernanceConfig,
+        pins: StreamPins,
+        admit_records: Callable[[tuple[bytes, ...], PeerId | None, Now], Effects],
+    ) -> None:
+        super().__init__(core)
+        self._pins, self._admit_records = pins, admit_records
+        self.log = GovernanceLog(core, config, self._admit)
+        self.members = self.log.members
+        self.anchoring = Anchoring(self.log)
+        self.log.register(self.anchoring)
+        self.listeners: list[Callable[[Now], Effects]] = []
+        """Called after entries were applied or a request finished."""
+        self._effects: Effects = []
+        self._signing: BoundedMap[Token, SignRequest] = BoundedMap(SIGNING_COUNT_MAX)
+        self._writing: Token | None = None
+        self._postponed: Store | None = None
+        self._is_due = False
+        self._reported = (0, 0)
+
+    def _admit(self, envelopes: tuple[bytes, ...], now: Now) -> None:
+        self._effects += self._admit_records(envelopes, None, now)
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        match message:
+            case m.Update():
+                signatures = [each.certificate for each in message.entries]
+                signatures += [each.signatures for each in message.charter]
+                return sum(map(len, signatures)), 0
+            case m.InstallSnapshot():
+                certified = (*message.milestones, message.checkpoint)
+                return sum(len(each.certificate) for each in certified), 0
+            case m.Append():
+                return sum(len(each.entry.commands) for each in message.slots), 0
+            case m.Fetch():
+                return m.ENTRY_COUNT_MAX, 1
+            case _:
+                return 1, 0
+
+    def recover(self, now: Now) -> None:
+        self.log.ledger.recover()
+        if self.log.is_enabled:
+            self.anchoring.index.recover()
+            self.core.trust.appoint_issuers(self.log.reconfiguration.target.issuers)
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return MonotonicUs(0) if self._is_due else self.log.deadline
+
+    def ticked(self, now: Now) -> Effects:
+        deadline = self.deadline
+        return [] if deadline is None or deadline > now.monotonic_us else self._advance(now)
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        # The greeting holds only certified facts, so it need not wait for the disk.
+        return self.send(peer, self.log.sync.greeting) if self.log.is_enabled else []
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if isinstance(message, m.WantClose):
+            self.anchoring.close_wanted(message.at_ms, now)
+        else:
+            self.log.receive(sender, message, now)
+        return self._advance(now)
+
+    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+        def done(outcome: Outcome) -> None:
+            self._effects.append(Reply(request, Decided(outcome)))
+
+        match command:
+            case Propose():
+                self.log.propose(command.kind, command.payload, now, done)
+            case ReadIndex():
+                self.log.read(now, done)
+            case SubmitCharter():
+                self._submit(command.untrusted, now, done)
+            case RequestClose():
+                self.anchoring.request_close(command.at_ms, now)
+                done(Outcome(self.log.index))
+            case TransferLeadership() if self.log.voter and self.log.is_leader:
+                self.log.voter.raft.transfer(command.target, now.monotonic_us)
+                done(Outcome(self.log.index))
+            case _:
+                done(Outcome(refusal="this node is not the leader"))
+        return self._advance(now)
+
+    def _submit(self, untrusted: bytes, now: Now, done: Done) -> None:
+        try:
+            signed = SignedCharter.from_body_untrusted(untrusted)
+            if signed.charter.action == VOTERS:
+                self.log.propose(VOTERS, untrusted, now, done)
+                return
+            self.log.start_generation(signed)
+        except (LocalError, MalformedFrame) as error:
+            done(Outcome(refusal=str(error)))
+        else:
+            self.log.storage.when_durable(lambda: done(Outcome(signed.charter.index + 1)))
+
+    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
+        request = self._signing.pop(token)
+        if request is not None and signature:
+            request.done(signature)
+        return self._advance(now)
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        if token != self._writing:
+            return []
+        self.log.storage.stored()
+        return self._advance(now)
+
+    def store_failed(self, token: Token, now: Now) -> Effects:
+        if token == self._writing:
+            self.log.storage.failed(now.monotonic_us + self.log.config.retry_us)
+        return []
+
+    def _advance(self, now: Now) -> Effects:
+        """The peer holds back an event's effects behind its `Store`, and drops them if that fails.
+        A batch is therefore postponed to the next tick whenever there are other effects."""
+        if self._postponed is not None:
+            store, self._postponed = self._postponed, None
+            return [store]
+        outputs, writes = self.log.advance(now)
+        effects, self._effects, self._is_due = self._effects, [], False
+        for output in outputs:
+            effects += self._sign(output) if isinstance(output, SignRequest) else self.send(*output)
+        progress = self.log.ledger.version, self.log.requests.finished_count
+        if progress != self._reported:
+            self._reported = progress
+            self._pins.keep(self.name, self.log.ledger.voters.configuration.members)
+            effects += [effect for listener in self.listeners for effect in listener(now)]
+        if writes:
+            self._writing = self.core.tokens.fresh()
+            if not effects:
+                return [Store(self._writing, writes)]
+            self._postponed, self._is_due = Store(self._writing, writes), True
+        return effects
+
+    def _sign(self, request: SignRequest) -> Effects:
+        token = self.core.tokens.fresh()
+        self._signing.put(token, request)
+        return [self.core.sign(self.name, Sign(token, request.label, request.digest))]

@@ -1,0 +1,93 @@
+"""The log's durable values, and the rule that nothing leaves the node before they are stored."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final, TypeAlias, TypeVar
+
+from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.wire.ids import Digest, PeerId
+from hive.wire.schema import Record
+
+PREFIX: Final = "governance/"
+HELD_COUNT_MAX: Final = 8_192
+"""Outputs that wait for the disk. More are dropped; all are retransmitted."""
+
+R = TypeVar("R", bound=Record)
+
+
+@dataclass(frozen=True, slots=True)
+class SignRequest:
+    """Asks for a signature by the node's key. `done` is not called if signing fails."""
+
+    label: str
+    digest: Digest
+    done: Callable[[bytes], None]
+
+
+Output: TypeAlias = tuple[PeerId, Record] | SignRequest
+
+
+class Storage:
+    """Named records in the store's meta table, written in one batch at a time."""
+
+    def __init__(self, reader: StoreReader) -> None:
+        self._reader = reader
+        self._dirty: dict[str, Record] = {}
+        self._writing: dict[str, Record] = {}
+        self._held: list[Output] = []
+        self._behind_write: list[Output] = []
+        self._ready: list[Output] = []
+        self._waiters: list[Callable[[], None]] = []
+        self.retry_at_us: int | None = None
+
+    def get(self, name: str, cls: type[R]) -> R | None:
+        """The newest value, durable or not. Raises `StoreError` if it is damaged."""
+        value = self._dirty.get(name) or self._writing.get(name)
+        if isinstance(value, cls):
+            return value
+        return noted(self._reader, PREFIX + name, cls.from_body_untrusted)
+
+    def put(self, name: str, value: Record) -> None:
+        """Adds a value to the next batch."""
+        self._dirty[name] = value
+
+    def emit(self, output: Output) -> None:
+        """Queues an output behind every value that is put before the next `flush`."""
+        if len(self._held) + len(self._behind_write) < HELD_COUNT_MAX:
+            self._held.append(output)
+
+    def send(self, peer: PeerId, message: Record) -> None:
+        """Queues a message."""
+        self.emit((peer, message))
+
+    def when_durable(self, done: Callable[[], None]) -> None:
+        """Calls back from a `flush` that finds nothing left to write."""
+        self._waiters.append(done)
+
+    def flush(self, now_us: int) -> tuple[list[Output], tuple[PutMeta, ...]]:
+        """The outputs that may leave now, and the batch to write, if any."""
+        writes: tuple[PutMeta, ...] = ()
+        if self._dirty and not self._writing and now_us >= (self.retry_at_us or 0):
+            self._writing, self._dirty, self.retry_at_us = self._dirty, {}, None
+            values = self._writing.items()
+            writes = tuple(PutMeta(PREFIX + name, value.to_body()) for name, value in values)
+        if not self._dirty:
+            (self._behind_write if self._writing else self._ready).extend(self._held)
+            self._held = []
+        while self._waiters and not self._dirty and not self._writing:
+            self._waiters.pop(0)()
+        ready, self._ready = self._ready, []
+        return ready, writes
+
+    def stored(self) -> None:
+        """The batch is durable."""
+        self._ready += self._behind_write
+        self._writing, self._behind_write = {}, []
+
+    def failed(self, retry_at_us: int) -> None:
+        """The batch was not written. The node stays silent until a retry succeeds."""
+        self._dirty = self._writing | self._dirty
+        self._writing, self._behind_write, self._held = {}, [], []
+        self.retry_at_us = retry_at_us

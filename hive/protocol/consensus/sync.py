@@ -1,0 +1,205 @@
+"""A node as replica: it exchanges certified entries with any linked peer.
+
+The leader pushes each entry. Other nodes announce their position a moment later, and a node that
+is behind fetches from those that are ahead, one at a time. Everything received is verified.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from hive.errors import LocalError, MalformedFrame, ProtocolViolation, StateError
+from hive.protocol.consensus.charter import VOTERS, SignedCharter, verify_charter
+from hive.protocol.consensus.config import GovernanceConfig
+from hive.protocol.consensus.entries import Certified
+from hive.protocol.consensus.ledger import Ledger
+from hive.protocol.consensus.messages import ENTRY_COUNT_MAX, Fetch, InstallSnapshot, Update
+from hive.protocol.consensus.storage import Storage
+from hive.protocol.core import Core
+from hive.protocol.machine import earliest
+from hive.protocol.messages import WantRecords
+from hive.wire.clock import Now
+from hive.wire.ids import PeerId, RecordId
+
+PAGE_BYTES_MAX: Final = 1024 * 1024
+
+
+class Sync:
+    """Keeps this node's ledger level with those of its peers."""
+
+    def __init__(
+        self, core: Core, config: GovernanceConfig, storage: Storage, ledger: Ledger
+    ) -> None:
+        self._core, self._config, self._storage, self._ledger = core, config, storage, ledger
+        self.sources: dict[PeerId, tuple[int, int]] = {}
+        """Peers that claim something this node lacks. Each claim earns one fetch."""
+        self._fetch_at_us = self._announce_at_us = 0
+        self._published = (0, 0)
+        self._contradicting: dict[PeerId, None] = {}
+        self.last_refusal = ""
+
+    @property
+    def _position(self) -> tuple[int, int]:
+        return self._ledger.generation, self._ledger.index
+
+    @property
+    def deadline(self) -> int | None:
+        """The next fetch or announcement."""
+        has_audience = self._ledger.charter is not None and self._core.connected
+        fetch_at_us = self._fetch_at_us if self.sources else None
+        return earliest(fetch_at_us, self._announce_at_us if has_audience else None)
+
+    @property
+    def greeting(self) -> Update:
+        """Tells a newly linked peer that the log exists."""
+        return Update(*self._position, (), self._ledger.position.charter)
+
+    def heard(self, peer: PeerId, generation: int, index: int) -> None:
+        """Notes how far a peer says the log has grown."""
+        if (generation, index) > self._position or self._ledger.position.first > 1:
+            self.sources[peer] = generation, index
+
+    def publish(self, now: Now, *, is_leader: bool) -> None:
+        """Spreads the news that the ledger has grown."""
+        ledger, before = self._ledger, self._published
+        self._published = self._position
+        if before == self._position:
+            return
+        if before[0] != ledger.generation:
+            self._broadcast(self.greeting)
+        elif is_leader:
+            self._broadcast(Update(*self._position, (ledger.load(ledger.index),)))
+        else:
+            soon_us = now.monotonic_us + 2 * self._config.retry_us
+            self._announce_at_us = min(self._announce_at_us, soon_us)
+
+    def _broadcast(self, update: Update) -> None:
+        for peer in self._core.connected:
+            self._storage.send(peer, update)
+
+    def advance(self, now: Now) -> None:
+        """Fetches and announces when due."""
+        ledger, now_us = self._ledger, now.monotonic_us
+        if now_us >= self._announce_at_us and ledger.charter is not None:
+            self._announce_at_us = now_us + self._config.announce_us
+            self._broadcast(Update(*self._position))
+        while self.sources and now_us >= self._fetch_at_us:
+            peer = next(iter(self.sources))
+            if self.sources.pop(peer) > self._position:
+                self._storage.send(peer, Fetch(*self._position))
+            elif ledger.position.first > 1:
+                self._storage.send(peer, Fetch(ledger.generation, ledger.position.first, True))
+            else:
+                continue
+            self._fetch_at_us = now_us + self._config.retry_us
+
+    # Receiving.
+
+    def adopt(self, signed: SignedCharter) -> None:
+        """Starts the generation of a charter. Raises `LocalError` if it is not acceptable."""
+        charter, ledger, trust = signed.charter, self._ledger, self._core.trust
+        verify_charter(signed, trust)
+        known = ledger.charter
+        if charter.action == VOTERS or (known and charter.generation <= known.generation):
+            raise StateError(
+                "the log is already at or past this charter's generation",
+                hint="see `hive governance status`, then make a new charter",
+            )
+        if ledger.last and ledger.last.at_ms > trust.reign_ends_ms(RecordId(charter.root)):
+            raise StateError(
+                "the charter was signed by retired root keys", hint="make a new charter"
+            )
+        self._contradicting.clear()
+        ledger.adopt(signed)
+
+    def receive(self, sender: PeerId, message: Update | Fetch | InstallSnapshot) -> None:
+        """Takes one message. What fails verification is dropped, and shown in the status."""
+        version = self._ledger.version
+        try:
+            match message:
+                case Fetch():
+                    self._serve(sender, message)
+                case Update():
+                    self._update(sender, message)
+                case InstallSnapshot() if message.checkpoint.entry.index > self._ledger.index:
+                    self._ledger.install(message.milestones, message.checkpoint, message.state)
+                    self.heard(sender, self._ledger.generation, self._ledger.index + 1)
+        except (ProtocolViolation, MalformedFrame, LocalError) as error:
+            self.last_refusal = f"from {sender.hex()[:12]}: {error}"
+        if self._ledger.version != version:
+            self._fetch_at_us = 0
+
+    def _update(self, sender: PeerId, update: Update) -> None:
+        ledger = self._ledger
+        for signed in update.charter:
+            charter, known = signed.charter, ledger.charter
+            if self._core.trust.signed(RecordId(charter.root)) is None:
+                self._storage.send(sender, WantRecords((charter.root,)))
+            elif known is None or (charter != known and charter.generation >= known.generation):
+                self.adopt(signed)
+        if ledger.charter is not None and update.generation < ledger.charter.generation:
+            return
+        for certified in update.entries:
+            self._take(sender, certified)
+        if update.generation == ledger.generation and update.index <= ledger.index:
+            ledger.mark_synced()
+        self.heard(sender, update.generation, update.index)
+
+    def _take(self, sender: PeerId, certified: Certified) -> None:
+        ledger, entry = self._ledger, certified.entry
+        if entry.index == ledger.index + 1:
+            if entry.previous != ledger.head and ledger.index and not ledger.is_current:
+                self._suspect_own_branch(sender)
+            else:
+                ledger.append(certified)
+        elif 0 < entry.index == ledger.position.first - 1:
+            ledger.backfill(certified)
+
+    def _suspect_own_branch(self, sender: PeerId) -> None:
+        """A reset may continue another branch than this node's. Each peer may say so once."""
+        if sender not in self._contradicting:
+            self._contradicting[sender] = None
+            self._ledger.roll_back()
+
+    # Serving.
+
+    def _serve(self, peer: PeerId, fetch: Fetch) -> None:
+        position = self._ledger.position
+        if not position.charter:
+            return
+        is_older = fetch.generation < self._ledger.generation
+        indexes = range(fetch.index + 1, position.last + 1)
+        is_far = position.checkpoint - fetch.index > self._config.checkpoint_entries
+        snapshot = None
+        if fetch.is_backward:
+            indexes = range(fetch.index - 1, 0, -1)
+        elif (is_far or fetch.index + 1 < position.first) and (snapshot := self._snapshot(fetch)):
+            indexes = indexes[:1]
+        charter = position.charter if is_older else ()
+        self._storage.send(peer, Update(*self._position, self.page(indexes), charter))
+        if snapshot is not None:
+            self._storage.send(peer, snapshot)
+
+    def page(self, indexes: Iterable[int]) -> tuple[Certified, ...]:
+        """As many of these entries as fit one frame, up to the first that is not held."""
+        page: list[Certified] = []
+        size = 0
+        for index in indexes:
+            certified = self._ledger.entry(index)
+            if certified is None or len(page) == ENTRY_COUNT_MAX or size > PAGE_BYTES_MAX:
+                break
+            page.append(certified)
+            size += len(certified.to_body())
+        return tuple(page)
+
+    def _snapshot(self, fetch: Fetch) -> InstallSnapshot | None:
+        ledger, checkpoint = self._ledger, self._ledger.position.checkpoint
+        between = [each for each in ledger.position.milestones if fetch.index < each < checkpoint]
+        state = ledger.stored_snapshot().to_body()
+        message = InstallSnapshot(tuple(map(ledger.load, between)), ledger.load(checkpoint), state)
+        try:
+            message.to_body()
+        except MalformedFrame:
+            return None  # too large for a frame: the peer replays the entries instead
+        return message

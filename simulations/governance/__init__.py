@@ -1,0 +1,1 @@
+"""The governance log under simulation: workload, checks, lying voters and planted faults."""

@@ -1,0 +1,50 @@
+"""The `[governance]` section of a scenario."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from hive.errors import ConfigError
+from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
+
+from .lying_voter import LIES
+
+GOVERNANCE_SITUATIONS: Final = (
+    *(f"voter lied: {lie}" for lie in LIES),
+    *("leader changed", "voters changed", "snapshot installed", "log reset"),
+    *("late write hidden", "policy activated"),
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GovernanceSettings:
+    """Who votes, and how much is asked of the log during the faults."""
+
+    voters: int = 0
+    """The first so many nodes vote; 0 leaves governance disabled."""
+    faults: int = 0
+    """How many lying voters the charter tolerates."""
+    liars: int = 0
+    """How many voters lie."""
+    lies: tuple[str, ...] = LIES
+    """Each liar draws one of these."""
+    operations: int = 8
+    """Increments of the replicated counter. Reads on other nodes follow each one."""
+    voter_changes: int = 0
+    backdated_writes: int = 0
+    policies: int = 0
+    """Successive policies for one namespace."""
+    governed_writes: int = 0
+    """Writes to that namespace."""
+
+    def __post_init__(self) -> None:
+        for name in self.__slots__:
+            if name != "lies" and getattr(self, name) < 0:
+                raise ConfigError(f"{name} must not be negative")
+        if self.voters and not max(3 * self.faults, self.liars) < self.voters <= VOTER_COUNT_MAX:
+            raise ConfigError(
+                f"voters must exceed liars and 3 × faults, and be at most {VOTER_COUNT_MAX}"
+            )
+        if not self.lies or any(lie not in LIES for lie in self.lies):
+            raise ConfigError("lies must name known behaviours", hint=f"some of: {', '.join(LIES)}")

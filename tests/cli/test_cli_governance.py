@@ -1,0 +1,73 @@
+"""`hive governance` on a laptop, and its files."""
+
+import base64
+import shutil
+from dataclasses import replace
+
+from hive.protocol.consensus.entries import Certified
+from tests.cli.shell import Laptop
+
+
+def test_a_laptop_is_its_own_voter_and_its_log_verifies_offline(laptop, tmp_path):
+    assert "not enabled" in laptop.type("governance", "status").stdout
+    assert laptop.ask("governance", "enable") == {"generation": 1, "index": 1}
+    assert "already" in laptop.type("governance", "enable").stdout
+    index = laptop.ask("governance", "probe")["index"]
+    status = laptop.ask("governance", "status")
+    assert (status["available"], status["role"], status["quorum"]) == (True, "leader", 1)
+    assert "probe by" in laptop.type("governance", "log").stdout
+    file, auditor = tmp_path / "log", Laptop(tmp_path / "no home")
+    laptop.ask("governance", "log", "-o", str(file))
+    *lines, last = file.read_bytes().splitlines()
+    file.write_bytes(b"\xef\xbb\xbf" + b"\r\n".join([*lines, last, b"", b""]))
+    assert auditor.ask("governance", "verify", str(file))["entries"] >= index
+
+    unsigned = replace(Certified.from_body_untrusted(base64.b64decode(last)), certificate=())
+    for content, reason in (
+        ([*lines, base64.b64encode(unsigned.to_body())], "short certificate"),
+        ([*lines, last[:-9]], f"line {len(lines) + 1} is damaged"),
+        ([*lines, last, last], "does not follow"),
+        (lines, "incomplete"),
+        ([], "not an exported"),
+    ):
+        file.write_bytes(b"\n".join(content))
+        result = auditor.type("governance", "verify", str(file))
+        assert result.exit_code == 1
+        assert reason in result.stderr
+
+
+def test_bad_charters_change_nothing(laptop, tmp_path):
+    other, foreign, cut = Laptop(tmp_path / "other"), tmp_path / "foreign", tmp_path / "cut"
+    other.ask("init")
+    other.ask("governance", "enable", "-o", str(foreign))
+    cut.write_bytes(foreign.read_bytes()[:200])
+    for line, code, reason in (
+        ("enable --faults 1", 2, "impossible quorum"),
+        ("enable --voter nobody", 2, "no valid node"),
+        ("enable --issuer nobody", 2, "valid issuer"),
+        ("reset --yes", 1, "no governance log"),
+        (f"apply {foreign}", 1, "not known here"),
+        (f"apply {cut}", 1, str(cut)),
+    ):
+        result = laptop.type("governance", *line.split())
+        assert result.exit_code == code, result.output
+        assert reason in result.stderr
+    assert not laptop.ask("governance", "status")["enabled"]
+
+
+def test_a_voter_keeps_voting_through_key_rotations(laptop):
+    laptop.ask("governance", "enable")
+    for _ in range(3):
+        laptop.ask("keys", "rotate", "node")
+    index = laptop.ask("governance", "probe")["index"]
+    assert laptop.ask("governance", "verify")["entries"] >= index
+
+
+def test_a_copied_laptop_does_not_vote_until_it_is_reset(laptop, tmp_path):
+    laptop.ask("governance", "enable")
+    copy = Laptop(shutil.copytree(laptop.home, tmp_path / "copy"))
+    assert not copy.ask("governance", "status")["available"]
+    assert copy.type("governance", "reset").exit_code == 1, "it needs a confirmation"
+    assert copy.ask("governance", "reset", "--yes")["generation"] == 2
+    index = copy.ask("governance", "probe")["index"]
+    assert copy.ask("governance", "verify")["entries"] >= index

@@ -1,0 +1,98 @@
+"""Anchors, the frontier and `final` (P10)."""
+
+from consensus_world import Governed
+
+from hive.protocol.commands import AdmitRecords
+from hive.protocol.consensus.anchors import (
+    Anchor,
+    AnchoredHead,
+    Anchors,
+    AuthorLog,
+    blinded,
+    path_of,
+)
+from hive.protocol.consensus.charter import ENABLE
+from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.service import Propose, RequestClose
+from hive.trust.records import chain_digest
+from simulations.governance.past import backdate
+
+
+def close(hive, at_ms, nodes=None):
+    hive.run(6)
+    hive.ask(hive.nodes[0], RequestClose(at_ms))
+    hive.until(lambda: all(hive.anchoring(n).frontier_ms >= at_ms for n in nodes or hive.nodes))
+
+
+def test_a_backdated_write_is_kept_but_does_not_enter_the_final_past():
+    hive = Governed(voters=1)
+    reader, writer, _ = hive.nodes
+    hive.write(writer, "on time")
+    at_ms = hive.now_ms
+    assert not hive.past(reader, at_ms).final
+    close(hive, at_ms)
+    assert hive.past(reader, at_ms) == Past(True)
+    backdate(hive.cluster, writer, "commons/late")
+    (head,) = hive.until(lambda: reader.store.heads("commons/late"))
+    assert hive.past(reader, at_ms) == Past(True, {head.delta})
+    close(hive, later_ms := hive.now_ms)
+    hive.world.stop(reader)
+    hive.start(reader)
+    for node in hive.nodes:
+        assert hive.past(node, at_ms) == Past(True, {head.delta})
+        assert hive.past(node, later_ms) == Past(True)
+
+
+def test_a_partitioned_writer_neither_holds_up_nor_changes_the_past():
+    hive = Governed(voters=1)
+    *others, writer = hive.nodes
+    close(hive, hive.now_ms)
+    hive.isolate(writer)
+    id, at_ms = hive.write(writer, "cut off"), hive.now_ms
+    close(hive, at_ms, others)
+    assert (hive.past(others[0], at_ms), hive.past(writer, at_ms)) == (Past(True), Past(False))
+    hive.heal()
+    hive.until(lambda: all(hive.past(n, at_ms) == Past(True, {id}) for n in hive.nodes))
+
+
+def test_history_from_before_enabling_is_not_late_and_stays_private():
+    hive = Governed(voters=0)
+    acme, bell, _ = hive.nodes
+    id, at_ms = hive.write(bell, "old", "bell/merger"), hive.now_ms
+    hive.world.stop(bell)
+    hive.submit(acme, ENABLE, [acme])
+    hive.run(20)
+    assert not hive.anchoring(acme).frontier_ms
+    hive.start(bell)
+    close(hive, at_ms)
+    assert hive.past(bell, at_ms, "") == hive.past(acme, at_ms, "") == Past(True)
+    log = hive.log(acme)
+    everything = b"".join(log.entry(n + 1).to_body() for n in range(log.index))
+    assert id not in everything
+    assert b"merger" not in everything
+    hive.run(15)
+    index = log.index
+    hive.run(30)
+    assert log.index == index, "an idle log does not grow"
+
+
+def test_an_anchor_for_unseen_deltas_withholds_final_until_their_author_is_revoked():
+    hive = Governed(nodes=2, voters=1)
+    reader, writer = hive.nodes
+    agent, node = writer.identity.agents[0], writer.identity.record
+    chain = chain_digest(agent.record.inception, node.record.inception, "commons/late")
+    log = AuthorLog(
+        blinded(chain), "commons", path_of(hive.world.federation.id, "commons/late"), ()
+    )
+    reserved = Anchors((Anchor(log, AnchoredHead(1, bytes(32), agent.id, node.id)),), True)
+    assert hive.ask(writer, Propose("anchor", reserved.to_body())).outcome.ok
+    close(hive, at_ms := hive.now_ms)
+    assert not hive.past(reader, at_ms).final
+    assert hive.past(reader, at_ms, "commons/notes").final
+    backdate(hive.cluster, writer, "commons/late")
+    hive.until(lambda: reader.store.heads("commons/late"))
+    assert not hive.past(reader, at_ms).final
+    revocation = hive.world.federation.orgs["bell"].revocation(agent, hive.world.now_us)
+    hive.ask(writer, AdmitRecords((revocation,)))
+    hive.until(lambda: hive.log(reader).members.revocations)
+    assert hive.past(reader, at_ms) == Past(True)
