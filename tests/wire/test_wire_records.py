@@ -17,6 +17,8 @@ import hive.memory
 import hive.node
 import hive.trust
 from hive.errors import MalformedFrame
+from hive.protocol.consensus.charter import Charter
+from hive.protocol.consensus.entries import Certified, Entry
 from hive.protocol.discovery.records import PeerRecord, ProviderRecord
 from hive.protocol.membership.messages import Statement
 from hive.trust.envelope import parse_untrusted, sign_record
@@ -39,7 +41,7 @@ from hive.wire.codec import (
 from hive.wire.schema import Record
 
 PACKAGES = (hive.trust, hive.memory, hive.custody, hive.federation, hive.node)
-SIGNED_MESSAGES = (PeerRecord, ProviderRecord, Statement)
+SIGNED_MESSAGES = (PeerRecord, ProviderRecord, Statement, Certified, Charter, Entry)
 
 
 def all_records() -> list[type[Record]]:
