@@ -28,6 +28,7 @@ from hive.wire.randomness import Stream
 
 from ..output import table
 from .fixtures.homes import running
+from .node import cpu_s
 
 PAGE_COUNT: Final = 100
 GOAL_LINK_COUNT: Final = 100_000
@@ -60,6 +61,9 @@ class GraphReport:
     sqlite_import_s: float
     peak_resident_bytes: int
     latencies: list[Latency]
+    import_cpu_s: float
+    query_cpu_ms: float
+    """CPU times are the node's. They depend less than the others on the machine's load."""
 
     @property
     def goal_met(self) -> bool:
@@ -91,6 +95,7 @@ class GraphReport:
         return (
             f"{self.link_count:,} links imported and indexed in {self.import_s:.1f} s "
             f"(plain SQLite: {self.sqlite_import_s:.1f} s)\n{table([header, *rows])}\n"
+            f"node CPU: {self.import_cpu_s:.1f} s to import, {self.query_cpu_ms:.1f} ms a query\n"
             f"peak resident memory of the node: {self.peak_resident_bytes / 1e6:.0f} MB"
         )
 
@@ -107,12 +112,23 @@ def measure(link_count: int = GOAL_LINK_COUNT, query_count: int = 200) -> GraphR
         home = Path(folder) / "home"
         initialise(home, listen="127.0.0.1:0")
         with running(home) as pid, connect(home) as hive:
+            started_cpu_s = cpu_s(pid)
             import_s = _seconds(partial(_import, hive, links[: link_count // 2]))
             halfway_ms = clocks.read().wall_us // 1_000
             import_s += _seconds(partial(_import, hive, links[link_count // 2 :]))
+            imported_cpu_s = cpu_s(pid)
             found = [_latency(hive, baseline, starts, depth, halfway_ms) for depth in P95_GOAL_MS]
+            query_cpu_s = (cpu_s(pid) - imported_cpu_s) / (2 * len(found) * query_count)
             (peak_kib,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
-    return GraphReport(link_count, import_s, sqlite_import_s, int(peak_kib) * 1_024, found)
+    return GraphReport(
+        link_count,
+        import_s,
+        sqlite_import_s,
+        int(peak_kib) * 1_024,
+        found,
+        imported_cpu_s - started_cpu_s,
+        1_000 * query_cpu_s,
+    )
 
 
 def _skewed_links(stream: Stream, count: int) -> list[tuple[str, str, str]]:
@@ -138,7 +154,8 @@ def _import(hive: Client, links: Sequence[tuple[str, str, str]]) -> None:
     source.check()
     for batch in source.batches():
         hive.call("link_many", links=batch)
-    hive.call("kg_links", count=1)  # waits for the index
+    hive.call("kg_links", count=1)  # waits for the graph index
+    hive.call("taxonomy")  # and for the search index, which reads the same rows
 
 
 def _latency(

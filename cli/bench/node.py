@@ -81,13 +81,13 @@ def _fill(hive: Client, memory_count: int) -> None:
 
 def _at_rest(pid: int, memory_count: int, rest_s: float) -> NodeAtRest:
     threading.Event().wait(SETTLE_S)
-    began, used = clocks.read().monotonic_us, _cpu_s(pid)
+    began, used = clocks.read().monotonic_us, cpu_s(pid)
     threading.Event().wait(rest_s)
     elapsed_s = (clocks.read().monotonic_us - began) / 1e6
-    return NodeAtRest(memory_count, resident_bytes(pid), (_cpu_s(pid) - used) / elapsed_s)
+    return NodeAtRest(memory_count, resident_bytes(pid), (cpu_s(pid) - used) / elapsed_s)
 
 
-def _cpu_s(pid: int) -> float:
+def cpu_s(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 

@@ -6,6 +6,7 @@ import re
 import unicodedata
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
 from hive.errors import ConfigError, DeltaTooLarge
@@ -160,6 +161,7 @@ def parse_time(value: str | int, field: str) -> int:
     return value
 
 
+@lru_cache(maxsize=4_096)
 def format_time(at_ms: int) -> str | None:
     """ISO 8601 in UTC; None for an open bound."""
     if not OPEN_START < at_ms < OPEN_END:

@@ -99,7 +99,8 @@ def contradictions(
 def _group(graph: Graph, links: Sequence[Link]) -> tuple[bytes, bytes, list[LinkView]]:
     items = [_link_item(graph, link) for link in links]
     key = hashlib.sha256(b"".join(item.key for item in items)).digest()
-    return key, b"".join(item.content for item in items), [item.value for item in items]
+    content = b"".join(hashlib.sha256(item.content).digest() for item in items)
+    return key, content, [item.value for item in items]
 
 
 def _link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
@@ -130,5 +131,5 @@ def _link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
     if depth:
         view["depth"] = depth
     # The two ids commit to everything that was signed; the rest is what the query derived.
-    content = json.dumps((view["id"], view["invalidated_by"], subject, object, depth))
+    content = f"{view['id']} {view['invalidated_by']} {depth} {len(subject)} {subject}{object}"
     return Item(link.hlc.to_bytes(8) + link.id, content.encode(), view)

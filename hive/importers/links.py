@@ -72,17 +72,7 @@ class LinkFile:
         """The links as arguments for the operation `link_many`."""
         facts = iter(self)
         while batch := list(islice(facts, BATCH_COUNT)):
-            yield [
-                {
-                    "subject": subject,
-                    "relation": relation,
-                    "object": object,
-                    "valid_from": None if start == OPEN_START else start,
-                    "valid_until": None if end == OPEN_END else end,
-                    "observed_by": observed_by,
-                }
-                for subject, relation, object, start, end, observed_by in batch
-            ]
+            yield [_as_item(fact) for fact in batch]
 
     def _error(self, place: str, message: str, hint: str = _FIELDS_HINT) -> ConfigError:
         return ConfigError(f"{self._name}, {place}: {message}", hint=hint)
@@ -157,6 +147,11 @@ class LinkFile:
                 if set(map(_field, cells)).issuperset(_REQUIRED):
                     return number, delimiter, cells
         raise self._error("line 1", "no header with subject, relation and object was found")
+
+
+def _as_item(fact: Fact) -> dict[str, object]:
+    pairs = zip((*_REQUIRED, "valid_from", "valid_until", "observed_by"), fact, strict=True)
+    return {field: value for field, value in pairs if value not in ("", OPEN_START, OPEN_END)}
 
 
 @lru_cache(maxsize=256)

@@ -166,6 +166,18 @@ def test_a_hub_is_cut_short_at_a_point_that_unreadable_links_do_not_move(index, 
     assert Pager(steps=100).page(index, COMMONS, query, 1_000, None) == page
 
 
+@pytest.mark.slow
+def test_a_hub_of_100_000_links_can_be_paged_to_its_end_at_depth_5(index):
+    feed(index, [link("hub", f"n{number}", 1 + number) for number in range(100_000)])
+    pager, cursor, ids = Pager(), None, set()
+    for number in range(1, 101):
+        page = pager.page(index, COMMONS, around("hub", 5), 1_000, cursor)
+        assert page.truncated == (number < 100)
+        cursor = page.cursor
+        ids.update(each["id"] for each in page.items)
+    assert len(ids) == 100_000
+
+
 def test_a_cursor_is_bound_to_its_query_and_grants_no_access(index):
     rows = feed(index, [link("a", "b", 1), link("a", "hidden", 2, "acme", "secret")])
     pager, both = Pager(), Scope((("commons", 0), ("secret", 0)))

@@ -109,3 +109,34 @@ def test_an_agent_never_crosses_what_it_may_not_read(tmp_path):
             assert (report.count, report.first_broken) == (3, None)
 
     run(main)
+
+
+def test_an_expired_link_is_gone_before_the_sweep_removes_it(tmp_path, monkeypatch):
+    home = found(tmp_path, ("acme",)).member("acme")
+
+    async def main():
+        async with living(home, is_online=False) as node:
+            await link(node, "a", "b")
+            (written,) = (await node.call("kg_query", entity="a"))["links"]
+            await trio.sleep(0.002)
+            await link(node, "c", "d")  # advances the peer's clock
+            monkeypatch.setattr(node.node.peer.stores.expiry, "_life_us", lambda namespace: 1)
+            assert not objects(await node.call("kg_query", entity="a", as_of=written["known_at"]))
+            assert (await node.call("lineage", id=written["id"]))["item"]["text"] == ""
+
+    run(main)
+
+
+def test_an_invalidated_memory_is_recalled_only_for_earlier_times(tmp_path):
+    home = found(tmp_path, ("acme",)).member("acme")
+
+    async def main():
+        async with living(home, is_online=False) as node:
+            memory = await node.call("remember", text="the ferry runs")
+            await link(node, "ferry", "harbour")
+            await node.call("kg_invalidate", id=memory["id"], valid_until="2024-01-01")
+            for valid_at, ids in (("2023-12-31", [memory["id"]]), ("2024-01-01", [])):
+                hits = (await node.call("recall", text="ferry", valid_at=valid_at))["hits"]
+                assert [hit["id"] for hit in hits] == ids
+
+    run(main)

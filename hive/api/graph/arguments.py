@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterable
 from typing import Annotated, Final
 
+import trio
+
 from hive.api.call import Call
 from hive.errors import NotFound, NotPermitted
 from hive.graph.model import Scope, checked_name, parse_time
@@ -14,6 +16,7 @@ from hive.memory.bodies import EntityBody
 from hive.memory.delta import Kind
 from hive.memory.log import Held
 from hive.node import clocks
+from hive.wire.ids import digest
 
 BATCH_COUNT_MAX: Final = 4_096
 
@@ -47,6 +50,11 @@ def scope_of(
         None if relation is None else checked_name(relation, "relation"),
         include_invalidated,
     )
+
+
+def write_lock(call: Call, namespace: str) -> trio.Lock:
+    """Serialises the operations that check a namespace's graph and then write to it."""
+    return call.shared.locks.of(digest("hive/graph-lock", namespace.encode()))
 
 
 def node_name(call: Call, text: str, field: str = "entity") -> str:

@@ -9,7 +9,7 @@ import trio
 
 from hive.api.arguments import Namespace, Prefix
 from hive.api.call import Call
-from hive.api.graph.arguments import BATCH_COUNT_MAX, AsOf, require_citable, scope_of
+from hive.api.graph.arguments import BATCH_COUNT_MAX, AsOf, require_citable, scope_of, write_lock
 from hive.api.graph.links import BatchWritten
 from hive.api.operation import operation
 from hive.api.results import Written
@@ -84,7 +84,7 @@ async def _register(call: Call, namespace: str, items: Sequence[EntityItem]) -> 
                     raise _alias_taken(alias, claimed[alias])
         return [(entity, _registration(graph, org, *entity)) for entity in entities]
 
-    async with call.node.graph.write_lock:
+    async with write_lock(call, namespace):
         checked = await _read(call, scope_of(call, [namespace]), check)
         known = {entity: id for entity, id in checked if id}
         new = list(dict.fromkeys(entity for entity, id in checked if not id))
@@ -124,7 +124,7 @@ async def entity_merge(
     """Merge two entities, for your organisation's links only. A split undoes it."""
     where, org = call.namespace(namespace), call.chain.org.hex()
     names = checked_name(name), checked_name(into, "into")
-    async with call.node.graph.write_lock:
+    async with write_lock(call, where):
         merged, kept = await _read(
             call,
             scope_of(call, [where]),

@@ -9,7 +9,14 @@ import trio
 
 from hive.api.arguments import Id, Namespace
 from hive.api.call import Call
-from hive.api.graph.arguments import BATCH_COUNT_MAX, Name, node_name, require_citable, time_of
+from hive.api.graph.arguments import (
+    BATCH_COUNT_MAX,
+    Name,
+    node_name,
+    require_citable,
+    time_of,
+    write_lock,
+)
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Written
@@ -86,7 +93,7 @@ async def link_many(
     if not once:
         ids = await _write(call, where, facts)
         return {"ids": [id.hex() for id in ids], "written": len(ids), "skipped": 0}
-    async with graph.write_lock:
+    async with write_lock(call, where):
         known = await graph.read(lambda index: index.written(where, author, facts))
         new = [fact for fact in dict.fromkeys(facts) if fact not in known]
         known.update(zip(new, await _write(call, where, new), strict=True))

@@ -48,8 +48,6 @@ class GraphIndexer:
         self._erased: list[int] = []
         self._lock = trio.Lock()
         self._changed = trio.Event()
-        self.write_lock = trio.Lock()
-        """Held by operations that check the graph and then write to it."""
 
     def store_changed(self, erased_rows: Sequence[int]) -> None:
         """Must be called after each commit, before the writer is answered."""
@@ -114,7 +112,9 @@ class GraphIndexer:
     async def _read(self, function: Callable[[GraphIndex], T]) -> T:
         if self._index is None:
             self._erased.clear()  # opening reads all erasures from the store
-        index = self._index or await trio.to_thread.run_sync(self._open)
+            index = await trio.to_thread.run_sync(self._open)
+        else:
+            index = self._index
         last = self._store.last_row()
         while index.last_row < last:
             batch = await trio.to_thread.run_sync(self._next_batch, Row(index.last_row))
