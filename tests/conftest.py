@@ -6,7 +6,6 @@ checking it: then read the diff.
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable
 from pathlib import Path
 
@@ -78,8 +77,3 @@ def cheap_keyrings(request):
             assert create_keyring.__defaults__ == (INTERACTIVE,)
             patch.setattr(create_keyring, "__defaults__", (RANDOM_PASSPHRASE,))
         yield
-
-
-def pytest_collection_finish():
-    """Spares the garbage collector from scanning thousands of collected tests again and again."""
-    gc.freeze()
