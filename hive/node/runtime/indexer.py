@@ -76,6 +76,9 @@ class Indexer:
         self._projection: SearchBackend | None = None
         self._opening = threading.Lock()
         self._is_started = False
+        self._is_skipping = False
+        """The last step found nothing to index, as in an import of links. Small steps would then
+        only decode each stored batch many times over."""
         self.is_behind = False
         """Whether the tail was long when the background looked last."""
         self._begin: Callable[[], None] = lambda: None
@@ -156,7 +159,7 @@ class Indexer:
         count = FEED_ROWS
         if is_awaited():
             await trio.sleep(GIVE_WAY_S * TAIL_COUNT / max(TAIL_COUNT, tail))
-            count = FEW_ROWS
+            count = FEED_ROWS if self._is_skipping else FEW_ROWS
         async with self._lock:
             await self._advance(projection, count)
 
@@ -199,6 +202,7 @@ class Indexer:
             self._row = last
             return
         entries = [entry for each in held if (entry := entry_of(each, self._org_of)) is not None]
+        self._is_skipping = not entries and len(held) == count
         if entries:
             self.projection.feed(entries)
         self._row = Row(held[-1].row)
