@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from cli.bench.discovery import LookupReport, cost, under_loss
 from cli.bench.upstream import Upstream
+
+pytestmark = pytest.mark.slow
 
 
 def test_lookups_in_a_small_village_are_right_and_their_report_is_plain() -> None:

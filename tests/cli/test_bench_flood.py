@@ -15,6 +15,8 @@ from hive.client.client import connect
 from hive.errors import StateError
 from hive.node.home import initialise
 
+pytestmark = pytest.mark.slow
+
 
 def test_writes_are_timed_in_quiet_and_while_another_organisation_floods() -> None:
     report = flood.measure(writes_count=20, rounds_count=2)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import sys
 
+import pytest
+
 from cli.bench import fuzz
 from cli.bench.fixtures.mutation import Mutator, decoded
 from cli.bench.fixtures.random_messages import RandomMessages
@@ -13,6 +15,8 @@ from hive.protocol.refusals import REASONS
 from hive.wire.codec import encode
 from hive.wire.randomness import Stream
 from hive.wire.schema import Record
+
+pytestmark = pytest.mark.slow
 
 
 def damage(seed: bytes = b"s") -> Mutator:

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from cli.bench import ingest
+
+pytestmark = pytest.mark.slow
 
 
 def test_every_row_of_the_ingest_benchmark_runs_and_is_reported():

@@ -14,6 +14,8 @@ from cli.main import main
 from simulations.components.membership import CellWorldConfig
 from simulations.components.membership_figures import measure_detection
 
+pytestmark = pytest.mark.slow
+
 PARTS = ("lookups", "datagrams", "membership", "dissemination", "reconciliation")
 TIMED = ("a CPU second", "of bare", "a side with its scan")
 """Rows of processor time: a machine shared with other tests says nothing by them."""

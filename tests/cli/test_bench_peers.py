@@ -6,6 +6,8 @@ import pytest
 
 from cli.bench import peers
 
+pytestmark = pytest.mark.slow
+
 
 def test_peers_of_two_cells_meet_in_a_ring_and_are_measured_by_part(
     monkeypatch: pytest.MonkeyPatch,

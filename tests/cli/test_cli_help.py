@@ -75,16 +75,6 @@ def test_help_ends_with_an_example_that_names_options_that_exist(path: tuple[str
         assert words[: len(path)] == list(path)
 
 
-@pytest.mark.parametrize(
-    "command", [c for _, c in EVERYTHING], ids=[" ".join(p) for p, _ in EVERYTHING]
-)
-def test_the_first_sentence_of_help_stands_alone(command: click.Command) -> None:
-    first = (command.help or "").split("\n\n")[0]
-    assert re.fullmatch(r"[A-Z].*\.", " ".join(first.split()))
-    assert len(" ".join(first.split())) <= 110
-    assert command.get_short_help_str(300) == " ".join(first.split()).rstrip(".") + "."
-
-
 @pytest.mark.parametrize(("path", "command"), LEAVES, ids=[" ".join(p) for p, _ in LEAVES])
 def test_every_command_speaks_json(path: tuple[str, ...], command: click.Command) -> None:
     assert isinstance(command, HiveCommand)

@@ -87,6 +87,7 @@ def test_a_node_in_the_foreground_says_where_it_is_and_ends_on_sigterm(home: Pat
         assert process.wait(TIMEOUT_S) == 0
 
 
+@pytest.mark.slow
 def test_a_taken_port_is_told_and_nothing_stays_behind(home: Path, tmp_path: Path) -> None:
     up = json.loads(typed(home, "up", "--detach", "--json").stdout)
     other = tmp_path / "other"
@@ -106,6 +107,7 @@ def test_a_node_starts_though_the_disk_does_not_take_its_process_id(home: Path) 
     assert typed(home, "remember", "Otters hold hands").returncode == 0
 
 
+@pytest.mark.slow
 def test_a_damaged_file_of_its_process_id_hides_no_error(home: Path) -> None:
     assert typed(home, "up", "--detach").returncode == 0
     (home / "node.pid").write_bytes(b"\xff\x00")
@@ -121,6 +123,7 @@ def test_a_node_starts_from_a_folder_that_holds_another_hive(home: Path, tmp_pat
     assert up.returncode == 0, up.stderr
 
 
+@pytest.mark.slow
 def test_a_detached_node_fails_as_it_does_in_the_foreground(home: Path) -> None:
     unlock = home / "keys" / "keyring.unlock"
     unlock.rename(home / "elsewhere")
@@ -129,6 +132,7 @@ def test_a_detached_node_fails_as_it_does_in_the_foreground(home: Path) -> None:
     assert all("passphrase" in each.stderr and "hint: " in each.stderr for each in failed)
 
 
+@pytest.mark.slow
 def test_a_detached_node_that_may_not_log_says_why_it_did_not_start(home: Path) -> None:
     (home / "node.log").symlink_to("/dev/full")
     (home / "store" / "data.mdb").write_bytes(b"noise")
@@ -146,6 +150,7 @@ def test_what_the_system_refuses_is_an_error_with_a_hint(home: Path) -> None:
     assert "Traceback" not in failed.stderr
 
 
+@pytest.mark.slow
 def test_a_restore_whose_talk_nobody_takes_leaves_a_whole_home(home: Path, tmp_path: Path) -> None:
     assert typed(home, "remember", "Otters hold hands").returncode == 0
     assert typed(home, "backup", str(tmp_path / "monday")).returncode == 0
@@ -155,6 +160,7 @@ def test_a_restore_whose_talk_nobody_takes_leaves_a_whole_home(home: Path, tmp_p
     assert "Otters" in typed(home, "recall", "otters").stdout
 
 
+@pytest.mark.slow
 def test_an_address_of_another_machine_is_told_with_the_settings_to_change(home: Path) -> None:
     settings = home / "config.toml"
     settings.write_text(settings.read_text("utf-8") + 'listen = "192.0.2.9"\n', "utf-8")

@@ -84,6 +84,7 @@ def test_a_memory_of_which_only_the_header_is_left_counts_as_lost(tmp_path: Path
         member.stop()
 
 
+@pytest.mark.slow
 def test_failure_exits_1_and_leaves_no_folder(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
@@ -104,6 +105,7 @@ def test_every_attack_is_answered_by_another_step() -> None:
     assert len({attacking.REASONS[reason].step for reason in reasons}) == len(reasons)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_interrupted_demo_ends_what_it_started(number: signal.Signals, tmp_path: Path) -> None:
     with subprocess.Popen(

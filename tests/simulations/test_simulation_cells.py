@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from hive.protocol.machine import Received
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.messages import Standing
@@ -17,6 +19,8 @@ from simulations.components.membership_figures import (
     ring_detection,
 )
 from simulations.engine.link_faults import Cut
+
+pytestmark = pytest.mark.slow
 
 
 def test_every_observer_notices_every_death_in_time() -> None:

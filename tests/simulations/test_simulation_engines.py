@@ -19,6 +19,8 @@ from simulations.runs.dask_pool import DaskPool
 from simulations.runs.pool import Died, Pool
 from simulations.sweeps.sweep import engine_of
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[2]
 needs_dask = pytest.mark.skipif(
     importlib.util.find_spec("distributed") is None, reason="the extra [dask] is not installed"

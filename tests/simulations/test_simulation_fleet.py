@@ -36,6 +36,7 @@ TALKING = FleetConfig(peer_count=72, cell_size=12, author_every=24, for_all_ever
 """Six cells in three clusters: rings of both kinds."""
 
 
+@pytest.mark.slow
 def test_every_delta_reaches_all_who_want_it_and_nobody_that_runs_is_declared_dead() -> None:
     report = run_fleet(TALKING, seed=1, seconds=40)
     assert report.written_count == 3
@@ -49,6 +50,7 @@ def test_every_delta_reaches_all_who_want_it_and_nobody_that_runs_is_declared_de
     assert 42 < report.across_p50_ms <= report.across_p99_ms
 
 
+@pytest.mark.slow
 def test_what_was_written_just_before_the_end_is_not_missed() -> None:
     report = run_fleet(replace(TALKING, author_every=3), seed=1, seconds=25)
     assert report.missed_count > 0
@@ -57,6 +59,7 @@ def test_what_was_written_just_before_the_end_is_not_missed() -> None:
     assert not replace(report, seconds=40, written_count=report.author_count).is_good
 
 
+@pytest.mark.slow
 def test_reconciliation_brings_what_full_outboxes_dropped() -> None:
     report = run_fleet(replace(TALKING, author_every=4, loss_ppm=100_000), seed=1, seconds=120)
     assert report.written_count == 18
@@ -64,6 +67,7 @@ def test_reconciliation_brings_what_full_outboxes_dropped() -> None:
     assert report.missed_count == 0
 
 
+@pytest.mark.slow
 def test_one_and_two_workers_in_windows_give_one_history() -> None:
     config = replace(TALKING, peer_count=216, for_all_every=1, cluster_count_max=3)
     alone, shared = (run_fleet(config, 11, 17, Manner(worker_count=n)) for n in (1, 2))
@@ -77,6 +81,7 @@ def _costs(report: FleetReport) -> dict[str, Any]:
     return {key: value for key, value in report.as_dict().items() if any(n in key for n in names)}
 
 
+@pytest.mark.slow
 def test_windows_are_no_longer_than_the_least_latency_between_workers() -> None:
     config = FleetConfig(peer_count=60, cell_size=6, contact_count=4)
     parts = split(config, 2)
@@ -87,6 +92,7 @@ def test_windows_are_no_longer_than_the_least_latency_between_workers() -> None:
     assert alone.digest == shared.digest
 
 
+@pytest.mark.slow
 def test_cells_apart_have_one_history_in_any_portions_and_processes() -> None:
     alone = run_fleet(SMALL, 2, 12, Manner(portion_peers=48))
     shared = run_fleet(SMALL, 2, 12, Manner(worker_count=2, portion_peers=16))
@@ -239,6 +245,7 @@ def _history(mode: Mode, seconds: int, mark_of: Callable[[bytes], int]) -> tuple
     return fleet.engine.digest(), deliveries.near_us.count + deliveries.far_us.count
 
 
+@pytest.mark.slow
 def test_objects_bytes_and_real_signatures_give_one_history() -> None:
     assert _history(Mode.OBJECTS, 8, crc32) == _history(Mode.BYTES, 8, crc32)
     histories = {_history(mode, 36, _shape_of) for mode in (Mode.OBJECTS, Mode.EARNEST)}
@@ -269,6 +276,7 @@ def test_objects_are_the_very_records_and_what_is_no_record_stays_malformed() ->
     assert Interest.from_body_untrusted(said.to_body()) is not said
 
 
+@pytest.mark.slow
 def test_a_quiet_cell_hears_every_issuer_without_asking_again() -> None:
     fleet = Fleet(replace(SMALL, peer_count=100, cell_size=100, contact_count=10), b"quiet")
     asked: list[int] = []

@@ -27,6 +27,8 @@ from simulations.engine.randomness import Draws
 from simulations.engine.topology import Topology, TopologyConfig
 from simulations.experiments.studies import dissemination
 
+pytestmark = pytest.mark.slow
+
 SEED = bytes(8)
 
 

@@ -6,6 +6,8 @@ import pytest
 
 from simulations.experiments.long_studies import endurance, half_connected, take_over
 
+pytestmark = pytest.mark.slow
+
 TAKE_OVER_S = 15
 """Nine seconds until the last member noticed a death, one round of seeking, and a second."""
 

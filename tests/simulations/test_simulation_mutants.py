@@ -8,6 +8,7 @@ from simulations.invariants.guarantees import NOT_BUILT, PROMISES
 from simulations.sweeps.mutants import MUTANTS, Mutant, seeds_to_catch
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
 def test_a_mutant_is_caught_by_the_promise_it_breaks(mutant: Mutant) -> None:
     assert seeds_to_catch(mutant, range(1, 4)) is not None

@@ -18,6 +18,8 @@ from simulations.world.links import Links
 from simulations.world.nodes import Node
 from simulations.world.simulation import World
 
+pytestmark = pytest.mark.slow
+
 THREE = """
 [world]
 nodes = 3

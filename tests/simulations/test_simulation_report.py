@@ -279,6 +279,7 @@ def test_mutants_that_were_not_run_or_not_caught_say_so(tmp_path: Path) -> None:
     assert "1 of 4 caught" in text
 
 
+@pytest.mark.slow
 def test_a_row_of_a_mutant_says_what_it_broke(tmp_path: Path) -> None:
     name = "chokes on garbage"
     assert measure_mutants(tmp_path, range(1), [name]) == 1

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from hive.memory.log import State
 from hive.protocol.messages import Deltas
 from hive.protocol.ports import PutDelta, PutMeta
@@ -11,6 +13,8 @@ from simulations.invariants.residency import Residency, law_of
 from simulations.sweeps.scenario import load, with_settings
 from simulations.sweeps.trial import case_of, run
 from tests.protocol.reconciliation.reconciliation_world import chain_of, memory, pen_of
+
+pytestmark = pytest.mark.slow
 
 TABLE = {"commons": ("eu", "us"), "commons/bound": ("eu", "ap")}
 

@@ -21,6 +21,8 @@ from simulations.world import livelock
 from simulations.world.events import Alarm
 from simulations.world.livelock import HAPPENINGS_MAX, WAKES_MAX, StormError, Watch
 
+pytestmark = pytest.mark.slow
+
 SMALL = """
 [world]
 nodes = 3

@@ -35,6 +35,7 @@ def write_rows(source: Path, rows: Path, end: int = 3) -> list[str]:
     return lines
 
 
+@pytest.mark.slow
 def test_a_torn_line_is_taken_away_and_never_written_on(tiny: Path) -> None:
     rows = Path("rows")
     lines = write_rows(tiny, rows)
@@ -58,6 +59,7 @@ def test_a_file_that_holds_other_things_than_rows_is_refused_and_left_alone(tiny
             assert "line 1: not a result row" in done.stderr
 
 
+@pytest.mark.slow
 def test_a_sweep_makes_the_folder_of_its_rows(tiny: Path) -> None:
     rows = Path("new") / "rows.jsonl"
     assert simulate("sweep", tiny, "--seeds", "0:1", "--rows", rows).exit_code == 0
@@ -89,6 +91,7 @@ class Interrupted(Pool[Task, dict[str, Any]]):
         raise KeyboardInterrupt
 
 
+@pytest.mark.slow
 def test_an_interrupt_keeps_what_a_sweep_did(tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     arguments = ("sweep", tiny, "--seeds", "0:3", "--rows", "rows", "--twice-every", 0, "--json")
     with monkeypatch.context() as patched:
@@ -118,7 +121,7 @@ def test_a_seed_that_fails_says_what_runs_it_again_and_shrinks_itself(
 ) -> None:
     for module in ("trial.Trial", "trial.run", "shrinking.run", "sweep.run"):
         judge: Any = Broken if module == "trial.Trial" else lambda case: Broken(case).run()
-        monkeypatch.setattr(f"simulations.{module}", judge)
+        monkeypatch.setattr(f"simulations.sweeps.{module}", judge)
     monkeypatch.setattr(sweep, "engine_of", lambda *_: Here())
     settings = ("--set", "faults.slow node=1", "--json")
     seeds = ("--seed", 2) if command == "run" else ("--seeds", "2:3", "--twice-every", 0)

@@ -16,6 +16,8 @@ from simulations.components.gossip import GossipWorld
 from simulations.engine.randomness import Draws
 from simulations.engine.topology import Topology, TopologyConfig
 
+pytestmark = pytest.mark.slow
+
 HONEST, SYBILS = 20, 80
 RECOVERY_S = 60
 """Four rounds of comparing, each with up to three of the streams that are open."""

@@ -58,6 +58,7 @@ def test_any_bytes_decode_or_raise_malformed_frame(untrusted: bytes) -> None:
         assert encode(value) == untrusted
 
 
+@pytest.mark.slow
 @settings(max_examples=250, deadline=None)
 @given(TREES, st.integers(0, 400), st.integers(0, 255))
 def test_any_msgpack_decodes_or_raises_malformed_frame(tree: object, at: int, value: int) -> None:

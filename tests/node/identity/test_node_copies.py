@@ -132,6 +132,7 @@ def test_a_clone_of_the_issuers_home_gets_its_own_identity_and_the_original_goes
     run(main)
 
 
+@pytest.mark.slow
 def test_a_clone_of_a_member_asks_the_issuer_and_keeps_off_the_network_until_it_answers(
     tmp_path: Path,
 ) -> None:

@@ -108,6 +108,7 @@ def followed(is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]) 
     return projection
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_awaited", [True, False])
 def test_while_somebody_waits_little_is_fed_at_once_and_the_tail_gets_done(
     is_awaited: bool, monkeypatch: Any

@@ -97,6 +97,7 @@ def nearest_honest_share(paths: int) -> float:
     return hits / asked
 
 
+@pytest.mark.slow
 def test_four_disjoint_paths_find_who_one_path_misses() -> None:
     one, four = nearest_honest_share(1), nearest_honest_share(4)
     print(f"\nN=1000, 20 % colluders and 45 nearest: asked the nearest honest d=1 {one} d=4 {four}")
@@ -104,6 +105,7 @@ def test_four_disjoint_paths_find_who_one_path_misses() -> None:
     assert four >= 0.99
 
 
+@pytest.mark.slow
 def test_half_of_a_thousand_colluding_hide_nobody() -> None:
     world = World(61, config=DiscoveryConfig(refresh_paths=4))
     people = world.settle(1_000)
@@ -130,6 +132,7 @@ def share_read(world: World, people: list[Resident], size: int, org_count: int) 
     return sum(len(world.read(one, key)[0].records) for one in readers) / len(readers)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "org_count"), [(45, 3), (45, 45), (150, 5), (150, 75)])
 def test_a_crowd_of_sybils_nearest_to_a_key_denies_less_than_one_percent(
     size: int, org_count: int
@@ -140,6 +143,7 @@ def test_a_crowd_of_sybils_nearest_to_a_key_denies_less_than_one_percent(
     assert share >= 0.99
 
 
+@pytest.mark.slow
 def test_without_region_and_diversity_the_larger_crowd_denies_every_read(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -55,6 +55,7 @@ def measure(world: World, people: list[Resident], count: int) -> tuple[float, fl
     return times[count // 2], times[count * 99 // 100], hits / (K * count), exact / count
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("loss", "p50_ms", "p99_ms"), [(0, 230, 320), (2, 270, 700), (5, 360, 2_400)]
 )
@@ -73,6 +74,7 @@ def test_lookup_finds_the_true_k_set_in_time(
     assert p99 <= p99_ms
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("trips", "p50_ms"), [(1, 420), (2, 560)])
 def test_introductions_are_part_of_the_query_and_lose_nothing(trips: int, p50_ms: int) -> None:
     world = World(3, introduction_trips=trips)
@@ -95,6 +97,7 @@ def test_who_introduces_itself_was_not_located_by_a_lookup() -> None:
     assert one.machine.counts.located == before
 
 
+@pytest.mark.slow
 def test_no_message_exceeds_a_datagram(crowd: tuple[World, list[Resident]]) -> None:
     world, people = crowd
     world.loss_percent = 0

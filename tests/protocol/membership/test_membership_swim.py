@@ -300,6 +300,7 @@ def test_a_cut_link_between_two_is_bridged_by_helpers() -> None:
     assert all_see(network, "n2", Standing.ALIVE)
 
 
+@pytest.mark.slow
 def test_five_percent_loss_kills_nobody_in_ten_minutes() -> None:
     network = cell(32, loss_per_mille=50)
     network.run(600 * SECOND)

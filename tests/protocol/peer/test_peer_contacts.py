@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from hive.protocol import events as ev
 from hive.protocol.commands import Announce, Join
 from hive.protocol.discovery.contact import Address
@@ -64,6 +66,7 @@ def announce(world: World, node: Node, *endpoints: ev.Endpoint) -> None:
     world.ask(node, Announce(body, signature))
 
 
+@pytest.mark.slow
 def test_who_restarted_and_missed_a_contact_of_another_cell_is_greeted_by_it() -> None:
     """It asked for everybody while the contact could not be reached; the contact held it for met
     and only opened the stream again, which tells no address."""
@@ -111,6 +114,7 @@ class Counted(World):
         super()._dial(own, endpoint)
 
 
+@pytest.mark.slow
 def test_who_is_gone_is_greeted_ever_less_often_and_found_within_the_length_of_its_absence() -> (
     None
 ):
@@ -144,6 +148,7 @@ def test_who_is_gone_is_greeted_in_turn_wherever_it_listens() -> None:
     assert greeted == [other.endpoint, second] * 2
 
 
+@pytest.mark.slow
 def test_sides_that_were_apart_for_days_meet_though_the_seed_of_all_is_gone() -> None:
     """Records last for a day: each side has let go all whom it knew on the other."""
     world = World(found("acme", "bell", "corp"))

@@ -76,6 +76,7 @@ def held(node: Node) -> tuple[int, int]:
     return count_held(node, WIDE), count_held(node, NARROW)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("region", "prefix", "wanted"),
     [("eu", NARROW, (0, 1)), ("eu", "commons", (1, 1)), ("us", WIDE, (1, 0)), ("ap", WIDE, (0, 0))],
@@ -93,6 +94,7 @@ def test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else(
         assert [at for at in sorted(world.heard) if names_told(world.heard[at], name)] == regions
 
 
+@pytest.mark.slow
 def test_without_the_directory_of_its_set_a_reader_goes_without(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -100,6 +102,7 @@ def test_without_the_directory_of_its_set_a_reader_goes_without(
     assert held(Regions().reader("eu", NARROW)) == (0, 0)
 
 
+@pytest.mark.slow
 def test_who_asks_a_directory_from_outside_gets_no_answer_and_junk_costs_a_member() -> None:
     world = Regions()
     peer, now = world.holder.peer, world.now(world.holder)
@@ -138,6 +141,7 @@ def test_a_prefix_whose_rule_is_gone_is_not_sought_in_the_global_dht(
     assert names_told(said, WIDE) == is_twin
 
 
+@pytest.mark.slow
 def test_among_nodes_that_run_no_such_directory_yet_records_are_not_signed_without_end() -> None:
     world = Busy(found("acme", "bell", threshold=1))
     agent = world.federation.orgs["acme"].agent("ann")

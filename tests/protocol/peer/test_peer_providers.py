@@ -93,6 +93,7 @@ def peer_of(node: Node) -> bytes:
     return node.peer.core.own.peer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
 def test_who_wants_a_namespace_finds_its_holder_though_no_neighbour_has_it(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
@@ -107,6 +108,7 @@ def test_who_wants_a_namespace_finds_its_holder_though_no_neighbour_has_it(
     assert found == (() if is_twin else ("commons",))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
 def test_an_agents_question_about_a_namespace_not_held_here_brings_it(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
@@ -121,6 +123,7 @@ def test_an_agents_question_about_a_namespace_not_held_here_brings_it(
     assert count_held(reader) == (0 if is_twin else 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
 def test_a_missing_body_is_fetched_from_a_provider_of_its_namespace(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
@@ -200,6 +203,7 @@ def pair(config: ProviderConfig | None = None) -> tuple[World, Node, Node, Signe
     return world, one, two, agent
 
 
+@pytest.mark.slow
 def test_a_record_is_signed_anew_before_it_ends_and_ends_with_its_signer() -> None:
     world, one, two, agent = pair(ProviderConfig(life_us=6 * MINUTE_US))
     world.remember(one, agent, "otters", namespace=SPACE)

@@ -99,6 +99,7 @@ def test_symbols_of_both_sides_show_the_symmetric_difference(
     assert sorted(map(int, shown)) == sorted(map(int, every[shared:]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "share"), [(10, 3.0), (100, 1.7), (1_000, 1.5), (10_000, 1.4)])
 def test_the_overhead_is_what_the_paper_says(count: int, share: float) -> None:
     needed = 0
