@@ -18,6 +18,7 @@ from tests.architecture.source_tree import PRODUCT, Source, sources
 
 PAGE = "the offset of the next page of a DHT lookup"
 HARMLESS: dict[str, str] = {
+    "hive/api/graph/links.py:skipped": "part of a result, not a setting",
     "hive/api/results.py:skipped": "part of a result, not a setting",
     "hive/protocol/discovery/queries.py:skip_pointers": PAGE,
     "hive/protocol/discovery/queries.py:skip_records": PAGE,
@@ -50,7 +51,9 @@ MUTANTS = "simulations/sweeps/mutants.py"
 
 
 def test_every_ingress_is_made_with_all_steps(shipped) -> None:
-    assert [place for s in shipped if s.name != MUTANTS for place in weak_ingresses(s)] == []
+    # hive/graph counts the `steps` of a traversal, and the layers keep it from importing ingress.
+    scanned = [s for s in shipped if not s.name.startswith((MUTANTS, "hive/graph/"))]
+    assert [place for s in scanned for place in weak_ingresses(s)] == []
 
 
 def test_nothing_installed_imports_the_mutants(shipped) -> None:

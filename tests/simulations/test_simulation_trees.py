@@ -140,7 +140,7 @@ CHANGES = (
 )
 PROGRAM = f"""
 from hive.protocol.dissemination.config import TreeConfig
-from simulations.components.overlay import OverlayConfig as GroveConfig
+from simulations.components.overlay import OverlayConfig
 from simulations.kernels.dissemination import TreesTwin
 from simulations.components.gossip_trace import TreesWorld
 config = {SMALL!r}
