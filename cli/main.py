@@ -28,7 +28,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     ),
     "Simulate": ("simulate",),
     "Permissions and keys": ("agent", "token", "capabilities", "keys", "revoke"),
-    "Federation": ("found", "org", "governance"),
+    "Federation": ("found", "org", "governance", "policy"),
     "Shell": ("completion",),
 }
 _LOCATIONS: Final = {

@@ -27,7 +27,7 @@ def agent() -> None:
     type=ALLOW,
     multiple=True,
     metavar="PREFIX=ACTIONS",
-    help="Grant a capability (repeatable).  [default: everything the issuer can grant]",
+    help="Grant a capability (repeatable).  [default: all the issuer's, without assertions]",
 )
 @click.option("--region", "regions", multiple=True, help="Allow use only from this region.")
 @click.option(

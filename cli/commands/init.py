@@ -30,6 +30,9 @@ from ..views import emit_made
     multiple=True,
     help="A namespace to own (repeatable).  [default: the org's name, and commons]",
 )
+@click.option(
+    "--assertion", "assertions", multiple=True, help="An assertion that this issuer may make."
+)
 @click.option("--region", default="local", show_default=True, help="The node's region.")
 @click.option("--zone", default="zone-1", show_default=True, help="The node's failure zone.")
 @click.option(
@@ -63,6 +66,7 @@ def init(
     org: str,
     agent: str,
     namespaces: tuple[str, ...],
+    assertions: tuple[str, ...],
     region: str,
     zone: str,
     cell: str,
@@ -86,6 +90,8 @@ def init(
         raise click.UsageError("--founder and --federation must be used together")
     if founder and namespaces:
         raise click.UsageError("with --founder, the namespaces come from the federation file")
+    if founder and assertions:
+        raise click.UsageError("with --founder, the assertions come from the federation file")
     from hive.node.home import initialise, require_vacant
 
     require_vacant(session.home)  # before anybody thinks of a passphrase
@@ -95,6 +101,7 @@ def init(
             name=name,
             org_name=org,
             namespaces=namespaces,
+            assertions=assertions,
             agent_name=agent,
             region=region,
             zone=zone,

@@ -34,6 +34,9 @@ from ..session import Session
     help="Grant one of the issuer's capabilities to the agent, or to the node for its agents.",
 )
 @click.option(
+    "--assertion", "assertions", multiple=True, help="An assertion to add to each --allow."
+)
+@click.option(
     "--hours",
     type=click.IntRange(1, 24),
     default=24,
@@ -51,6 +54,7 @@ def invite(
     zone: str,
     cell: str | None,
     allowed: tuple[dict[str, Any], ...],
+    assertions: tuple[str, ...],
     hours: int,
     output: Path | None,
 ) -> None:
@@ -65,6 +69,8 @@ def invite(
         raise click.UsageError("--zone and --cell apply only to nodes, not agents")
     if kind == "agent" and not allowed:
         raise click.UsageError("specify the agent's permissions: --allow PREFIX=remember,recall")
+    if assertions and not allowed:
+        raise click.UsageError("--assertion requires --allow")
     if output is not None and output.exists():
         raise click.BadParameter(
             f"{output} already exists and will not be overwritten", param_hint="-o"
@@ -76,7 +82,7 @@ def invite(
         region=region,
         zone=zone,
         cell=cell or "",
-        capabilities=[dict(each) for each in allowed],
+        capabilities=[{**each, "assertions": list(assertions)} for each in allowed],
         hours=hours,
     )
     if output is not None:

@@ -27,7 +27,9 @@ from hive.memory.log import Held
 from hive.node import clocks
 from hive.node.monitoring.status import agent_remedy
 from hive.node.node import Node
+from hive.node.pending_writes import request_approval
 from hive.protocol.commands import Author, Authored, Declined
+from hive.protocol.refusals import APPROVAL_REQUIRED, Refusal
 from hive.store.errors import DAMAGED_HINT
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.chain import Chain
@@ -99,6 +101,7 @@ class Call:
         self.shared = shared
         self.caller = caller
         self.sees_everything = caller.is_operator and not (agent and read_only)
+        self.acts_as_agent = bool(agent) or not caller.is_operator
         self._named = agent
         self._chain: Chain | None = None
         self.authorise()
@@ -138,9 +141,7 @@ class Call:
 
     def may_read(self, namespace: str) -> bool:
         """The read check. Call it on the event loop; give worker threads `namespaces()`."""
-        return self.sees_everything or (
-            self.allows(RECALL, namespace) and self.core.may_hold(self.core.own.peer, namespace)
-        )
+        return self.sees_everything or (self.core.may_recall(self.chain, namespace, self.now_ms))
 
     def namespaces(self, prefix: str | None = "") -> tuple[str, ...]:
         """The stored namespaces at or below a prefix that the caller may read, sorted."""
@@ -204,6 +205,12 @@ class Call:
             )
         await paced_map(require_sayable, drafts)
         answer = await self.node.driver.ask(Author(self.agent, namespace, tuple(drafts)))
+        if isinstance(answer, Declined) and answer.refusal.reason is APPROVAL_REQUIRED:
+            action = await request_approval(
+                self.node, self.chain, namespace, drafts[len(answer.already) :]
+            )
+            detail = f"pending action {action.hex()[:16]}; {answer.refusal.detail}"
+            answer = Declined(Refusal(APPROVAL_REQUIRED, detail))
         if not isinstance(answer, Authored):
             raise refused(answer)
         return answer.ids

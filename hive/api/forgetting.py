@@ -18,10 +18,11 @@ from hive.api.pacing import paced_map
 from hive.api.results import Forgotten, ForgottenMatches, Written
 from hive.api.schema import Range
 from hive.api.versions import version_ids
-from hive.errors import ConfigError, NotPermitted
+from hive.errors import ConfigError, NotPermitted, Refused
 from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
 from hive.node import views
+from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
 
 SCAN_COUNT: Final = 512
@@ -100,8 +101,18 @@ async def _erase(call: Call, found: Iterable[Held], reason: str, dry_run: bool) 
     entries = await paced_map(lambda held: entry(call, held), targets)
     made: list[Written] = []
     if not dry_run:
+        waiting: list[Refused] = []
         for namespace, draft in drafts:
-            made += map(call.written, await call.write(namespace, (draft,)))
+            try:
+                made += map(call.written, await call.write(namespace, (draft,)))
+            except Refused as error:
+                if error.reason != APPROVAL_REQUIRED.code:
+                    raise
+                waiting.append(error)  # the other targets must not be dropped
+        if waiting:
+            if len(drafts) > 1:
+                waiting[0].hint += f" Forgets pending: {len(waiting)}; already done: {len(made)}."
+            raise waiting[0]
         for each in entries:
             each["state"] = "forgotten"
     return {"dry_run": dry_run, "targets": entries, "forgets": made}

@@ -24,6 +24,8 @@ TOPICS: Final = (
     "admin.trust",
     "admin.tokens",
     "admin.governance",
+    "policy.actions",
+    "policy.policies",
 )
 """Modules below `hive.api`, most used first: a command imports only as many as it needs."""
 

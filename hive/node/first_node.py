@@ -29,6 +29,7 @@ from hive.node.home import (
 )
 from hive.node.placement import CELL, ZONE, require_place
 from hive.transport.addresses import parse_address
+from hive.trust.capability import without_assertions
 from hive.trust.envelope import Signed
 from hive.trust.issuing import NodePlace, issue_agent, issue_node
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
@@ -129,7 +130,7 @@ def _first_records(
         key=first.key.public,
         next_key_digest=first.next_key_digest,
         custody_class=keyring.custody_class,
-        capabilities=issuer.record.capabilities,
+        capabilities=without_assertions(issuer.record.capabilities),
         not_before_ms=now_ms,
     )
     return node, agent

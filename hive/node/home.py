@@ -25,6 +25,7 @@ from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
 from hive.transport.addresses import parse_address
+from hive.trust.capability import ASSERTION_COUNT_MAX, NAME_BYTES_MAX
 from hive.trust.envelope import parse_untrusted
 from hive.trust.issuing import NodePlace, Pair
 from hive.trust.keys import SEED_BYTES, Ed25519Key
@@ -223,10 +224,17 @@ def initialise(
     cell: str = CELL,
     listen: str = "127.0.0.1:7440",
     passphrase: Passphrase | None = None,
+    assertions: tuple[str, ...] = (),
 ) -> Made:
     """Makes one person's federation in a new folder; nothing is left where it fails early."""
     owned = namespaces or (org_name, COMMONS)
     require_names(name, org_name, agent_name, *owned)
+    are_short = all(
+        each.isprintable() and 0 < len(each.encode()) <= NAME_BYTES_MAX for each in assertions
+    )
+    if not are_short or len(assertions) > ASSERTION_COUNT_MAX:
+        hint = f"give at most {ASSERTION_COUNT_MAX}, each of 1 to {NAME_BYTES_MAX} bytes"
+        raise ConfigError("invalid assertions", hint=hint)
     place = NodePlace(region, zone, cell)
     require_place(place)
     host, port = parse_address(listen)
@@ -238,6 +246,7 @@ def initialise(
         node_name=name,
         agent_name=agent_name,
         namespaces=owned,
+        assertions=assertions,
         place=place,
         custody_class=keyring.custody_class,
         root=make_pair(keyring, ROOT),

@@ -14,6 +14,7 @@ from typing import Any, Final, TypeAlias
 
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.policy import cedar
+from hive.policy.actions import SOURCE_BYTES_MAX
 from hive.policy.decisions import EFFECTS, Decision, decide
 from hive.policy.model import (
     ACTION_NAMES,
@@ -26,10 +27,10 @@ from hive.policy.model import (
     Policy,
     PolicyError,
     Request,
+    line_of,
 )
 from hive.trust.capability import covers_namespace
 
-SOURCE_BYTES_MAX: Final = 32 * 1024
 NAME_COUNT_MAX: Final = 16
 TEST_COUNT_MAX: Final = 64
 _DOT_COUNT_MAX: Final = 128
@@ -39,13 +40,6 @@ _INVISIBLE: Final = re.compile(
 )
 """Characters that could show an approver something other than what the file says."""
 _NAME: Final = r"[^\s/*]{1,64}"
-
-
-def line_of(source: str, key: str, start: int = 1) -> int:
-    """The first line from `start` that sets a key or opens its table; else `start`."""
-    pattern = re.compile(rf"""[\s\["']*{re.escape(key)}[\s"']*[=\].]""")
-    lines = enumerate(source.split("\n")[start - 1 :], start)
-    return next((number for number, line in lines if pattern.match(line)), start)
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +144,9 @@ def _regions(value: Value) -> tuple[str, ...]:
 def _approval(value: Value) -> Approval:
     actions = ("write", *ACTION_NAMES.values())
     readers: dict[str, Reader] = {
-        "approvers": lambda v: v.names(rf"{_NAME}(/\S{{1,64}})?", '"ORG" or "ORG/AGENT" entries'),
+        "approvers": lambda v: v.names(
+            rf"{_NAME}(/[!-~]{{1,64}})?", '"ORG" or "ORG/AGENT" entries'
+        ),
         "threshold": lambda v: v.integer(1, NAME_COUNT_MAX),
         "actions": lambda v: v.names("|".join(actions), f"any of {', '.join(actions)}"),
     }
@@ -245,7 +241,7 @@ def parse(source: str) -> Policy:
 def run_tests(policy: Policy) -> list[tuple[Expectation, Decision]]:
     """Validates the rules, then decides each test by this policy alone."""
     if policy.rules:
-        line = line_of(policy.source, "rules")
+        line = policy.line_of("rules")
         starts_below = re.search("""= *('''|\"\"\")$""", policy.source.split("\n")[line - 1])
         cedar.validate(policy.rules, policy.namespace, line + bool(starts_below))
     inside, outside = EffectivePolicy((policy,)), EffectivePolicy()

@@ -1,4 +1,4 @@
-"""Ingress step 7 without a governance log: one permanent epoch and no leases."""
+"""The epoch of namespaces without a policy, and how issuers announce later epochs."""
 
 from __future__ import annotations
 
@@ -9,6 +9,17 @@ from hive.wire.ids import Digest, digest
 
 FIRST_EPOCH: Final = 1
 NO_LEASE: Final = 0
+_ROOT_TAG: Final = digest("hive/epochs", b"newest")[:24]
+
+
+def epoch_root(newest: int) -> Digest:
+    """The `epoch_root` of a freshness statement once policies exist."""
+    return Digest(_ROOT_TAG + newest.to_bytes(8))
+
+
+def epoch_in(root: bytes) -> int:
+    """The newest epoch that a freshness statement announces."""
+    return int.from_bytes(root[len(_ROOT_TAG) :]) if root.startswith(_ROOT_TAG) else FIRST_EPOCH
 
 
 class OneEpoch:

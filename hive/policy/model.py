@@ -7,6 +7,8 @@ file's text, so no format changes, and `show` and `diff` pick the field up. Read
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from functools import cached_property
@@ -31,6 +33,13 @@ WRITE_ACTIONS: Final = tuple(name for name in ACTION_NAMES.values() if name != "
 AGENT_ACTIONS: Final = (*ACTION_NAMES.values(), "recall")
 HOLD: Final = "hold"
 """A node stores the namespace. The table decides this; Cedar rules are about agents."""
+
+
+def line_of(source: str, key: str, start: int = 1) -> int:
+    """The first line from `start` that sets a key or opens its table; else `start`."""
+    pattern = re.compile(rf"""[\s\["']*{re.escape(key)}[\s"']*[=\].]""")
+    lines = enumerate(source.split("\n")[start - 1 :], start)
+    return next((number for number, line in lines if pattern.match(line)), start)
 
 
 class PolicyError(ConfigError):
@@ -103,10 +112,15 @@ class Policy:
         names = (*self.holders, *self.readers, *(each.partition("/")[0] for each in approvers))
         return tuple(dict.fromkeys(names))
 
+    def line_of(self, key: str) -> int:
+        """The line of the file that sets a key."""
+        return line_of(self.source, key)
+
     def settings(self) -> dict[str, Any]:
         """The settings that the file gives, as JSON values."""
         hidden = ("namespace", "tests", "source", "org_ids")
-        return {name: value for name, value in asdict(self).items() if value and name not in hidden}
+        given = {k: value for k, value in asdict(self).items() if value and k not in hidden}
+        return dict(json.loads(json.dumps(given)))
 
 
 @dataclass(frozen=True, eq=False)

@@ -13,13 +13,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
+from hive.policy.actions import WriteRef
 from hive.policy.decisions import ALLOWED, EFFECTS, Decision, decide
 from hive.policy.epochs import FIRST_EPOCH
 from hive.policy.model import EffectivePolicy, Policy, Request
 from hive.policy.regions import intersect
 from hive.trust.capability import REGION_COUNT_MAX, covers_namespace
 from hive.wire.clock import HLC_AHEAD_MS_MAX
-from hive.wire.ids import Inception
+from hive.wire.ids import Digest, Inception
 
 CACHED_COUNT_MAX: Final = 4_096
 STALE_AFTER_MS: Final = 60_000 + 2 * HLC_AHEAD_MS_MAX
@@ -129,12 +130,12 @@ class PolicyTable:
     def __init__(self, versions: Iterable[Version] = ()) -> None:
         self.revision = 0
         self.approved: dict[bytes, None] = {}
-        """The `write_digest` of every approved write."""
+        """The `WriteRef.approval_key` of every approved write."""
         self.replace(versions)
 
     def replace(self, versions: Iterable[Version]) -> None:
-        """Installs all versions, in epoch order."""
-        self.versions = tuple(versions)
+        """Installs all versions."""
+        self.versions = tuple(sorted(versions, key=lambda each: each.epoch))
         self.prefixes = tuple(sorted({each.policy.namespace for each in self.versions}))
         self._by_prefix: dict[str, NamespacePolicy] = {}
         self._by_namespace: dict[str, NamespacePolicy] = {}
@@ -144,6 +145,14 @@ class PolicyTable:
     def newest_epoch(self) -> int:
         """The highest epoch of any namespace."""
         return self.versions[-1].epoch if self.versions else FIRST_EPOCH
+
+    def is_approved(self, chain: Digest, kind: int, commitment: bytes) -> bool:
+        """Whether approvers accepted this body for this author log."""
+        return WriteRef.of(kind, commitment).approval_key(chain) in self.approved
+
+    def with_policy(self, policy: Policy) -> PolicyTable:
+        """A preview of the table with one more active policy."""
+        return PolicyTable((*self.versions, Version(self.newest_epoch + 1, policy, 1)))
 
     def of(self, namespace: str) -> NamespacePolicy:
         """The policy of a namespace; falsy if it has none. Cheap enough to call per delta."""

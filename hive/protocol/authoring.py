@@ -2,20 +2,23 @@
 
 Each log has one batch in progress, so a sequence number is used once. Writes that queue meanwhile
 share a signature, up to 64 deltas. `Stored` releases the reply and `StoreFailed` turns it into a
-refusal.
+refusal. Under a policy, a log without a lease is parked until the renewal succeeds or fails, and
+the lease is checked again before the reply (see `write_gate`).
 """
 
 from __future__ import annotations
 
 from collections import deque
 from dataclasses import dataclass, field, replace
+from typing import Final
 
 from hive.errors import ConfigError
 from hive.memory.authoring import Draft, Pen, Unsigned, compose, sign_off
-from hive.memory.delta import BATCH_COUNT_MAX
+from hive.memory.delta import ACTION_OF, BATCH_COUNT_MAX, commitment_of
 from hive.memory.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.memory.run import Run
+from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.core import Core, Effects
@@ -24,10 +27,15 @@ from hive.protocol.ingress.outcomes import Output, OwnConcluded
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.machine import Token
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.access import write_request
+from hive.protocol.state.write_gate import Ticket, handed_over_meta
 from hive.trust.chain import Chain
 from hive.trust.records import chain_digest
-from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Hlc, Now, hlc_wall_us
+from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Hlc, Now, hlc_wall_us
 from hive.wire.ids import DeltaId, Inception, RecordId
+
+PARKED_US_MAX: Final = 6 * SECOND_US
+"""How long a write waits for a lease."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +57,7 @@ class _Request:
     written: list[DeltaId] = field(default_factory=list)
     durable_count: int = 0
     is_declined: bool = False
+    has_lost_lease: bool = False
 
 
 @dataclass(slots=True)
@@ -60,6 +69,7 @@ class _Job:
     requests: deque[_Request] = field(default_factory=deque)
     unsigned: Unsigned | None = None
     is_flying: bool = False
+    parked_until_us: int = 0
 
 
 class Authoring:
@@ -80,7 +90,8 @@ class Authoring:
         self._jobs: dict[tuple[Inception, str], _Job] = {}
         self._signing: dict[Token, _Job] = {}
         self._flying: dict[Token, _Job] = {}
-        self._unsettled: dict[Token, list[tuple[_Request, int]]] = {}
+        self._unsettled: dict[Token, list[tuple[_Request, int, Ticket]]] = {}
+        self._parked: dict[tuple[Inception, str], _Job] = {}
         self._queued = 0
 
     @property
@@ -88,22 +99,82 @@ class Authoring:
         """Drafts that wait for their flight."""
         return self._queued
 
+    @property
+    def has_parked(self) -> bool:
+        """Whether writes wait for a lease."""
+        return bool(self._parked)
+
+    def in_flight(self) -> list[Ticket]:
+        """The writes that were admitted and are not yet durable."""
+        return [ticket for each in self._unsettled.values() for _, _, ticket in each]
+
+    def is_writing(self, author: Inception, namespace: str) -> bool:
+        """Whether any write to this log is queued or not yet durable."""
+        storing = ((each.header.author, each.header.namespace) for each in self.in_flight())
+        job = self._jobs.get((author, namespace))
+        return bool(job and job.requests) or (author, namespace) in storing
+
+    def resume(self, now: Now) -> Effects:
+        """Retries the parked logs."""
+        parked, self._parked = self._parked, {}
+        return [effect for job in parked.values() for effect in self._fly(job, now)]
+
     def ask(self, request: RequestId, command: Author, now: Now) -> Effects:
         """Queues a command's drafts; refuses at once what can never be written."""
         if not is_namespace(command.namespace):
             return [_declined(request, Refusal(refusals.BAD_NAMESPACE, command.namespace[:64]))]
-        if self._leaf(command.agent, now) is None:
+        if (leaf := self._leaf(command.agent, now)) is None:
             held = [leaves[command.agent] for leaves in self._leaves if command.agent in leaves]
             return [_declined(request, self._core.lack_of_leaf(held))]
         if self._queued + len(command.drafts) > self._config.queued_draft_count_max:
             return [_declined(request, Refusal(refusals.OVER_BUDGET, "too many writes are queued"))]
         if not command.drafts:
             return [Reply(request, Authored(()))]
+        if refusal := self._policy_refusal(command, leaf, now):
+            return [_declined(request, refusal)]
         key = (command.agent, command.namespace)
         job = self._jobs.setdefault(key, _Job(command.agent, command.namespace))
         job.requests.append(_Request(request, deque(command.drafts)))
         self._queued += len(command.drafts)
         return self._fly(job, now)
+
+    def _policy_refusal(self, command: Author, leaf: Chain, now: Now) -> Refusal | None:
+        """Ingress decides this again, but its refusal would fail other requests in the batch."""
+        core, name, at_ms = self._core, command.namespace, now.wall_us // MILLISECOND_US
+        policy, refusal = core.policies.of(name), None
+        if not policy:
+            return None
+        chain = chain_digest(command.agent, core.own.inception, name)
+        for kind in dict.fromkeys([each.kind for each in command.drafts]):
+            if not leaf.allows(ACTION_OF[kind], name, core.own.region, at_ms):
+                return Refusal(refusals.NOT_COVERED, f"{leaf.name} in {name}")
+            effect, reason = policy.decide(write_request(leaf, kind, name, core.own.region, at_ms))
+            if effect == DENY:
+                return Refusal(refusals.LAW_DENIED, reason)
+            if effect == APPROVAL and not all(
+                core.policies.is_approved(chain, kind, commitment_of(each.body.to_body()))
+                for each in command.drafts
+                if each.kind == kind
+            ):
+                refusal = Refusal(refusals.APPROVAL_REQUIRED, reason)
+        return refusal
+
+    def _park(self, job: _Job, now: Now) -> Effects:
+        job.parked_until_us = job.parked_until_us or now.monotonic_us + PARKED_US_MAX
+        if self._core.gate.is_unavailable or now.monotonic_us >= job.parked_until_us:
+            del self._jobs[job.author, job.namespace]
+            detail = f"no quorum of voters has confirmed the policy of {job.namespace}"
+            return self._fail(job, Refusal(refusals.NO_LEASE, detail))
+        self._parked[job.author, job.namespace] = job
+        return []
+
+    def _is_handed_over(self, job: _Job, head: Head | None) -> bool:
+        """Whether other nodes have more of this log, so that continuing it here would fork it."""
+        if not self._core.policies.of(job.namespace).sets_residency:
+            return False
+        chain = chain_digest(job.author, self._core.own.inception, job.namespace)
+        erased = self._core.reader.meta(handed_over_meta(chain))
+        return int.from_bytes(erased or b"") > (head.sequence if head else 0)
 
     def _leaf(self, agent: Inception, now: Now) -> Chain | None:
         """A session of the agent where one lives, else its own record."""
@@ -118,17 +189,23 @@ class Authoring:
         """Starts the next flight of a chain, where none is under way."""
         if job.unsigned is not None or job.is_flying:
             return []
+        self._parked.pop((job.author, job.namespace), None)
         if not job.requests:
             self._jobs.pop((job.author, job.namespace), None)
             return []
         leaf = self._leaf(job.author, now)
         if leaf is None:
             return self._fail(job, Refusal(refusals.LEAF_NOT_VALID))
+        if not self._core.gate.has_lease(job.namespace, now):
+            return self._park(job, now)
+        job.parked_until_us = 0
         drafts = [draft for request in job.requests for draft in request.drafts][:BATCH_COUNT_MAX]
         newest, wall_us = self._time(now, drafts)
         head = self._head(job)
         if head is not None and _is_ahead(head.hlc, now):
             return self._fail(job, Refusal(refusals.LOG_AHEAD))
+        if self._is_handed_over(job, head):
+            return self._fail(job, Refusal(refusals.LOG_HANDED_OVER))
         drafts = [self.citing(draft, job.namespace) for draft in drafts]
         job.unsigned = compose(self._pen(job, leaf), drafts, head, newest, wall_us)
         token = self._core.tokens.fresh()
@@ -155,15 +232,17 @@ class Authoring:
         )
 
     def _pen(self, job: _Job, leaf: Chain) -> Pen:
+        policy = self._core.policies.of(job.namespace)
+        regions = policy.signed_regions(policy.epochs)
         return Pen(
             federation=self._core.federation,
             namespace=job.namespace,
             author=job.author,
             writer=self._core.own.inception,
             leaf=leaf.leaf,
-            epochs=self._core.epochs.epochs(),
-            lease=0,
-            residency=self._core.law.regions(job.namespace),
+            epochs=policy.epochs if policy else self._core.epochs.epochs(),
+            lease=self._core.gate.lease if policy else 0,
+            residency=self._core.law.regions(job.namespace) if regions is None else regions,
         )
 
     def _head(self, job: _Job) -> Head | None:
@@ -207,14 +286,14 @@ class Authoring:
         """A chain's runs were decided; answers wait for the disk, the next ones start.
 
         What was signed behind a write that the disk refused has a gap before it: it is written
-        anew, in the place of what was lost.
+        anew, in the place of what was lost. So is what was signed under a past epoch or lease.
         """
         job = self._flying.pop(outcome.token, None)
         if job is None:
             return []
         job.is_flying = False
         effects = self._share(job, outcome.admitted, outcome.flight)
-        if outcome.refused and outcome.refused[0].reason is not refusals.GAP:
+        if outcome.refused and outcome.refused[0].reason not in (refusals.GAP, refusals.NO_LEASE):
             effects += self._fail(job, outcome.refused[0])
         return [*effects, *self._fly(job, now)]
 
@@ -230,9 +309,12 @@ class Authoring:
             touched[request.id] = (request, len(request.written))
             if not request.drafts:
                 job.requests.popleft()
-                replies.append(Reply(request.id, Authored(tuple(request.written))))
+                if not admitted[0].first.lease:
+                    replies.append(Reply(request.id, Authored(tuple(request.written))))
         if admitted:
-            self._unsettled.setdefault(flight, []).extend(touched.values())
+            ticket = Ticket(admitted[0].first, self._core.gate.lease_until_us)
+            shares = [(request, count, ticket) for request, count in touched.values()]
+            self._unsettled.setdefault(flight, []).extend(shares)
         return replies
 
     def _fail(self, job: _Job, refusal: Refusal) -> Effects:
@@ -252,15 +334,29 @@ class Authoring:
         already = tuple(request.written[: request.durable_count])
         return [Reply(request.id, Declined(refusal, already))]
 
-    def stored(self, flight: Token) -> None:
-        """The flight's writes are durable; its answers went out behind them."""
-        for request, count in self._unsettled.pop(flight, ()):
+    def stored(self, flight: Token, now: Now) -> Effects:
+        """The flight is durable. Answers the writes that needed a lease; the others have theirs."""
+        effects: Effects = []
+        gate = self._core.gate
+        for request, count, ticket in self._unsettled.pop(flight, ()):
             request.durable_count = count
+            if not ticket.header.lease or request.is_declined:
+                continue
+            if not (gate.epochs_hold_at_ack(ticket) and gate.lease_holds_at_ack(ticket, now)):
+                request.has_lost_lease = True
+            if request.drafts or count < len(request.written):
+                continue
+            if request.has_lost_lease:
+                detail = "the lease ended during the disk write: stored, but not acknowledged"
+                effects += self._decline(request, Refusal(refusals.NO_LEASE, detail))
+            else:
+                effects.append(Reply(request.id, Authored(tuple(request.written))))
+        return effects
 
     def store_failed(self, flight: Token, refusal: Refusal) -> Effects:
         """The flight's writes were not taken; requests that lost a part of theirs are declined."""
         effects: Effects = []
-        for request, _ in self._unsettled.pop(flight, ()):
+        for request, _, _ in self._unsettled.pop(flight, ()):
             for job in self._jobs.values():
                 if request in job.requests:
                     job.requests.remove(request)

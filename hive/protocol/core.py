@@ -10,6 +10,9 @@ from typing import Final, Protocol
 from hive.errors import StoreError
 from hive.memory.delta import Header
 from hive.memory.namespaces import COMMONS
+from hive.policy.decisions import ALLOW, DENY, Decision
+from hive.policy.regions import admits, intersect
+from hive.policy.table import PolicyTable
 from hive.protocol import refusals
 from hive.protocol.events import Effect, SendFrame, SignAs
 from hive.protocol.limits.bounded import BoundedMap
@@ -19,10 +22,12 @@ from hive.protocol.machine import Sign, Token
 from hive.protocol.messages import WantRevocations
 from hive.protocol.ports import EpochPort, LawPort, PutMeta, StoreReader, noted
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.access import GovernedRules, decide_recall
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.holders import Holders
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
+from hive.protocol.state.write_gate import WriteGate
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.keys import PublicKey
@@ -31,14 +36,13 @@ from hive.wire.clock import HLC_MAX, MILLISECOND_US, Hlc, Now
 from hive.wire.codec import Array, Fields, Text, decode_untrusted, encode
 from hive.wire.ids import Digest, FederationId, Inception, PeerId, RecordId, peer_id
 from hive.wire.randomness import Stream
+from hive.wire.version import EXTENSIONS
 
 ROUTE_COUNT_MAX = 16_384
 REGION_COUNT_MAX = 8_192
 REGIONS_META: Final = "signed-regions"
 _REGIONS: Final = Array(Fields((Text(255), Array(Text(255), 256))), 2**20)
 _REGIONS_BYTES_MAX: Final = 256 * 1024 * 1024
-_NOWHERE: Final = ("",)
-"""Where deltas of one namespace are bound to regions that exclude each other."""
 _DELTA_PARTS = ("intake", "draft", "receipt")
 
 
@@ -127,14 +131,18 @@ class Core:
     """Where contacts stand, by their verified records; more than contacts are remembered."""
 
     signed_regions: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    """Of each namespace the regions that all its bound deltas name: no later law frees them."""
+    """The regions that all bound deltas of a namespace name. Only a policy overrides them."""
 
     contact: Callable[[PeerId], Attested | None] = lambda peer: None
     """Looks up a contact; set by the handshake layer."""
 
+    policies: PolicyTable = field(default_factory=PolicyTable)
     holders: Holders = field(init=False)
+    gate: WriteGate = field(init=False)
 
     def __post_init__(self) -> None:
+        self.law = GovernedRules(self.law, self.policies)
+        self.gate = WriteGate(self.policies)
         self.holders = Holders(self.trust, self.law)
 
     def speaks(self, peer: PeerId, version: int) -> bool:
@@ -165,7 +173,7 @@ class Core:
 
     def bind(self, header: Header) -> bool:
         """Notes the regions that a delta names; whether that is to be kept with it."""
-        if not header.residency:
+        if not header.residency or self.policies.of(header.namespace).sets_residency:
             return False
         known = self.signed_regions.get(header.namespace)
         self.signed_regions[header.namespace] = both = _in_both(known, header.residency)
@@ -177,7 +185,7 @@ class Core:
 
     def is_free(self, namespace: str) -> bool:
         """Whether the namespace is bound to no regions (P7)."""
-        return not self.law.regions(namespace) and namespace not in self.signed_regions
+        return not self.admissible_set(namespace)
 
     def is_public(self, namespace: str) -> bool:
         """Whether the namespace's ids are never blinded, wherever they are cited."""
@@ -187,12 +195,13 @@ class Core:
     def admissible_set(self, namespace: str) -> tuple[str, ...]:
         """The regions that may hold a namespace, by law and by what authors signed; empty: all."""
         lawful, signed = self.law.regions(namespace), self.signed_regions.get(namespace)
-        return _in_both(lawful, signed) if signed else lawful
+        is_binding = signed and not self.policies.of(namespace).sets_residency
+        return _in_both(signed, lawful) if is_binding else lawful
 
     def may_be_in(self, regions: tuple[str, ...], namespace: str) -> bool:
         """Whether all of these regions may hold a namespace; without any, whether everybody may."""
         bound = self.admissible_set(namespace)
-        return not bound or (bool(regions) and all(region in bound for region in regions))
+        return not bound or (bool(regions) and all(admits(bound, each) for each in regions))
 
     def may_hold(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
         """The gate for everything that leaves this node: organisation (P15) and region (P7).
@@ -205,7 +214,29 @@ class Core:
             return False
         if len(orgs) < self.trust.org_count and self.org_of(peer) not in orgs:
             return False
+        is_governed = peer != self.own.peer and self.policies.of(namespace)
+        if is_governed and not self.speaks(peer, EXTENSIONS):
+            return False  # it would enforce nothing, and void every later epoch
         return self.may_reside(peer, namespace, residency)
+
+    def may_recall(self, agent: Chain, namespace: str, at_ms: int, region: str = "") -> bool:
+        """The read check. `region` is that of the agent's node, if it asks from another."""
+        return self.recall_decision(agent, namespace, at_ms, region).effect == ALLOW
+
+    def recall_decision(
+        self, agent: Chain, namespace: str, at_ms: int, region: str = ""
+    ) -> Decision:
+        """`may_recall` with its reason."""
+        policy, region = self.policies.of(namespace), region or self.own.region
+        is_remote = region != self.own.region
+        decision = decide_recall(
+            policy, self.holders, agent, namespace, at_ms, region=region, cross_region=is_remote
+        )
+        if decision.effect != ALLOW:
+            return decision
+        if self.may_hold(self.own.peer, namespace) and self.may_be_in((region,), namespace):
+            return decision
+        return Decision(DENY, f"the agent's node may not hold {namespace}")
 
     def may_name(self, peer: PeerId, prefix: str) -> bool:
         """Whether a peer may hear a prefix: it may hold the prefix, or something below it."""
@@ -218,11 +249,13 @@ class Core:
 
     def may_reside(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
         """The region half of `may_hold`: by policy, and by the regions that authors signed."""
-        if self.is_free(namespace) and not residency:
+        bound = self.admissible_set(namespace)
+        if residency and not self.policies.of(namespace).sets_residency:
+            bound = _in_both(bound, residency)
+        if not bound:
             return True
         region = self.own.region if peer == self.own.peer else self.regions.get(peer)
-        bounds = (self.law.regions(namespace), self.signed_regions.get(namespace), residency)
-        return bool(region) and all(region in bound for bound in bounds if bound)
+        return admits(bound, region) if region else False
 
     def place_anew(self, node: Inception, org: Inception) -> None:
         """A contact stands where its newest record says, whichever of them was shown last."""
@@ -246,6 +279,11 @@ class Core:
         if chain is None or not chain.is_valid_at(now.wall_us // MILLISECOND_US):
             return None
         return None if self.trust.is_revoked(chain) else chain
+
+    def is_known_revoked(self, record: RecordId) -> bool:
+        """Whether this node knows both the record and a revocation of it."""
+        chain = self.trust.chain_of(record)
+        return chain is not None and self.trust.is_revoked(chain)
 
     def lack_of_leaf(self, records: Sequence[RecordId]) -> Refusal:
         """Why an agent with these records can neither write nor recall: renewal mends an end by
@@ -276,7 +314,7 @@ def regions_noted_in(*readers: StoreReader) -> tuple[PutMeta, ...]:
 
 
 def _in_both(known: tuple[str, ...] | None, named: tuple[str, ...]) -> tuple[str, ...]:
-    return tuple(each for each in known or named if each in named) or _NOWHERE
+    return named if known == named else intersect((known or (), named))
 
 
 def _note(regions: Mapping[str, tuple[str, ...]]) -> PutMeta:

@@ -99,6 +99,7 @@ from hive.protocol.messages import (
 from hive.protocol.neighbours import Neighbours
 from hive.protocol.persistence.legacy_forgets import LegacyForgets
 from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.policy.service import PolicyService
 from hive.protocol.recall import RecallHandler
 from hive.protocol.reconciliation.events import Changed
 from hive.protocol.refusals import Refusal
@@ -188,6 +189,9 @@ class Peer:
             self.core, config.governance, self.replication.pins, self.consequences.of_records
         )
         self.register(self.governance)
+        self.policy = PolicyService(self.governance.log, self.consequences)
+        for extension in (self.policy, self.policy.handover, self.policy.held_writes):
+            self.register(extension)
 
     def register(self, extension: Extension) -> None:
         """Adds an extension. Call it before `recover`."""
@@ -230,7 +234,8 @@ class Peer:
             quarantine=core.quarantine,
             shares=core.shares,
             epochs=ports.epochs,
-            law=ports.law,
+            law=core.law,
+            gate=core.gate,
             durability=ports.durability,
             sessions=lambda peer: peer in core.connected or peer == core.own.peer,
             writer_record=lambda: core.own.record,
@@ -471,7 +476,7 @@ class Peer:
         for token, changes in self.stores.settled(merged):
             self._admitting.pop(token, None)
             self.intake.stored(token)
-            self.authorship.stored(token)
+            effects += self.authorship.stored(token, now)
             for namespace, hlc in changes:
                 effects += self.replication.reconcile(Changed(namespace, hlc), now)
             for extension in self.extensions.values():

@@ -75,16 +75,17 @@ class RecallHandler:
             and (covers_namespace(each.prefix, prefix) or covers_namespace(prefix, each.prefix))
             for each in leaf.capabilities
         )
+        if leaf is not None and not may:  # by a reader grant
+            may = self._core.may_recall(leaf, prefix, now.wall_us // MILLISECOND_US)
         return prefix if may else ""
 
     def _readable(self, leaf: Chain, prefix: str, now: Now) -> tuple[str, ...]:
-        wall_ms, region = now.wall_us // MILLISECOND_US, self._core.own.region
+        wall_ms = now.wall_us // MILLISECOND_US
         return tuple(
             namespace
             for namespace in self._core.reader.namespaces()
             if covers_namespace(prefix, namespace)
-            and self._core.may_hold(self._core.own.peer, namespace)
-            and leaf.allows(RECALL, namespace, region, wall_ms)
+            and self._core.may_recall(leaf, namespace, wall_ms)
         )
 
     def searched(self, event: Searched) -> Effects:

@@ -145,6 +145,20 @@ OUTSIDE_RESIDENCY = _reason(
     "The delta's signed residency does not allow this node's region.",
     "No action needed on this node: the sender let data leave its jurisdiction.",
 )
+POLICY_UNKNOWN = _reason(
+    "policy_unknown",
+    5,
+    Fault.NOBODY,
+    "The delta relies on a policy or approval that this node has not seen yet.",
+    "It is deferred until the log has it. If this persists, see `hive governance status`.",
+)
+OUTSIDE_POLICY_REGIONS = _reason(
+    "outside_policy_regions",
+    5,
+    Fault.NOBODY,
+    "The namespace's policy does not allow this node's region.",
+    "Use a node in one of the regions that `hive policy show` lists.",
+)
 RESIDENCY_UNLAWFUL = _reason(
     "residency_unlawful",
     5,
@@ -224,6 +238,13 @@ WRONG_EPOCH = _reason(
     Fault.AUTHOR,
     "The delta was checked under policy epochs or a lease that are not in force.",
     "Retry the write; it will be checked against the current policy.",
+)
+NO_LEASE = _reason(
+    "no_lease",
+    7,
+    Fault.OURSELVES,
+    "This node cannot confirm with a quorum of voters that it knows the current policy.",
+    "Retry when a quorum of voters is reachable; see `hive governance status`.",
 )
 NOT_FRESH = _reason(
     "not_fresh",
@@ -319,6 +340,20 @@ LAW_DENIED = _reason(
     Fault.AUTHOR,
     "The federation's policy forbids this delta.",
     "Check the named policy, and change the write to comply with it.",
+)
+APPROVAL_REQUIRED = _reason(
+    "approval_required",
+    12,
+    Fault.NOBODY,
+    "The namespace's policy requires approval for this write.",
+    "It is carried out once approved with `hive policy approve`; see `hive policy pending`.",
+)
+LOG_HANDED_OVER = _reason(
+    "log_handed_over",
+    11,
+    Fault.OURSELVES,
+    "This node erased the agent's log under an earlier policy and has not got it back yet.",
+    "Recall from the namespace so that it replicates here again, or write as another agent.",
 )
 OVER_QUOTA = _reason(
     "over_quota",

@@ -176,7 +176,10 @@ class Replication:
         """The trees ask about this node only to blame whoever named the namespace. Only the region
         counts for that, because honest nodes of protocol 4 know nothing of holders."""
         if peer == self._core.own.peer:
-            return self._core.may_reside(peer, namespace, residency)
+            is_governed = bool(
+                self._core.policies.of(namespace)
+            )  # the sender may be an epoch behind
+            return is_governed or self._core.may_reside(peer, namespace, residency)
         return self._core.may_hold(peer, namespace, residency)
 
     def _announced(self, peer: PeerId, wanted: tuple[str, ...]) -> tuple[str, ...]:

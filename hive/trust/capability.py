@@ -8,7 +8,7 @@ does not cover `org/europe`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
 from hive.wire.codec import INTEGER_MAX, Array, Integer, Text
@@ -77,6 +77,11 @@ class Capability(Part):
             and are_within(self.assertions, parent.assertions)
             and self.not_after_ms <= parent.not_after_ms
         )
+
+
+def without_assertions(capabilities: Sequence[Capability]) -> tuple[Capability, ...]:
+    """For default grants: policies rely on assertions, so an issuer makes them only on request."""
+    return tuple(replace(each, assertions=()) for each in capabilities)
 
 
 def is_narrower_place(regions: Sequence[str], wider: Sequence[str]) -> bool:

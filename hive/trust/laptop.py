@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
+from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability, without_assertions
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import (
     NodePlace,
@@ -38,6 +38,7 @@ class LaptopPlan:
     agent: Pair
     datagram_key: bytes
     now_ms: int
+    assertions: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,12 +94,14 @@ def _below_laptop_root(plan: LaptopPlan, root: Signed[RootRecord]) -> LaptopFede
             next_threshold=1,
             namespaces=plan.namespaces,
             regions=(),
+            assertions=plan.assertions,
             not_before_ms=plan.now_ms,
         ),
         plan.root.key,
     )
     everything = tuple(
-        Capability(prefix, ALL_ACTIONS, (), (), FOREVER_MS) for prefix in plan.namespaces
+        Capability(prefix, ALL_ACTIONS, (), plan.assertions, FOREVER_MS)
+        for prefix in plan.namespaces
     )
     issuer = make_issuer(
         org,
@@ -126,7 +129,7 @@ def _below_laptop_root(plan: LaptopPlan, root: Signed[RootRecord]) -> LaptopFede
         key=plan.agent.key.public,
         next_key_digest=plan.agent.next_key_digest,
         custody_class=plan.custody_class,
-        capabilities=everything,
+        capabilities=without_assertions(everything),
         not_before_ms=plan.now_ms,
     )
     return LaptopFederation(root, org, issuer, node, agent)

@@ -150,7 +150,13 @@ def found(
         make_keys(keyring, clocks.entropy)
         rings.append(keyring)
         cards.append(
-            make_card(keyring, name=org, namespaces=(org, "commons"), node_quota=node_quota)
+            make_card(
+                keyring,
+                name=org,
+                namespaces=(org, "commons"),
+                node_quota=node_quota,
+                assertions=("hipaa_compliant=true",),
+            )
         )
     needed = min(threshold, len(orgs))
     proposal = propose_founding(

@@ -23,7 +23,7 @@ from hive.node.issuer.client import ungranted
 from hive.node.issuer.enrolment import enrol
 from hive.node.node import Node
 from hive.node.views import View
-from hive.trust.capability import ACTIONS, FOREVER_MS, Capability
+from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, without_assertions
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.invite import EnrolmentRequest, Invite, prove_possession, read_invite
 from hive.trust.issuing import names_of
@@ -67,11 +67,11 @@ def _require_capability(plain: Mapping[str, Any]) -> None:
 
 
 def _wanted(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
-    """What was asked for; nothing asked means all that the issuer may give."""
+    """What was asked for; nothing asked means every right that the issuer may give."""
     if plain:
         return capabilities_of(plain)
     found = node.desk.agent_parent()
-    return issuable_of(found[0].record) if found else ()
+    return without_assertions(issuable_of(found[0].record)) if found else ()
 
 
 def _capability_views(capabilities: Sequence[Capability]) -> list[View]:

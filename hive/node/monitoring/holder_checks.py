@@ -21,6 +21,7 @@ def foreign_data(core: Core) -> dict[str, int]:
         name: sum(head.sequence for head in core.reader.heads(name))
         for name in sorted({*core.reader.namespaces(), *forked})
         if core.own.org not in core.holders.of(name)
+        if not core.policies.of(name).was_holder(core.own.org)  # that is handed over first
     }
 
 

@@ -13,6 +13,7 @@ from hive.memory.delta import DELTA_BYTES_MAX, Kind
 from hive.memory.fork import ForkProof
 from hive.node import clocks
 from hive.node.monitoring import holder_checks, network_checks
+from hive.node.monitoring.policy import policy_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.views import View
@@ -85,11 +86,13 @@ def status(node: Node, held: Digest) -> View:
             "is_clock_ahead": core.freshness.is_clock_ahead(now),
         },
         "implementations": {
-            "step 7 (epochs and lease)": node.peer.view.epochs.name,
+            "step 7 (epochs and lease)": "policy epochs and leases"
+            if core.policies.versions
+            else node.peer.view.epochs.name,
             "step 8 (freshness)": (
                 "statements from the issuers listed in the root, no governance log"
             ),
-            "step 12 (law)": node.peer.view.law.name,
+            "step 12 (law)": "policies" if core.policies.versions else node.peer.view.law.name,
             "step 13 (durability)": node.peer.view.durability.name,
             "time": "attested by admitting node",
         },
@@ -112,6 +115,7 @@ def status(node: Node, held: Digest) -> View:
             "guaranteed_bytes": core.shares.guaranteed_bytes,
             "shares": _shares(core),
         },
+        "policy": policy_status(node.peer, now),
         "recall": {"row": node.projector.followed_row},
         "peers": {"connected": len(core.connected), "known": len(node.peer.introductions.known)},
         "providers": _provided_and_sought(node),
@@ -442,7 +446,8 @@ def _residency_findings(node: Node) -> list[View]:
             "cause": (
                 "This store holds data that is restricted to other regions; recall excludes it."
             ),
-            "remedy": "Replace this node with a new one that has an empty store.",
+            "remedy": "Under a policy it is handed over and erased: see `hive status`. Otherwise "
+            "run `hive policy propose --from-settings`, or replace this node.",
             "detail": ", ".join(outside[:8]),
         }
     ]

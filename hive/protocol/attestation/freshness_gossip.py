@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
+from hive.policy.epochs import epoch_root
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import SMALL_TALK_BYTES_MAX, SendDatagram, SendFrame, SignAs, small_talk
 from hive.protocol.machine import Token, earliest
@@ -112,7 +113,7 @@ class FreshnessGossip:
             at_ms=at_ms,
             revocation_count=self._core.trust.revocation_index,
             revocation_root=self._core.trust.revocation_root(),
-            epoch_root=self._core.epochs.root(),
+            epoch_root=self._epoch_root(),
         )
         token = self._core.tokens.fresh()
         self._unsigned = {
@@ -124,6 +125,10 @@ class FreshnessGossip:
         subject = statement.id_of(statement.to_body())
         outer = self._core.tokens.route("statement", token)
         return SignAs(outer, issuer.key.digest, FreshnessRecord.LABEL, subject)
+
+    def _epoch_root(self) -> Digest:
+        table = self._core.policies
+        return epoch_root(table.newest_epoch) if table.versions else self._core.epochs.root()
 
     def signed(self, token: Token, signature: bytes) -> bytes | None:
         """The envelope of an own statement once its signature is made; to be taken like any."""

@@ -13,7 +13,7 @@ numbers. `begin` runs steps 0–9, the driver verifies signatures, and `conclude
 
 Time-dependent steps judge a peer's delta by its admission receipt and use the local clock only for
 local writes, so all honest peers reach the same verdict (P9). Step 5 requires the signed regions to
-match the namespace's policy, so the header alone proves where a delta may be (P7).
+match the namespace's policy (P7). Steps 7 and 12 judge a delta by the epochs in its header.
 
 The verdict is `Passed`, `Refusal` (not stored or forwarded), `Waiting` (something is missing),
 `Voided` (valid but against policy or epoch; only the header is kept), `Forked` or `BodyBrought`.
@@ -31,6 +31,9 @@ from hive.memory.log import Continuation, Head, State, continuation
 from hive.memory.namespaces import is_namespace
 from hive.memory.receipt import Receipt
 from hive.memory.run import Run, decode_run_typed, name_in_untrusted
+from hive.policy.decisions import APPROVAL, DENY
+from hive.policy.epochs import FIRST_EPOCH
+from hive.policy.regions import admits
 from hive.protocol import refusals
 from hive.protocol.ingress.verdicts import (
     LACKS,
@@ -50,6 +53,7 @@ from hive.protocol.ingress.verdicts import (
 )
 from hive.protocol.machine import Check
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.access import write_request
 from hive.trust.verdicts import Sealed
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
 from hive.wire.ids import RecordId
@@ -130,17 +134,33 @@ def namespace_is_well_formed(judgement: Judgement, view: View) -> Verdict | None
     return Refusal(refusals.BAD_NAMESPACE, judgement.header.namespace[:64])
 
 
+def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
+    """A delta with a lease was written under a policy, which may still be on its way here."""
+    header = judgement.header
+    if header.lease and max(header.epochs, default=0) > view.gate.policies.newest_epoch:
+        return Waiting(refusals.POLICY_UNKNOWN)
+    return None
+
+
 def region_is_admissible(judgement: Judgement, view: View) -> Verdict | None:
-    """Nothing of it is kept, not even its id."""
-    residency = judgement.header.residency
-    if not residency or view.region in residency:
+    """Nothing of it is kept, not even its id. A sender may not know the newest policy yet."""
+    policy = view.gate.policies.of(judgement.header.namespace)
+    if not admits(policy.regions, view.region):
+        return Refusal(refusals.OUTSIDE_POLICY_REGIONS)
+    if policy.sets_residency or admits(judgement.header.residency, view.region):
         return None
-    return Refusal(refusals.OUTSIDE_RESIDENCY)
+    return Refusal(refusals.OUTSIDE_POLICY_REGIONS if policy else refusals.OUTSIDE_RESIDENCY)
 
 
 def residency_is_lawful(judgement: Judgement, view: View) -> Verdict | None:
+    """By the header's own epoch. Settings that a policy has replaced are no longer known."""
     header = judgement.header
-    if header.residency == view.law.regions(header.namespace):
+    policy = view.gate.policies.of(header.namespace)
+    expected = policy.signed_regions(header.epochs) if policy and header.epochs else None
+    if expected is None:
+        is_replaced = policy.sets_residency or policy.regions
+        expected = header.residency if is_replaced else view.law.regions(header.namespace)
+    if header.residency == expected:
         return None
     return Refusal(refusals.RESIDENCY_UNLAWFUL, ", ".join(header.residency))
 
@@ -329,7 +349,17 @@ def epochs_are_in_force(judgement: Judgement, view: View) -> Verdict | None:
         receipt = judgement.receipt.receipt
         if (receipt.epochs, receipt.lease) != (header.epochs, header.lease):
             return judgement.of_one(Voided(refusals.WRONG_EPOCH))
-    if view.epochs.permits(header.epochs, header.lease):
+    gate, policy = view.gate, view.gate.policies.of(header.namespace)
+    may_write = not (judgement.is_own and policy) or (
+        gate.is_current(header) and gate.has_lease(header.namespace, judgement.now)
+    )
+    if not may_write:
+        return Refusal(refusals.NO_LEASE)
+    is_leased = header.lease and header.epochs != (FIRST_EPOCH,) and policy.had(header.epochs)
+    is_known = is_leased or view.epochs.permits(header.epochs, header.lease)
+    if is_known and not (
+        policy and policy.is_stale(header.epochs[-1], judgement.run.last_stamp >> 16)
+    ):
         return None
     return judgement.of_one(Voided(refusals.WRONG_EPOCH))
 
@@ -447,10 +477,35 @@ def law_allows(judgement: Judgement, view: View) -> Verdict | None:
     kinds = dict.fromkeys(judgement.run.kinds)
     if any(view.law.denial(judgement.header, kind, region) for kind in kinds):
         return judgement.of_one(Voided(refusals.LAW_DENIED))
+    header, leaf = judgement.header, judgement.leaf
+    if not header.lease or judgement.void or leaf is None:
+        return None
+    table = view.gate.policies
+    for kind in kinds:
+        request = write_request(leaf, kind, header.namespace, region, judgement.admitted_at_ms)
+        effect, reason = table.of(header.namespace).decide(request, header.epochs)
+        if effect == DENY and judgement.is_own:
+            return Refusal(refusals.LAW_DENIED, reason)
+        if effect == DENY:
+            return judgement.of_one(Voided(refusals.LAW_DENIED))
+        if effect == APPROVAL and not all(
+            table.is_approved(header.chain, kind, each.header.commitment)
+            for each in judgement.run.deltas
+            if each.header.kind == kind
+        ):
+            if judgement.is_own:
+                return Refusal(refusals.APPROVAL_REQUIRED, reason)
+            return Waiting(refusals.POLICY_UNKNOWN)
     return None
 
 
 def durability_is_met(judgement: Judgement, view: View) -> Verdict | None:
+    """A class that this node does not offer refuses the write, rather than promising less."""
+    if judgement.is_own and judgement.header.lease:
+        for policy in view.gate.policies.of(judgement.header.namespace).in_force:
+            for name in policy.durability:
+                if name.partition(":")[0] not in view.durability.classes():
+                    return Refusal(refusals.DURABILITY_NOT_MET, f"{name} is not available")
     if view.durability.is_met(judgement.header.namespace, 1):
         return None
     return Refusal(refusals.DURABILITY_NOT_MET)
@@ -461,8 +516,9 @@ def law_still_holds(judgement: Judgement, view: View) -> Verdict | None:
     if not judgement.is_own:
         return None
     for check in (epochs_are_in_force, is_fresh, is_not_revoked, is_not_quarantined):
-        if check(judgement, view) is not None:
-            return Refusal(refusals.LAW_CHANGED)
+        if (verdict := check(judgement, view)) is not None:
+            is_lease = isinstance(verdict, Refusal) and verdict.reason is refusals.NO_LEASE
+            return verdict if is_lease else Refusal(refusals.LAW_CHANGED)
     return None
 
 
@@ -476,6 +532,7 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(3, "federation", federation_is_ours),
     Step(4, "verified-seen set", is_new),
     Step(5, "namespace grammar", namespace_is_well_formed),
+    Step(5, "policy known", policy_is_known),
     Step(5, "own region", region_is_admissible),
     Step(5, "residency by law", residency_is_lawful),
     Step(5, "records", records_are_resolved),

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import Final
 
 from hive.memory.delta import Delta
 from hive.memory.fork import fork_proof
@@ -51,6 +52,10 @@ from hive.protocol.refusals import Refusal
 from hive.trust.chain import Chain
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import DeltaId, PeerId, RecordId
+
+_POLICY: Final = RecordId(b"policy")
+"""Deltas that wait for the governance log are deferred under this key."""
+_OUTSIDE: Final = (refusals.OUTSIDE_RESIDENCY, refusals.OUTSIDE_POLICY_REGIONS)
 
 
 class IngressPipeline:
@@ -151,6 +156,10 @@ class IngressPipeline:
         self._released += [a for record in records for a in self.waiting.release_record(record)]
         return self._drain(now)
 
+    def policy_changed(self, now: Now) -> list[Output]:
+        """Deltas that waited for an epoch or an approval are judged again."""
+        return self.records_admitted((_POLICY,), now)
+
     def ticked(self, now: Now) -> list[Output]:
         """Deltas that waited for time."""
         self._released += self.waiting.release_due(now.wall_us)
@@ -247,7 +256,7 @@ class IngressPipeline:
                 refusal = refusal_of(verdict)
                 if sender is not None and refusal.is_blamed:
                     self._view.budgets.blame(sender, judgement.now.monotonic_us)
-                is_foreign = refusal.reason is refusals.OUTSIDE_RESIDENCY  # no log may keep its id
+                is_foreign = refusal.reason in _OUTSIDE  # no log may keep its id
                 id = b"" if is_foreign else judgement.lone_id
                 refused = DeltaRefused(refusal, sender, id, _count(judgement))
                 is_held = refusal.reason is refusals.DUPLICATE
@@ -263,6 +272,9 @@ class IngressPipeline:
         run, sender = judgement.run, judgement.arrival.sender
         id, reason = run.ids[0], Refusal(waiting.reason)
         refused = DeltaRefused(reason, sender, id, run.count)
+        if waiting.reason is refusals.POLICY_UNKNOWN:  # which may forbid logging the id here
+            self.waiting.for_record(id, arrival, _POLICY)
+            return [replace(refused, delta=b"")]
         if waiting.records:
             self.waiting.for_record(id, arrival, waiting.records[0])
             return [refused, *self._ask_for(waiting.records, sender, judgement.now)]

@@ -15,6 +15,7 @@ from hive.errors import ConfigError
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.receipt import ReceiptProof, parse_receipt_untrusted
 from hive.memory.run import Run, UndecodedRun
+from hive.policy.table import PolicyTable
 from hive.protocol import refusals
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import StorageQuotas
@@ -26,6 +27,7 @@ from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.holders import Holders
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
+from hive.protocol.state.write_gate import WriteGate
 from hive.trust.capability import FORGET_ANY
 from hive.trust.chain import Chain
 from hive.trust.state import TrustState
@@ -133,7 +135,7 @@ class Judgement:
     is_receipt_signed: bool = False
     is_paid_in_full: bool = False
     """Whether step 9 took the price of its signatures."""
-    snapshot: tuple[int, int] = (-1, -1)
+    snapshot: tuple[int, ...] = ()
     void: Voided | None = None
 
     def decoded(self, undecoded: UndecodedRun) -> None:
@@ -188,6 +190,7 @@ class View:
     durability: DurabilityPort
     sessions: Callable[[PeerId], bool]
     writer_record: Callable[[], RecordId]
+    gate: WriteGate = field(default_factory=lambda: WriteGate(PolicyTable()))
     proven: BoundedMap[Check, None] = field(init=False)
     refused_leaves: BoundedMap[tuple[PeerId, RecordId], None] = field(init=False)
 
@@ -196,9 +199,9 @@ class View:
         self.refused_leaves = BoundedMap(self.config.refused_leaf_count_max)
 
     @property
-    def snapshot(self) -> tuple[int, int]:
-        """What verdicts of steps 5–9 rest on: records and revocations, and proven forks."""
-        return self.trust.version, self.quarantine.version
+    def snapshot(self) -> tuple[int, ...]:
+        """What verdicts of steps 5–9 rest on: records, revocations, forks and policies."""
+        return self.trust.version, self.quarantine.version, self.gate.policies.revision
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,6 +17,8 @@ from ingress_gate import ADMITTED_MS, SENDER, START_MS, Gate, Pen, with_step, wi
 from hive.memory.delta import Delta, Header, Proof, Undecoded
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import Alone, UndecodedRun
+from hive.policy import document
+from hive.policy.table import Version
 from hive.protocol.ingress.verdicts import Judgement, Step, View
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig, Home
@@ -379,6 +381,61 @@ def a_delta_under_an_epoch_that_is_not_in_force(gate: Gate) -> bool:
 @case("wrong_epoch", "epochs and lease")
 def a_receipt_under_another_epoch_than_its_delta(gate: Gate) -> bool:
     return succeeds(gate, gate.pen().write(receipt_changes={"epochs": (1, 2)}))
+
+
+def govern(gate: Gate, settings: str = "", active_since_ms: int = START_MS) -> None:
+    """Epoch 2 is active for everything that the cases write to."""
+    policy = document.check(f'namespace = "acme"\n{settings}')
+    gate.view.gate.policies.replace([Version(2, policy, active_since_ms)])
+    gate.state_fresh()
+
+
+_GOVERNED = {"epochs": (2,), "lease": 1}
+_NEEDS_APPROVAL = 'approval = {approvers = ["bell"], actions = ["write"]}'
+
+
+@case("policy_unknown", "policy known")
+def a_delta_that_would_be_voided_for_arriving_before_its_policy(gate: Gate) -> bool:
+    delta = gate.pen().write(**_GOVERNED)
+    gate.send(delta)
+    return gate.store.has(delta.id)
+
+
+@case("outside_policy_regions", "own region")
+def a_delta_from_before_the_policy_that_excludes_this_region(gate: Gate) -> bool:
+    govern(gate, 'regions = ["us-*"]')
+    return succeeds(gate, gate.pen().write())
+
+
+@case("wrong_epoch", "epochs and lease")
+def a_delta_dated_after_its_epoch_was_replaced(gate: Gate) -> bool:
+    govern(gate, active_since_ms=START_MS - 600_000)
+    return succeeds(gate, gate.pen().write())
+
+
+@case("law_denied", "law")
+def a_delta_that_a_cedar_rule_forbids(gate: Gate) -> bool:
+    govern(gate, """rules = '@id("frozen") forbid (principal, action, resource);'""")
+    return succeeds(gate, gate.pen().write(**_GOVERNED))
+
+
+@case("policy_unknown", "law")
+def a_peers_delta_that_nobody_approved(gate: Gate) -> bool:
+    govern(gate, _NEEDS_APPROVAL)
+    return succeeds(gate, gate.pen().write(**_GOVERNED))
+
+
+@case("approval_required", "law")
+def an_own_write_that_nobody_approved(gate: Gate) -> bool:
+    govern(gate, _NEEDS_APPROVAL)
+    gate.view.gate.lease_until_us = gate.now_us + 1
+    return bool(gate.submit(gate.own_pen().write(has_receipt=False, **_GOVERNED)).admitted)
+
+
+@case("no_lease", "epochs and lease", "7 and 8 again")
+def an_own_write_without_a_lease(gate: Gate) -> bool:
+    govern(gate)
+    return bool(gate.submit(gate.own_pen().write(has_receipt=False, **_GOVERNED)).admitted)
 
 
 @case("not_fresh", "freshness", "7 and 8 again", also="step 13 asks step 8 once more")

@@ -1,0 +1,281 @@
+"""`hive policy`."""
+
+from __future__ import annotations
+
+import codecs
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from hive.errors import ConfigError
+
+from ..command import command, group
+from ..inputs import read_file_bounded
+from ..output import outline, plain, table, unbroken
+from ..session import Session
+from ..times import moment
+
+FILE_BYTES_MAX: Final = 1024 * 1024
+SHOWN_DIGITS: Final = 16
+
+_FILE: Final = click.Path(path_type=Path, dir_okay=False, allow_dash=True)
+_namespace = click.option(
+    "-n", "--namespace", default="", help="For a .cedar file.  [default: the one its rules name]"
+)
+_approver = click.option("--agent", help="Vote as this agent.  [default: as the organisation]")
+_comment = click.option("--comment", default="", help="A note that every organisation can read.")
+_wait = click.option(
+    "--wait",
+    "wait_s",
+    type=click.IntRange(0, 60),
+    default=20,
+    show_default=True,
+    help="Seconds to wait for an approved action to take effect.",
+)
+
+
+@group("policy", example="hive policy show")
+def policy() -> None:
+    """Check, propose, approve and inspect namespace policies."""
+
+
+@command("check", example="hive policy check eu.toml")
+@click.argument("file", type=_FILE)
+@_namespace
+@click.option("--as-owner", is_flag=True, help="Also check that this node could propose it.")
+def check(session: Session, file: Path, namespace: str, as_owner: bool) -> None:
+    """Check a policy's syntax, rules and tests.
+
+    FILE is a TOML policy, a .cedar file of rules, or `-` for stdin. This needs no node unless you
+    pass --as-owner. A mistake is reported with its line, and exit code 2.
+    """
+    from hive.policy import document
+
+    with _reading(file, namespace) as source:
+        found = document.check(source)
+        if as_owner:
+            session.call("policy_diff", source=source)
+    data = {"namespace": found.namespace, "settings": found.settings(), "tests": len(found.tests)}
+    session.emit(data, f"The policy for {found.namespace} is valid. Tests passed: {data['tests']}.")
+
+
+@command("test", example="hive policy test eu.toml")
+@click.argument("file", type=_FILE)
+@_namespace
+def test(session: Session, file: Path, namespace: str) -> None:
+    """Run a policy's own tests and show each decision."""
+    from hive.policy import document
+
+    with _reading(file, namespace) as source:
+        results = [
+            {"name": each.name, "line": each.line, "passed": each.expect == effect}
+            | {"expect": each.expect, "decision": effect, "reason": reason}
+            for each, (effect, reason) in document.run_tests(document.parse(source))
+        ]
+        rows = [
+            ("ok" if each["passed"] else "FAILED", each["name"], each["decision"], each["reason"])
+            for each in results
+        ]
+        session.emit({"tests": results}, table(rows) or "The policy has no [[tests]].")
+        document.check(source)
+
+
+@command("diff", example="hive policy diff eu.toml")
+@click.argument("file", type=_FILE)
+@_namespace
+def diff(session: Session, file: Path, namespace: str) -> None:
+    """Show what a policy would change, and which nodes would erase data."""
+    with _reading(file, namespace) as source:
+        found = session.call("policy_diff", source=source)
+    session.emit(found, "\n".join([plain(found["diff"]) or "No change.", *_warnings(found)]))
+
+
+@command("propose", example="hive policy propose eu.toml --approve")
+@click.argument("file", type=_FILE, required=False)
+@_namespace
+@click.option("--from-settings", is_flag=True, help="Convert `residency` and `retention` settings.")
+@click.option("--approve", is_flag=True, help="Also sign your organisation's approval.")
+@_wait
+def propose(
+    session: Session, file: Path | None, namespace: str, from_settings: bool, **options: Any
+) -> None:
+    """Propose a policy to replace the current one of its namespace.
+
+    On a single-node federation this enables the governance log. Every organisation in the
+    federation can read the policy's text.
+    """
+    if from_settings == (file is not None):
+        raise click.UsageError("give either FILE or --from-settings")
+    if file is None:
+        _propose_settings(session, options)
+        return
+    with _reading(file, namespace) as source:
+        found = session.call("policy_propose", source=source, **options)
+    session.emit(found, _action(found))
+
+
+def _propose_settings(session: Session, options: dict[str, Any]) -> None:
+    from hive.policy import document
+
+    made, left = [], {}
+    with session.client() as client:
+        for source in client.call("policy_from_settings")["sources"]:
+            try:
+                made.append(client.call("policy_propose", source=source, **options))
+            except ConfigError as error:  # another owner's prefix, or one above a pending proposal
+                left[document.parse(source).namespace] = f"{error}; {error.hint}"
+    notes = [unbroken(f"Not proposed for {name}: {reason}") for name, reason in left.items()]
+    text = "\n\n".join([*map(_action, made), *notes]) or "There are no settings to convert."
+    session.emit({"actions": made, "not_proposed": left}, text)
+
+
+@command("pending", example="hive policy pending")
+@click.argument("id", required=False)
+def pending(session: Session, id: str | None) -> None:
+    """List the open actions, or show any one action with its content."""
+    if id is None:
+        found = session.call("policy_pending")
+        session.emit(found, "\n\n".join(map(_action, found["actions"])) or "Nothing is pending.")
+        return
+    found = session.call("policy_action", id=id)
+    details: dict[str, Any] = {
+        key: found[key] or "unavailable" for key in ("source", "content") if key in found
+    }
+    if "changes" in found:
+        details["diff"] = found["changes"]["diff"]
+    session.emit(found, f"{_action(found)}\n{outline(details)}")
+
+
+@command("approve", example="hive policy approve 3fa85f6457174562")
+@click.argument("id")
+@_approver
+@_comment
+@_wait
+def approve(session: Session, **arguments: Any) -> None:
+    """Sign an approval of a policy change, write or forget."""
+    found = session.call("policy_approve", **arguments)
+    session.emit(found, _action(found))
+
+
+@command("reject", example="hive policy reject 3fa85f6457174562")
+@click.argument("id")
+@_approver
+@_comment
+def reject(session: Session, **arguments: Any) -> None:
+    """Sign a rejection, which ends the action once too few approvers are left."""
+    found = session.call("policy_reject", **arguments)
+    session.emit(found, _action(found))
+
+
+@command("withdraw", example="hive policy withdraw 3fa85f6457174562")
+@click.argument("id")
+def withdraw(session: Session, id: str) -> None:
+    """Withdraw a pending action that this node proposed."""
+    found = session.call("policy_withdraw", id=id)
+    session.emit(found, _action(found))
+
+
+@command("show", example="hive policy show acme/eu")
+@click.argument("namespace", default="")
+def show(session: Session, namespace: str) -> None:
+    """Show all policies, or those that a namespace inherits and their combined effect."""
+    found = session.call("policy_show", namespace=namespace.removesuffix("/*"))
+    parts = [
+        f"{each['namespace']}: {each['state']}, epoch {each['epoch']}\n"
+        + outline(each["settings"], 1)
+        for each in found["policies"]
+    ]
+    if found["effective"]:
+        parts.append(outline({"in effect": {k: v for k, v in found["effective"].items() if v}}))
+    session.emit(found, "\n".join(parts) or "No policy applies.")
+
+
+@command("explain", example="hive policy explain acme/healthcare --agent scribe")
+@click.argument("namespace")
+@click.option("--action", default="recall", show_default=True, help="Or remember, forget, link...")
+@click.option("--agent", help="The agent to ask about.  [default: the node's default agent]")
+@click.option("--region", default="", help="Suppose that the agent is in this region.")
+def explain(session: Session, **arguments: Any) -> None:
+    """Say whether an agent may do something in a namespace, and why."""
+    found = session.call("policy_explain", **arguments)
+    session.emit(found, outline(found))
+
+
+@command("history", example="hive policy history acme/eu")
+@click.argument("namespace", default="")
+def history(session: Session, namespace: str) -> None:
+    """List policy versions and recent decisions, with who approved them."""
+    found = session.call("policy_history", namespace=namespace.removesuffix("/*"))
+    session.emit(found, "\n\n".join(map(_action, found["actions"])) or "Nothing was proposed yet.")
+
+
+@contextmanager
+def _reading(file: Path, namespace: str) -> Iterator[str]:
+    """Yields a file as policy text, and adds its name to errors about a line."""
+    from hive.policy import document
+
+    is_cedar = file.suffix.lower() == ".cedar"
+    if namespace and not is_cedar:
+        raise click.UsageError("--namespace is for .cedar files; a TOML policy names its own")
+    try:
+        text = document.normalise(_decode(read_file_bounded(file, FILE_BYTES_MAX)))
+        yield document.from_cedar(text, namespace.removesuffix("/*")) if is_cedar else text
+    except ConfigError as error:
+        if not str(error).startswith("line "):
+            raise
+        raise ConfigError(f"{file}, {error}", hint=error.hint) from None
+
+
+def _decode(content: bytes) -> str:
+    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    try:
+        return content.decode("utf-16" if is_wide else "utf-8")
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise ConfigError(f"line {line}: this is not UTF-8", hint="save it as UTF-8") from None
+
+
+def _warnings(changes: dict[str, Any]) -> list[str]:
+    return [f"warning: {unbroken(each)}" for each in changes.get("warnings", ())]
+
+
+def _action(action: dict[str, Any]) -> str:
+    id, state = action["id"][:SHOWN_DIGITS], action["state"]
+    epoch = f", epoch {action['epoch']}" if action["epoch"] else ""
+    lines = [
+        f"{id}  {action['kind']} in {action['namespace']}: {state}{epoch}",
+        f"proposed by {action['proposer']}, {moment(action['proposed_at_ms'])}",
+    ]
+    for vote in action["votes"]:
+        comment = f": {vote['comment']}" if vote["comment"] else ""
+        lines.append(f"{'approved' if vote['approves'] else 'rejected'} by {vote['by']}{comment}")
+    if state == "pending":
+        lines += [
+            f"needs {each['threshold']} of {', '.join(each['approvers'])}; has {each['approved']}"
+            for each in action["needs"]
+        ]
+        lines.append(f"to approve: hive policy approve {id}")
+    elif state == "prepared":
+        lines.append(f"not active yet; waiting for {', '.join(action['waiting_for']) or 'voters'}")
+    elif action["epoch"]:
+        lines.append(f"activated {moment(action['changed_at_ms'])}")
+    return "\n  ".join([*map(unbroken, lines), *_warnings(action.get("changes", {}))])
+
+
+for _each in (
+    check,
+    test,
+    diff,
+    propose,
+    pending,
+    approve,
+    reject,
+    withdraw,
+    show,
+    explain,
+    history,
+):
+    policy.add_command(_each)

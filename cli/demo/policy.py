@@ -1,0 +1,74 @@
+"""Demo step: a residency policy is approved on the governance log, and data leaves a region."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from hive.errors import Refused
+from hive.federation.governance_files import CharterFile
+from hive.node import clocks
+from hive.node.first_node import open_founder
+
+from .federation import COMMONS, ORGS, THRESHOLD, Federation
+from .stage import DemoFailed, Stage, require
+
+NAMESPACE: Final = f"{COMMONS}/eu"
+POLICY: Final = f'namespace = "{NAMESPACE}/*"\nregions = ["eu-*"]\n'
+WAIT_S: Final = 60.0
+
+
+def play(stage: Stage, federation: Federation) -> None:
+    """Restricts a namespace that all six nodes hold to the two in the EU."""
+    stage.act(8, "policy", "Three owners approve a policy, and data leaves two regions")
+    acme, bell, corp = federation.writers
+    id = bell.call("remember", text="A customer in Lyon has moved.", namespace=NAMESPACE)["id"]
+    with stage.busy("enabling the governance log"):
+        enable_governance(federation)
+        federation.wait(lambda each: bool(each.held(id)), federation.members, "to sync", WAIT_S)
+    stage.good("two of three root holders enabled the governance log, with three voters")
+
+    action = acme.call("policy_propose", source=POLICY, approve=True)["id"]
+    state = bell.call("policy_approve", id=action)["state"]
+    require(state == "pending", f"two of three owners made the policy {state}")
+    began = time.perf_counter()
+    state = corp.call("policy_approve", id=action, wait_s=15)["state"]
+    took_s = time.perf_counter() - began
+    require(state == "active", f"the policy is {state} after all approvals")
+    stage.figure("policy active after the last approval", took_s, "s")
+    stage.good(
+        f"{NAMESPACE}/* resides only in eu-*: active {took_s:.2f} s after the third approval"
+    )
+
+    with bell.connection() as client:
+        try:
+            client.remember("Another customer has moved.", namespace=NAMESPACE)
+        except Refused as error:
+            stage.good(f"a write at {bell.name} is {error}")
+        else:
+            raise DemoFailed(f"{bell.name} wrote outside the policy's regions")
+    with stage.busy("handing over and erasing"):
+        federation.wait(
+            lambda each: bool(each.held(id)) == each.region.startswith("eu-"),
+            federation.members,
+            "to hand over and erase",
+            WAIT_S,
+        )
+    stage.good("the four nodes outside the EU handed over and erased it; the two inside keep it")
+
+
+def enable_governance(federation: Federation) -> None:
+    """Makes each organisation's first node a voter, and waits until every node has the log."""
+    first, voters = federation.writers[0], [each.name for each in federation.writers]
+    drafted = first.call("governance_draft", action="enable", voters=voters)
+    file = CharterFile.read(drafted["charter"].encode())
+    for org in ORGS[:THRESHOLD]:
+        keyring = open_founder(federation.founder(org), None)
+        file = file.signed_by(keyring, clocks.read().wall_us // 1_000) or file
+    first.call("governance_apply", charter=file.to_text().decode())
+    federation.wait(
+        lambda each: each.call("governance_status")["available"],
+        federation.members,
+        "to reach the voters",
+        WAIT_S,
+    )

@@ -1,0 +1,1 @@
+"""Operations on policies and on the actions that wait for approval."""

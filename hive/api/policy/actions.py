@@ -1,0 +1,250 @@
+"""Operations that list and decide pending actions."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import Annotated, Any, Final, NotRequired, TypedDict
+
+import trio
+
+from hive.api.arguments import digits_of
+from hive.api.call import Call
+from hive.api.drafts import bounded_text
+from hive.api.governance import propose, read_index
+from hive.api.operation import operation
+from hive.api.policy.changes import Changes, changes
+from hive.api.schema import Range
+from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
+from hive.node import clocks, views
+from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, approver_of
+from hive.policy.model import ACTION_NAMES
+from hive.policy.table import overlaps
+from hive.protocol.policy.held_writes import PendingContent, WantContent
+from hive.protocol.policy.proposals import signed_vote
+from hive.trust.chain import Chain
+
+POLL_S: Final = 0.01
+REFRESH_S: Final = 1.0
+WAIT_S: Final = 20
+
+ActionId = Annotated[str, "The action's id, or a unique prefix of it."]
+Comment = Annotated[str, "Kept in the governance log, which every organisation can read."]
+Wait = Annotated[int, Range(0, 60), "Seconds to wait for an approved action to take effect."]
+
+
+class QuorumView(TypedDict):
+    """`threshold` of `approvers` must approve; `approved` have."""
+
+    threshold: int
+    approvers: list[str]
+    approved: int
+
+
+class VoteView(TypedDict):
+    """A vote, with the record of the key that signed it."""
+
+    by: str
+    approves: bool
+    comment: str
+    record: str
+    signature: str
+
+
+class ActionView(TypedDict):
+    """A policy change or a write. `waiting_for` lists nodes that have not confirmed a policy."""
+
+    id: str
+    kind: str
+    namespace: str
+    state: str
+    proposer: str
+    proposed_at_ms: int
+    changed_at_ms: int
+    expires_at_ms: int
+    epoch: int | None
+    needs: list[QuorumView]
+    votes: list[VoteView]
+    waiting_for: list[str]
+    source: NotRequired[str]
+    changes: NotRequired[Changes]
+    content: NotRequired[list[dict[str, Any]] | None]
+
+
+class Actions(TypedDict):
+    """Actions, oldest first."""
+
+    actions: list[ActionView]
+
+
+@operation(agents=True, read_only=True, tool="memory_pending_list")
+async def policy_pending(call: Call) -> Actions:
+    """List the policy changes and writes that wait for approval or are taking effect."""
+    await refresh(call)
+    return {"actions": [view(call, each) for each in _visible(call) if each.is_open(call.now_ms)]}
+
+
+@operation(agents=True, read_only=True)
+async def policy_history(
+    call: Call, namespace: Annotated[str, "Only at, above or below this namespace."] = ""
+) -> Actions:
+    """List every approved policy version and recent other actions, with their signed votes."""
+    await refresh(call)
+    found = (each for each in _visible(call) if overlaps(each.proposal.namespace, namespace))
+    return {"actions": [view(call, each) for each in found]}
+
+
+@operation(agents=True, read_only=True)
+async def policy_action(call: Call, id: ActionId) -> ActionView:
+    """Show one action with its policy text or content. `content` is null if it is unavailable."""
+    await refresh(call)
+    action = _find(call, id)
+    found, proposal = view(call, action), action.proposal
+    if proposal.source:
+        found["source"] = proposal.source
+        if found["state"] == "pending":
+            found["changes"] = changes(call, proposal)
+        return found
+    found["content"] = None
+    if action.is_open(call.now_ms) and call.may_read(proposal.namespace):
+        answer = await call.node.driver.ask(WantContent(action.id))
+        assert isinstance(answer, PendingContent)
+        found["content"] = [views.body_view(d.to_draft().body) for d in answer.drafts] or None
+    return found
+
+
+@operation(agents=True, destructive=True, tool="memory_pending_approve")
+async def policy_approve(
+    call: Call, id: ActionId, comment: Comment = "", wait_s: Wait = WAIT_S
+) -> ActionView:
+    """Sign an approval as the agent; without an agent, the operator signs for the organisation."""
+    action = await _vote(call, id, comment, approves=True)
+    state = call.node.peer.policy.approvals
+    with trio.move_on_after(wait_s):
+        while action.state in ("prepared", "approved"):
+            await trio.sleep(POLL_S)
+            action = state.actions.get(action.id, action)
+    return view(call, action)
+
+
+@operation(agents=True, tool="memory_pending_reject")
+async def policy_reject(call: Call, id: ActionId, comment: Comment = "") -> ActionView:
+    """Sign a rejection. The action is rejected once too few approvers are left."""
+    return view(call, await _vote(call, id, comment, approves=False))
+
+
+@operation(agents=True)
+async def policy_withdraw(call: Call, id: ActionId) -> ActionView:
+    """Withdraw a pending action on the node that proposed it. Agents withdraw only their writes."""
+    action = _find(call, id)
+    if not call.caller.is_operator and action.proposal.author != call.agent:
+        raise NotPermitted("this is not the agent's own write", hint="reject it instead")
+    await propose(call.node, WITHDRAW, action.id)
+    return view(call, _find(call, id))
+
+
+async def _vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
+    node, comment = call.node, bounded_text("the comment", comment, COMMENT_BYTES_MAX)
+    await read_index(node)
+    action, chain = _find(call, id), signing_chain(call)
+    key = node.signers.find(chain.key.digest)
+    if key is None:
+        raise StateError("the approver's key is not on this node", hint="see `hive doctor`")
+    sign = partial(signed_vote, action.id, chain, key.signer, approves=approves, comment=comment)
+    vote = await trio.to_thread.run_sync(sign)
+    node.peer.policy.approvals.check_vote(vote, call.now_ms)
+    await propose(node, VOTE, vote.to_body())
+    return _find(call, action.id.hex())
+
+
+def signing_chain(call: Call) -> Chain:
+    """The record under which the caller votes."""
+    if call.acts_as_agent:
+        return call.chain
+    issuer = call.node.desk.issuer()
+    chain = call.core.trust.chain_of(issuer[0].id) if issuer else None
+    if chain is None:
+        raise NotPermitted(
+            "this node has no issuer key, so it cannot vote for the organisation",
+            hint="use the node that has it, or vote as a named approver with --agent",
+        )
+    return chain
+
+
+async def refresh(call: Call) -> None:
+    """Catches up with the log if that is quick. Without a quorum, the local state is shown."""
+    if call.node.peer.governance.log.is_enabled:
+        with trio.move_on_after(REFRESH_S), suppress(QuorumNotMet):
+            await read_index(call.node)
+
+
+def concerns(call: Call, namespace: str) -> bool:
+    """Whether the caller may learn about a namespace's policy."""
+    if call.may_read(namespace):
+        return True
+    return any(overlaps(each.prefix, namespace) for each in call.chain.capabilities)
+
+
+def _visible(call: Call) -> list[Action]:
+    def is_visible(action: Action) -> bool:
+        proposal = action.proposal
+        if call.may_read(proposal.namespace) or action.may_vote(approver_of(call.chain)):
+            return True
+        return (
+            concerns(call, proposal.namespace) if proposal.source else proposal.author == call.agent
+        )
+
+    return list(filter(is_visible, call.node.peer.policy.approvals.actions.values()))
+
+
+def _find(call: Call, prefix: str) -> Action:
+    digits = digits_of(prefix)
+    found = [each for each in _visible(call) if each.id.hex().startswith(digits)]
+    if not found:
+        raise NotFound(f"no action with id {digits}", hint="see `hive policy pending`")
+    if len(found) > 1:
+        raise StateError(f"{len(found)} actions have id {digits}", hint="give more digits")
+    return found[0]
+
+
+def view(call: Call, action: Action) -> ActionView:
+    """An action as JSON, without its content."""
+    proposal, activation = action.proposal, call.node.peer.policy.activation
+    check = activation.local_check(clocks.read())
+    awaited = activation.awaited(action, check) if action.state == "prepared" else []
+    is_replaced = any(
+        each.epoch > action.epoch and each.activated_at_ms
+        for each in call.core.policies.versions
+        if each.policy.namespace == proposal.namespace
+    )
+    kinds = dict.fromkeys(ACTION_NAMES[each.kind] for each in proposal.writes)
+    return {
+        "id": action.id.hex(),
+        "kind": ",".join(kinds) or "policy",
+        "namespace": proposal.namespace,
+        "state": "superseded" if action.epoch and is_replaced else action.state_at(call.now_ms),
+        "proposer": str(proposal.proposer),
+        "proposed_at_ms": proposal.at_ms,
+        "changed_at_ms": action.changed_at_ms,
+        "expires_at_ms": proposal.expires_at_ms,
+        "epoch": action.epoch or None,
+        "needs": [
+            {
+                "threshold": each.threshold,
+                "approvers": list(map(str, each.parties)),
+                "approved": each.count(action.votes, approves=True),
+            }
+            for each in action.quorums
+        ],
+        "votes": [
+            {
+                "by": str(each.party),
+                "approves": each.approves,
+                "comment": each.comment,
+                "record": each.record.hex(),
+                "signature": each.signature.hex(),
+            }
+            for each in action.votes
+        ],
+        "waiting_for": sorted(each.name for each in awaited),
+    }

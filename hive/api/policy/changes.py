@@ -1,0 +1,80 @@
+"""What a proposed policy would change, for its author and its approvers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from difflib import unified_diff
+from typing import Any, TypedDict
+
+from hive.api.call import Call
+from hive.policy.actions import Proposal
+from hive.policy.approvals import policy_of
+from hive.policy.model import Policy
+from hive.policy.regions import admits
+from hive.trust.capability import covers_namespace
+from hive.trust.records import DAY_MS
+
+
+class Change(TypedDict):
+    """One setting; null where it is not set."""
+
+    setting: str
+    before: Any
+    after: Any
+
+
+class Changes(TypedDict):
+    """The changed settings, a unified diff of the file, and the consequences known to this node."""
+
+    namespace: str
+    settings: list[Change]
+    diff: str
+    warnings: list[str]
+
+
+def changes(call: Call, proposal: Proposal) -> Changes:
+    """Compares a proposal with the active policy of the same namespace."""
+    new, name = policy_of(proposal), proposal.namespace
+    active = call.core.policies.of(name).active.policies
+    old = next((each for each in active if each.namespace == name), Policy(namespace=name))
+    before, after = old.settings(), new.settings()
+    lines = old.source.splitlines(), new.source.splitlines()
+    return {
+        "namespace": name,
+        "settings": [
+            {"setting": key, "before": before.get(key), "after": after.get(key)}
+            for key in before | after
+            if before.get(key) != after.get(key)
+        ],
+        "diff": "\n".join(unified_diff(*lines, "active", "proposed", lineterm="")),
+        "warnings": list(_warnings(call, new)),
+    }
+
+
+def _warnings(call: Call, new: Policy) -> Iterator[str]:
+    core, name = call.core, new.namespace
+    table = core.policies.with_policy(new)
+    before, after = core.policies.of(name), table.of(name)
+    nodes = [
+        (m.name, m.org, m.region) for m in call.node.peer.governance.log.members.nodes.values()
+    ]
+    nodes.append((core.own.name, core.own.org, core.own.region))
+    holding, remaining = (
+        {
+            node
+            for node, org, region in nodes
+            if org in (*core.holders.owners(name), *each.holders) and admits(each.regions, region)
+        }
+        for each in (before, after)
+    )
+    if not remaining:
+        yield f"no current node may hold {name}: it will be kept, but cannot be read or written"
+    elif leaving := sorted(holding - remaining):
+        yield f"these nodes will hand over and erase {name}: {', '.join(leaving)}"
+    signed = (each for each in core.signed_regions if covers_namespace(name, each))
+    for each in dict.fromkeys((name, *filter(call.may_read, signed))):
+        if table.of(each).sets_residency and not core.may_be_in(table.of(each).regions, each):
+            yield f"existing memories of {each} may leave {', '.join(core.admissible_set(each))}"
+    life_ms, former_ms = after.active.retention_ms, core.law.life_ms(name)
+    if life_ms and (not former_ms or life_ms < former_ms):
+        yield f"memories older than {life_ms // DAY_MS} days will be erased permanently"

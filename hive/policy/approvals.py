@@ -1,0 +1,251 @@
+"""The replicated state of actions. Every node makes the same transitions, in log order.
+
+Voters have already checked signatures and ownership. A transition that does not fit the state
+raises `LocalError` and changes nothing, so of two competing decisions the log's first one wins.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Annotated, Final
+
+from hive.errors import NotFound, NotPermitted, StateError
+from hive.policy.actions import Action, Party, Proposal, Quorum, Vote
+from hive.policy.model import ACTION_NAMES, Policy, PolicyError
+from hive.policy.regions import NOWHERE
+from hive.policy.table import PolicyTable, Version, overlaps
+from hive.trust.records import chain_digest
+from hive.wire.codec import Array, Fields, Integer, Octets, encode
+from hive.wire.ids import DIGEST_BYTES, Inception
+from hive.wire.schema import Many, Record, record
+
+STATE_BYTES_MAX: Final = 1024 * 1024
+"""This application's share of a log snapshot. Proposals are refused beyond it."""
+ORG_BYTES_MAX: Final = STATE_BYTES_MAX // 2
+CLOSED_COUNT_MAX: Final = 64
+PROPOSAL_AGE_MS_MAX: Final = 300_000
+"""Older proposals are refused and younger ones never pruned, so votes cannot be replayed."""
+EPOCHS_PER_GENERATION: Final = 1_000_000
+"""A reset of the log may drop versions. Their epoch numbers must not be used again."""
+
+_ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
+
+
+@record("policy-state", 1, bytes_max=8 * STATE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class _Snapshot(Record):
+    actions: Annotated[tuple[Action, ...], Many(2**20)] = ()
+    approved: Annotated[tuple[bytes, ...], Array(_ID, 2**20)] = ()
+    approved_counts: Annotated[
+        tuple[tuple[Inception, int], ...], Array(Fields((_ID, Integer())), 2**20)
+    ] = ()
+
+
+def policy_of(proposal: Proposal) -> Policy:
+    """The proposed policy, with its organisations resolved."""
+    from hive.policy.document import parse  # a node without policies never loads the parser
+
+    ids = {each.party.org_name: each.party.org for each in proposal.orgs}
+    return replace(parse(proposal.source), org_ids=ids)
+
+
+class Approvals:
+    """Open and recent actions, and every approved policy. It keeps a `PolicyTable` current."""
+
+    def __init__(self, table: PolicyTable) -> None:
+        self.table = table
+        self.actions: dict[bytes, Action] = {}
+        self._approved_counts: dict[Inception, int] = {}
+
+    def in_state(self, state: str) -> list[Action]:
+        """The actions in a state, oldest first."""
+        return [each for each in self.actions.values() if each.state == state]
+
+    def require(self, id: bytes, state: str, at_ms: int) -> Action:
+        """An action that is in this state."""
+        action = self.actions.get(id)
+        if action is None:
+            raise NotFound(f"no action {id.hex()[:12]}", hint="see `hive policy pending`")
+        if (actual := action.state_at(at_ms)) != state:
+            hint = f"see `hive policy pending {id.hex()[:12]}`"
+            raise StateError(f"action {id.hex()[:12]} is {actual}, not {state}", hint=hint)
+        return action
+
+    # Proposing.
+
+    def check_proposal(self, proposal: Proposal, at_ms: int) -> Action:
+        """The action that a proposal would open."""
+        if proposal.id in self.actions or abs(at_ms - proposal.at_ms) > PROPOSAL_AGE_MS_MAX:
+            raise StateError("the proposal is stale", hint="check the clock and propose it again")
+        for other in self.in_state("prepared") if proposal.source else ():
+            if overlaps(other.proposal.namespace, proposal.namespace):
+                raise StateError(
+                    f"a policy for {other.proposal.namespace} is still being activated",
+                    hint="`hive policy pending` lists the nodes that it waits for",
+                )
+        action = Action(proposal.id, proposal, self.quorums(proposal), at_ms)
+        self._require_room(action, at_ms)
+        return action
+
+    def quorums(self, proposal: Proposal) -> tuple[Quorum, ...]:
+        """Who must approve. The current policies say so, not the proposed one."""
+        found = self._for_policy(proposal) if proposal.source else self._for_write(proposal)
+        return tuple(dict.fromkeys(found))
+
+    def _for_policy(self, proposal: Proposal) -> list[Quorum]:
+        """Policies below count too: a change above them could grant or erase their data."""
+        name, owners = proposal.namespace, tuple(o.party for o in proposal.orgs if o.is_owner)
+        prefixes = [name, *(each for each in self.table.prefixes if overlaps(each, name))]
+        self._require_satisfiable(policy_of(proposal), prefixes, len(owners))
+        current = [policy for each in prefixes for policy in self.table.of(each).active.policies]
+        threshold = len(owners)
+        if self.table.of(name).active.values("owner_threshold"):
+            threshold = min(threshold, max(policy.owner_threshold for policy in current))
+        return [Quorum(threshold, owners), *(_quorum(each) for each in current if each.approval)]
+
+    def _require_satisfiable(self, policy: Policy, prefixes: list[str], owner_count: int) -> None:
+        if policy.owner_threshold > owner_count:
+            problem = f"{policy.owner_threshold} of {owner_count} owners can never be reached"
+            raise PolicyError(problem, policy.line_of("owner_threshold"), hint="lower it")
+        after = self.table.with_policy(policy)
+        for prefix in prefixes:
+            if after.of(prefix).regions == NOWHERE:
+                hint = "nested policies must share a region: see `hive policy show`"
+                problem = f"no region could hold {prefix}"
+                raise PolicyError(problem, policy.line_of("regions"), hint=hint)
+
+    def _for_write(self, proposal: Proposal) -> list[Quorum]:
+        actions = [ACTION_NAMES[each.kind] for each in proposal.writes]
+        quorums = [
+            _quorum(policy, without=proposal.proposer)
+            for effective in self.table.of(proposal.namespace).in_force
+            for policy in effective.policies
+            if policy.approval and any(each in policy.approval.actions for each in actions)
+        ]
+        if not quorums:
+            raise StateError("the write no longer needs approval", hint="repeat it")
+        if any(each.threshold > len(each.parties) for each in quorums):
+            raise NotPermitted(
+                f"{proposal.proposer} cannot approve its own request, so too few approvers remain",
+                hint="make the request as an agent that is not an approver",
+            )
+        return quorums
+
+    def _require_room(self, new: Action, at_ms: int) -> None:
+        used = {org: count * (DIGEST_BYTES + 2) for org, count in self._approved_counts.items()}
+        for action in (*self._retained(at_ms), new):
+            org = action.proposal.proposer.org
+            used[org] = used.get(org, 0) + len(encode(action.to_plain()))
+        if used[new.proposal.proposer.org] > ORG_BYTES_MAX or sum(used.values()) > STATE_BYTES_MAX:
+            raise StateError(
+                "the governance log has no room for more policies and approvals",
+                hint="decide or withdraw pending actions; see the limits in docs/policies.md",
+            )
+
+    def _retained(self, at_ms: int) -> list[Action]:
+        return [
+            each
+            for each in self.actions.values()
+            if each.epoch
+            or each.is_open(at_ms)
+            or at_ms - each.proposal.at_ms <= 2 * PROPOSAL_AGE_MS_MAX
+        ]
+
+    def propose(self, proposal: Proposal, at_ms: int) -> None:
+        """Opens an action, and prunes old ones that left no policy."""
+        action = self.check_proposal(proposal, at_ms)
+        retained = {each.id for each in self._retained(at_ms)}
+        closed = [each for each in self.actions.values() if each.id not in retained]
+        size = 0
+        for count, each in enumerate(reversed(closed), 1):
+            size += len(encode(each.to_plain()))
+            if count > CLOSED_COUNT_MAX or size > STATE_BYTES_MAX // 8:
+                del self.actions[each.id]
+        self.actions[action.id] = action
+
+    # Deciding.
+
+    def check_vote(self, vote: Vote, at_ms: int) -> Action:
+        """The action that a vote would count for."""
+        action = self.require(vote.action, "pending", at_ms)
+        hint = f"`hive policy pending {action.id.hex()[:12]}` lists the approvers"
+        if not action.may_vote(vote.party):
+            raise NotPermitted(f"{vote.party} is not an approver of this action", hint=hint)
+        if any(each.party == vote.party for each in action.votes):
+            raise StateError(f"{vote.party} has already voted on this action", hint=hint)
+        return action
+
+    def vote(self, vote: Vote, at_ms: int, generation: int) -> None:
+        """Counts a vote. An action is rejected once a threshold can no longer be reached."""
+        action = self.check_vote(vote, at_ms)
+        votes, quorums = (*action.votes, vote), action.quorums
+        action = self.actions[action.id] = replace(action, votes=votes)
+        if any(len(q.parties) - q.count(votes, approves=False) < q.threshold for q in quorums):
+            self.move(action, "rejected", at_ms)
+        elif all(each.count(votes, approves=True) >= each.threshold for each in quorums):
+            if action.proposal.source:
+                self._prepare(action, at_ms, generation)
+            else:
+                self._approve_write(action, at_ms)
+
+    def discount(self, vote: Vote, at_ms: int) -> None:
+        """Removes the vote of a key that has been revoked."""
+        action = self.require(vote.action, "pending", at_ms)
+        self.actions[action.id] = replace(action, votes=tuple(v for v in action.votes if v != vote))
+
+    def _prepare(self, action: Action, at_ms: int, generation: int) -> None:
+        for other in self.in_state("pending"):
+            if overlaps(other.proposal.namespace, action.proposal.namespace):
+                self.move(other, "stale", at_ms)
+        epoch = max(self.table.newest_epoch, (generation - 1) * EPOCHS_PER_GENERATION) + 1
+        self.move(replace(action, epoch=epoch), "prepared", at_ms)
+
+    def _approve_write(self, action: Action, at_ms: int) -> None:
+        proposal, org = action.proposal, action.proposal.proposer.org
+        chain = chain_digest(Inception(proposal.author), proposal.node, proposal.namespace)
+        self.table.approved |= dict.fromkeys(each.approval_key(chain) for each in proposal.writes)
+        self.table.revision += 1
+        self._approved_counts[org] = self._approved_counts.get(org, 0) + len(proposal.writes)
+        self.move(action, "approved", at_ms)
+
+    def confirm(self, action: Action, node: Inception) -> None:
+        """Notes that a node enforces a prepared policy."""
+        if node not in action.confirmed:
+            self.actions[action.id] = replace(action, confirmed=(*action.confirmed, node))
+
+    def move(self, action: Action, state: str, at_ms: int) -> None:
+        """Puts an action into its next state."""
+        action = replace(action, state=state, changed_at_ms=at_ms, confirmed=())
+        self.actions[action.id] = action
+        if action.epoch:
+            others = [each for each in self.table.versions if each.epoch != action.epoch]
+            self.table.replace((*others, _version(action)))
+
+    # Snapshots.
+
+    def snapshot(self) -> bytes:
+        """The whole state; empty for the initial one."""
+        if not self.actions:
+            return b""
+        counts = tuple(self._approved_counts.items())
+        return _Snapshot(tuple(self.actions.values()), tuple(self.table.approved), counts).to_body()
+
+    def restore(self, state: bytes) -> None:
+        """Replaces the whole state."""
+        snapshot = _Snapshot.from_body_untrusted(state) if state else _Snapshot()
+        self.actions = {each.id: each for each in snapshot.actions}
+        self._approved_counts = dict(snapshot.approved_counts)
+        self.table.approved = dict.fromkeys(snapshot.approved)
+        self.table.replace(_version(each) for each in snapshot.actions if each.epoch)
+
+
+def _version(action: Action) -> Version:
+    activated_at_ms = action.changed_at_ms if action.state == "active" else 0
+    return Version(action.epoch, policy_of(action.proposal), activated_at_ms)
+
+
+def _quorum(policy: Policy, without: Party | None = None) -> Quorum:
+    assert policy.approval is not None
+    names = (each.partition("/") for each in policy.approval.approvers)
+    parties = (Party(policy.org_ids[org], org, agent) for org, _, agent in names)
+    return Quorum(policy.approval.threshold, tuple(each for each in parties if each != without))

@@ -1,0 +1,109 @@
+"""Takes an approved policy from prepared to active (P6).
+
+While it is prepared, a node that knows of it writes only what both policies allow, and says so with
+a confirmation. The leader activates it when every node that may write there has confirmed, or when
+all older leases have run out. Writes without a policy need no lease, so for a namespace's first
+policy no wait is enough: each writer must confirm, or be fenced by expiry or revocation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from hive.policy.actions import ACTIVATE, CONFIRM, Action
+from hive.policy.approvals import Approvals
+from hive.policy.epochs import FIRST_EPOCH
+from hive.protocol.consensus.application import Validation
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.consensus.members import Member
+from hive.protocol.core import Core
+from hive.protocol.policy.leases import LEASE_WAIT_US
+from hive.protocol.policy.proposals import binding, newest_orgs
+from hive.protocol.state.write_gate import Ticket
+from hive.trust.chain import Chain
+from hive.wire.clock import MILLISECOND_US, Now
+from hive.wire.ids import Inception, RecordId
+
+
+class Activation:
+    """This node's part in activations, as a writer and as a voter."""
+
+    def __init__(
+        self,
+        core: Core,
+        log: GovernanceLog,
+        approvals: Approvals,
+        in_flight: Callable[[], Iterable[Ticket]],
+    ) -> None:
+        self._core, self._log, self._approvals, self._in_flight = core, log, approvals, in_flight
+        self.waiting_since_us: dict[bytes, int] = {}
+
+    def due_commands(self, now: Now) -> list[tuple[str, bytes]]:
+        """The confirmations and activations that this node should propose now."""
+        prepared, since = self._approvals.in_state("prepared"), self.waiting_since_us
+        self.waiting_since_us = {
+            each.id: since[each.id] if each.id in since else self.wait_start(each, now)
+            for each in prepared
+        }
+        due = []
+        for action in prepared:
+            if self._core.own.inception not in action.confirmed and self.may_confirm(action, now):
+                due.append((CONFIRM, action.id))
+            if self._log.is_leader and self.is_safe(action, self.local_check(now)):
+                due.append((ACTIVATE, action.id))
+        return due
+
+    def local_check(self, now: Now) -> Validation:
+        """This node's view, as a follower would have it: only anchored revocations count."""
+        at_ms = now.wall_us // MILLISECOND_US
+        return Validation(self._core.trust, self._log.members.revocations, now, at_ms, False)
+
+    def may_confirm(self, action: Action, now: Now) -> bool:
+        """Whether older writes are settled, and the roster has every node that this one knows."""
+        is_drained = all(self._core.gate.is_current(each.header) for each in self._in_flight())
+        return is_drained and self._log.members.is_complete(now)
+
+    def wait_start(self, action: Action, now: Now) -> int:
+        """Each change waits anew: a lease from the previous change does not cover this one."""
+        return now.monotonic_us
+
+    def is_wait_over(self, action: Action, now: Now) -> bool:
+        """Whether every lease that predates the change has ended."""
+        since_us = self.waiting_since_us.get(action.id)
+        return since_us is not None and now.monotonic_us - since_us >= LEASE_WAIT_US
+
+    def is_safe(self, action: Action, check: Validation) -> bool:
+        """Whether no node can acknowledge a write that ignores the prepared policy."""
+        is_first = self._core.policies.of(action.proposal.namespace).epochs[0] == FIRST_EPOCH
+        if not is_first and self.is_wait_over(action, check.now):
+            return True
+        if check.is_leader and not self._log.members.is_complete(check.now):
+            return False
+        return bool(action.confirmed) and not self.awaited(action, check)
+
+    def awaited(self, action: Action, check: Validation) -> list[Member]:
+        """The nodes that may write under the policy and have neither confirmed nor been fenced."""
+        proposal, confirmed = action.proposal, frozenset(action.confirmed)
+        now_owning = (binding(o, proposal.namespace) for o in self.roster_orgs(check).values())
+        owners = {each.party.org for each in (*proposal.orgs, *now_owning) if each.is_owner}
+        return [
+            each
+            for each in self._log.members.nodes.values()
+            if each.org in owners and each.node not in confirmed and not _is_fenced(each, check)
+        ]
+
+    def roster_orgs(self, check: Validation) -> dict[Inception, Chain]:
+        """The live organisations on the roster, each as its most recently renewed node has it."""
+        members = sorted(self._log.members.nodes.values(), key=lambda each: each.not_after_ms)
+        records = {each.org: RecordId(each.record) for each in members}
+        nodes = [check.trust.chain_of(id) for id in records.values() if check.record(id)]
+        return newest_orgs(check.chain(each.record_ids[1]) for each in nodes if each)
+
+
+def _is_fenced(member: Member, check: Validation) -> bool:
+    if member.not_after_ms < check.at_ms:
+        return True
+    chain = check.trust.chain_of(RecordId(member.record)) if check.record(member.record) else None
+    ended = check.trust.ended_by(chain) if chain else None
+    # A node that rotated its key goes on under a record that the roster may not have yet.
+    return ended is not None and ended.reason != "rotated" and ended.revocation in check.revocations

@@ -1,0 +1,151 @@
+"""The policy commands of the governance log: what voters check, and what every node applies."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from hive.errors import LocalError, NotPermitted
+from hive.memory.delta import ACTION_OF
+from hive.memory.namespaces import is_namespace
+from hive.policy import actions as a
+from hive.policy.actions import Action, Party, Proposal, Vote, approver_of
+from hive.policy.approvals import Approvals
+from hive.protocol.consensus.application import RETRY, Application, Applied, Validation
+from hive.protocol.consensus.entries import Command
+from hive.protocol.policy.activation import Activation
+from hive.protocol.policy.proposals import binding, live_orgs, newest_orgs, require_authority
+from hive.trust.keys import verify
+from hive.wire.clock import Now
+
+_TRANSITIONS: Final = {
+    a.WITHDRAW: ("pending", "withdrawn"),
+    a.CONFIRM: ("prepared", "prepared"),
+    a.ACTIVATE: ("prepared", "active"),
+    a.COMPLETE: ("approved", "done"),
+}
+"""The commands whose payload is an action's id, with its state before and after."""
+
+
+class PolicyApplication(Application):
+    """Connects `Approvals` to the log. The state has no trust records, so voters check those."""
+
+    name = "policy"
+    kinds = (a.PROPOSE, a.VOTE, a.DISCOUNT, *_TRANSITIONS)
+
+    def __init__(
+        self, approvals: Approvals, activation: Activation, changed: Callable[[], None]
+    ) -> None:
+        self._approvals, self._activation, self._changed = approvals, activation, changed
+
+    def validate(self, command: Command, check: Validation) -> str:
+        try:
+            match command.kind:
+                case a.PROPOSE:
+                    return self._validate_proposal(command, check)
+                case a.VOTE:
+                    return self._validate_vote(Vote.from_body_untrusted(command.payload), check)
+                case a.DISCOUNT:
+                    return self._validate_discount(Vote.from_body_untrusted(command.payload), check)
+                case _:
+                    action = self._subject(command, check.at_ms)
+                    is_ready = command.kind != a.ACTIVATE or self._activation.is_safe(action, check)
+                    return "" if is_ready else RETRY
+        except LocalError as error:
+            return _refusal(error)
+
+    def _validate_proposal(self, command: Command, check: Validation) -> str:
+        proposal = Proposal.from_body_untrusted(command.payload)
+        chain, node = check.chain(proposal.record), check.chain(command.record)
+        if chain is None or node is None or (chain.org, proposal.node) != (node.org, node.identity):
+            return "the proposer's record is expired, revoked or not this node's"
+        if bool(proposal.source) == bool(proposal.writes) or not is_namespace(proposal.namespace):
+            return "a proposal holds either a policy or writes, for one namespace"
+        agent = chain.name if proposal.writes else ""
+        if proposal.proposer != Party(chain.org, chain.org_name, agent):
+            return "the proposer does not match its record"
+        for write in proposal.writes:
+            may = chain.allows(ACTION_OF[write.kind], proposal.namespace, node.region, check.at_ms)
+            if not may or (chain.kind, chain.identity) != ("agent", proposal.author):
+                return "no capability of the agent covers the write"
+        if proposal.source and (refusal := self._validate_policy(proposal, check)):
+            return refusal
+        self._approvals.check_proposal(proposal, check.at_ms)
+        return ""
+
+    def _validate_policy(self, proposal: Proposal, check: Validation) -> str:
+        from hive.policy import document
+
+        name = proposal.namespace
+        chains = [check.chain(each.record) for each in proposal.orgs]
+        listed = newest_orgs(chains)
+        described = tuple(binding(each, name) for each in chains if each and each.kind == "org")
+        if described != proposal.orgs or len(listed) != len(chains):
+            return "a listed organisation does not match a valid record"
+        policy = document.check(proposal.source)
+        if policy.namespace != name:
+            return "the proposal and its policy name different namespaces"
+        require_authority(policy, proposal.proposer.org, listed)
+        # Followers use the roster, which they share. It keeps a leader from dropping an owner.
+        known = list(self._activation.roster_orgs(check).values())
+        known += live_orgs(check.trust, check.at_ms).values() if check.is_leader else ()
+        for org in newest_orgs((*known, *chains)).values():
+            is_listed = any(each.is_owner and each.party.org == org.org for each in proposal.orgs)
+            if binding(org, name).is_owner != is_listed:
+                return f"the proposal misstates whether {org.org_name} owns the namespace"
+        return ""
+
+    def _validate_vote(self, vote: Vote, check: Validation) -> str:
+        action, chain = self._approvals.check_vote(vote, check.at_ms), check.chain(vote.record)
+        if chain is None:
+            return "the approver's record is expired or revoked"
+        is_signed = verify(chain.key, Vote.LABEL, vote.subject, vote.signature)
+        if not is_signed or approver_of(chain) != vote.party:
+            return "the vote is not signed by the approver"
+        earlier = [check.trust.chain_of(v.record) for v in action.votes if check.record(v.record)]
+        # The leader discounts a revoked vote shortly. Until then it must not complete a quorum.
+        return RETRY if any(each and check.is_revoked(each) for each in earlier) else ""
+
+    def _validate_discount(self, vote: Vote, check: Validation) -> str:
+        if vote not in self._approvals.require(vote.action, "pending", check.at_ms).votes:
+            return "the action has no such vote"
+        chain = check.trust.chain_of(vote.record) if check.record(vote.record) else None
+        return "" if chain and check.trust.is_revoked(chain) else RETRY
+
+    def _subject(self, command: Command, at_ms: int) -> Action:
+        action = self._approvals.require(command.payload, _TRANSITIONS[command.kind][0], at_ms)
+        if command.kind in (a.WITHDRAW, a.COMPLETE) and command.node != action.proposal.node:
+            raise NotPermitted("only the node that proposed an action can withdraw or complete it")
+        return action
+
+    def apply(self, command: Command, at: Applied) -> str:
+        state, payload = self._approvals, command.payload
+        try:
+            match command.kind:
+                case a.PROPOSE:
+                    state.propose(Proposal.from_body_untrusted(payload), at.at_ms)
+                case a.VOTE:
+                    state.vote(Vote.from_body_untrusted(payload), at.at_ms, at.generation)
+                case a.DISCOUNT:
+                    state.discount(Vote.from_body_untrusted(payload), at.at_ms)
+                case a.CONFIRM:
+                    state.confirm(self._subject(command, at.at_ms), command.node)
+                case kind:
+                    state.move(self._subject(command, at.at_ms), _TRANSITIONS[kind][1], at.at_ms)
+        except LocalError as error:
+            return _refusal(error)
+        return ""
+
+    def snapshot(self) -> bytes:
+        return self._approvals.snapshot()
+
+    def restore(self, state: bytes) -> None:
+        self._approvals.restore(state)
+
+    def poll(self, now: Now) -> None:
+        self._changed()
+
+
+def _refusal(error: LocalError) -> str:
+    """A reason that fits into a frame, whatever the file contained."""
+    return str(error).encode("ascii", "replace")[:200].decode()

@@ -1,0 +1,230 @@
+"""Hands over, then erases, the namespaces that a policy no longer lets this node hold.
+
+Holders stop replicating with such a node, but it may have deltas that nobody else has. It offers
+its ids page by page to one holder and sends what that one lacks. It erases a namespace only after
+the holder has reported every page durable. Both must be in the same epoch, so that two nodes never
+each rely on the other's copy. A node of the same organisation is used if one qualifies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Annotated, Final
+
+from hive.memory.log import Head, Held, State
+from hive.policy.regions import admits
+from hive.protocol.consensus.members import Member, Members
+from hive.protocol.core import Core, Effects
+from hive.protocol.extension import Extension
+from hive.protocol.messages import IDS_PER_CHECK, Deltas
+from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.ports import PutMeta, Truncate
+from hive.protocol.state.write_gate import handed_over_meta
+from hive.trust.capability import NAMESPACE_BYTES_MAX
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
+from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
+from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, RecordId, peer_id
+from hive.wire.schema import Record, record
+
+PAGE_COUNT: Final = 128
+OFFER_COUNT_MAX: Final = 16
+"""Namespaces offered in one round."""
+RETRY_US: Final = SECOND_US // 2
+STALL_US: Final = 15 * SECOND_US
+"""Time without progress before another holder is tried."""
+
+_Namespace = Annotated[str, Text(NAMESPACE_BYTES_MAX)]
+
+
+@record("handover-offer", 1, bytes_max=8_192)
+@dataclass(frozen=True, slots=True)
+class Offer(Record):
+    """Ids that the sender is about to erase, each with whether it has the body."""
+
+    namespace: _Namespace
+    epoch: Annotated[int, Integer()]
+    nonce: Annotated[int, Integer()]
+    deltas: Annotated[
+        tuple[tuple[DeltaId, bool], ...],
+        Array(Fields((Octets(DIGEST_BYTES, DIGEST_BYTES), Flag())), PAGE_COUNT),
+    ]
+
+
+@record("handover-missing", 1, bytes_max=1_024)
+@dataclass(frozen=True, slots=True)
+class Missing(Record):
+    """The positions in an offer that are not on the holder's disk."""
+
+    namespace: _Namespace
+    nonce: Annotated[int, Integer()]
+    positions: Annotated[tuple[int, ...], Array(Integer(0, PAGE_COUNT - 1), PAGE_COUNT)]
+
+
+@dataclass(slots=True)
+class Transfer:
+    """The handover of one namespace to one holder. It starts over after a restart."""
+
+    epoch: int
+    holder: Member | None
+    progressed_at_us: int
+    offered_at_us: int = 0
+    confirmed: dict[Digest, int] = field(default_factory=dict)
+    """Up to which sequence the holder has each log."""
+    offer: Offer | None = None
+    page_end: tuple[Digest, int] | None = None
+
+
+def peer_of(member: Member) -> PeerId:
+    """The peer id of a node on the roster."""
+    return peer_id(member.node, member.org)
+
+
+class Handover(Extension):
+    """Both sides of the handover protocol."""
+
+    name = "handover"
+    frames = (Offer, Missing)
+
+    def __init__(
+        self, core: Core, members: Members, stores: WriteQueue, wants: Callable[[str], bool]
+    ) -> None:
+        super().__init__(core)
+        self._members, self._stores, self._wants = members, stores, wants
+        self.transfers: dict[str, Transfer] = {}
+
+    def holders(self, namespace: str, now: Now) -> list[Member]:
+        """The other live nodes that may hold a namespace, in ring order after this node."""
+        core, own = self.core, self.core.own.inception
+        orgs, regions = core.holders.of(namespace), core.admissible_set(namespace)
+        found = [
+            each
+            for each in self._members.nodes.values()
+            if each.node != own and each.org in orgs and admits(regions, each.region)
+            if each.not_after_ms >= now.wall_us // MILLISECOND_US
+            if not core.is_known_revoked(RecordId(each.record))
+        ]
+        return sorted(found, key=lambda each: (each.node < own, each.node))
+
+    def _is_excluded(self, namespace: str) -> bool:
+        policy, own = self.core.policies.of(namespace), self.core.own
+        if not policy or len(policy.epochs) > 1:
+            return False
+        if own.org in self.core.holders.of(namespace):
+            return not admits(policy.regions, own.region)
+        return policy.was_holder(own.org)
+
+    def review(self, now: Now) -> None:
+        """Finds the stored namespaces that have to leave."""
+        before, self.transfers = self.transfers, {}
+        for name in filter(self._is_excluded, self.core.reader.namespaces()):
+            epoch, known = self.core.policies.of(name).epochs[0], before.get(name)
+            if known is None or known.epoch != epoch or known.holder is None:
+                known = Transfer(epoch, self._choose(name, None, now), now.monotonic_us)
+            elif now.monotonic_us - known.progressed_at_us > STALL_US:
+                holder = self._choose(name, known.holder, now)
+                if holder != known.holder:
+                    known = Transfer(epoch, holder, now.monotonic_us)
+            self.transfers[name] = known
+
+    def _choose(self, namespace: str, after: Member | None, now: Now) -> Member | None:
+        found, owners = self.holders(namespace, now), self.core.holders.owners(namespace)
+        own = [each for each in found if each.org == self.core.own.org]
+        found = own or [each for each in found if each.org in owners] or found
+        if after in found:
+            return found[(found.index(after) + 1) % len(found)]
+        return min(found, key=lambda each: peer_of(each) not in self.core.connected, default=None)
+
+    def advance(self, now: Now) -> Effects:
+        """Sends the offers that are due, and erases what is fully confirmed."""
+        oldest = sorted(self.transfers.items(), key=lambda item: item[1].offered_at_us)
+        due = [item for item in oldest if now.monotonic_us - item[1].offered_at_us >= RETRY_US]
+        return [effect for item in due[:OFFER_COUNT_MAX] for effect in self._step(*item, now)]
+
+    def _heads(self, namespace: str) -> list[Head]:
+        pending = self.core.pending
+        listed = (*self.core.reader.heads(namespace), *pending.undecided_heads())
+        chains = dict.fromkeys(each.chain for each in listed if each.namespace == namespace)
+        return [head for chain in chains if (head := pending.head(chain))]
+
+    def _may_send(self, namespace: str, transfer: Transfer, peer: PeerId) -> bool:
+        """`Core.may_hold`, except that this node's organisation need not be a holder any more."""
+        core = self.core
+        is_holder = core.org_of(peer) in core.holders.of(namespace)
+        is_current = core.policies.of(namespace).epochs == (transfer.epoch,)
+        return is_current and is_holder and core.may_reside(peer, namespace)
+
+    def _step(self, namespace: str, transfer: Transfer, now: Now) -> Effects:
+        transfer.offered_at_us = now.monotonic_us
+        peer = peer_of(transfer.holder) if transfer.holder else None
+        if peer is None or not self._may_send(namespace, transfer, peer):
+            return []
+        heads, confirmed = self._heads(namespace), transfer.confirmed
+        chain = next((h.chain for h in heads if h.sequence > confirmed.get(h.chain, 0)), None)
+        if chain is None:
+            transfer.progressed_at_us = now.monotonic_us
+            return self._erase(heads)
+        page = self.core.reader.chain_slice(chain, confirmed.get(chain, 0) + 1, PAGE_COUNT)
+        if not page:
+            return []
+        deltas = tuple((each.delta.id, bool(each.delta.body)) for each in page)
+        if transfer.offer is None or transfer.offer.deltas != deltas:
+            transfer.offer = Offer(namespace, transfer.epoch, self.core.stream.bits(63), deltas)
+            transfer.page_end = chain, page[-1].delta.header.sequence
+        return self.send(peer, transfer.offer)
+
+    def _erase(self, heads: list[Head]) -> Effects:
+        """The length of this node's own logs is made durable first, so that it never forks them."""
+        core = self.core
+        own = [each for each in heads if each.writer == core.own.inception]
+        notes = [PutMeta(handed_over_meta(each.chain), each.sequence.to_bytes(8)) for each in own]
+        if unsaved := tuple(n for n in notes if (core.reader.meta(n.name) or b"") < n.value):
+            return [self._stores.store(core.tokens.fresh(), unsaved)]
+        for head in heads:
+            core.pending.truncate(head.chain, 0)
+        cuts = tuple(Truncate(head.chain, 0) for head in heads)
+        return [self._stores.store(core.tokens.fresh(), cuts)] if cuts else []
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        return 1 + PAGE_COUNT // IDS_PER_CHECK, 0
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if isinstance(message, Offer):
+            return self._answer(message, sender)
+        assert isinstance(message, Missing)
+        name, transfer = message.namespace, self.transfers.get(message.namespace)
+        if not (transfer and transfer.holder and transfer.offer and transfer.page_end):
+            return []
+        is_expected = (sender, message.nonce) == (peer_of(transfer.holder), transfer.offer.nonce)
+        if not is_expected or not self._may_send(name, transfer, sender):
+            return []
+        offered, transfer.offer = transfer.offer.deltas, None
+        if message.positions:
+            ids = [id for at, (id, _) in enumerate(offered) if at in message.positions]
+            envelopes = [
+                held.delta.to_bytes() for id in ids if (held := self.core.pending.held(id))
+            ]
+            return [effect for each in envelopes for effect in self.send(sender, Deltas((each,)))]
+        transfer.confirmed.update((transfer.page_end,))
+        transfer.progressed_at_us = now.monotonic_us
+        return self._step(name, transfer, now)
+
+    def _answer(self, offer: Offer, sender: PeerId) -> Effects:
+        core, name = self.core, offer.namespace
+        policy, org = core.policies.of(name), core.org_of(sender)
+        may_ask = org in core.holders.of(name) or policy.was_holder(org)
+        keeps = core.may_hold(core.own.peer, name) and self._wants(name)
+        if not (policy and policy.epochs == (offer.epoch,) and may_ask and keeps):
+            return []
+        missing = tuple(
+            position
+            for position, (id, has_body) in enumerate(offer.deltas)
+            if self._lacks(core.pending.held(id), name, has_body)
+        )
+        return self.send(sender, Missing(name, offer.nonce, missing))
+
+    def _lacks(self, held: Held | None, namespace: str, has_body: bool) -> bool:
+        if held is None or held.delta.header.namespace != namespace:
+            return True
+        is_bare = held.state is State.LIVE and not held.delta.body
+        return has_body and is_bare and not self.core.pending.has_ended(held.delta.id)

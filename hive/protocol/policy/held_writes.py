@@ -1,0 +1,230 @@
+"""Writes that wait for approval.
+
+Every node reads the log, so it carries only digests. The content stays in the proposing node's
+store, and goes to an approver's node on request if that node may hold the namespace. After approval
+the proposer writes whatever its log does not contain yet, so a crash neither loses nor repeats it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Annotated, Final
+
+from hive.memory.authoring import Draft
+from hive.memory.bodies import parse_body_untrusted
+from hive.memory.delta import BODY_BYTES_MAX, PARENT_COUNT_MAX, Kind, commitment_of
+from hive.policy.actions import WRITE_COUNT_MAX, Action, ActionId, Proposal, WriteRef
+from hive.policy.approvals import PROPOSAL_AGE_MS_MAX, Approvals
+from hive.protocol import refusals
+from hive.protocol.authoring import Authoring
+from hive.protocol.commands import Author, Declined, Done, ExtensionAnswer, ExtensionCommand
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import Reply, RequestId
+from hive.protocol.extension import Extension
+from hive.protocol.machine import Token
+from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.ports import PutMeta, noted
+from hive.protocol.refusals import Refusal
+from hive.trust.records import chain_digest
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
+from hive.wire.codec import Array, Integer, Octets
+from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception, PeerId, peer_id
+from hive.wire.schema import Many, Part, Record, part, record
+
+CONTENT_BYTES_MAX: Final = 256 * 1024
+HELD_COUNT_MAX: Final = 64
+FETCH_TIMEOUT_US: Final = 3 * SECOND_US
+RETRY_US: Final = 5 * SECOND_US
+_SCAN_COUNT: Final = 1_024
+_NOBODY: Final = RequestId(0)
+_SLOTS: Final = tuple(f"held-write/{number}" for number in range(HELD_COUNT_MAX))
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class HeldDraft(Part):
+    """A draft in its stored form."""
+
+    kind: Annotated[int, Integer(1, 6)]
+    body: Annotated[bytes, Octets(1, BODY_BYTES_MAX)]
+    parents: Annotated[
+        tuple[DeltaId, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), PARENT_COUNT_MAX)
+    ] = ()
+
+    @property
+    def ref(self) -> WriteRef:
+        """What the log says of it."""
+        return WriteRef.of(self.kind, commitment_of(self.body))
+
+    def to_draft(self) -> Draft:
+        """Raises `MalformedFrame`."""
+        kind = Kind(self.kind)
+        return Draft(kind, parse_body_untrusted(kind, self.body), self.parents)
+
+
+@record("held-write", 1, bytes_max=2 * CONTENT_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class HeldWrite(Record, ExtensionCommand):
+    """As a command: store this before it is proposed. `sequence` is its log's length then."""
+
+    proposal: Proposal
+    sequence: Annotated[int, Integer()]
+    drafts: Annotated[tuple[HeldDraft, ...], Many(WRITE_COUNT_MAX)]
+
+
+@record("want-pending-content", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class WantContent(Record, ExtensionCommand):
+    """Asks for the content of a pending write, as a command and as a frame."""
+
+    action: ActionId
+
+
+@record("pending-content", 1, bytes_max=2 * CONTENT_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class PendingContent(Record, ExtensionAnswer):
+    """The content that the log's digests stand for; empty if it is unavailable."""
+
+    action: ActionId
+    drafts: Annotated[tuple[HeldDraft, ...], Many(WRITE_COUNT_MAX)] = ()
+
+
+@dataclass(slots=True)
+class _Entry:
+    slot: str
+    write: HeldWrite
+    scanned: int
+    unwritten: Sequence[HeldDraft]
+    retry_at_us: int = 0
+
+
+class HeldWrites(Extension):
+    """Stores, shows and finally performs this node's pending writes."""
+
+    name = "held-writes"
+    frames = (WantContent, PendingContent)
+    commands = (HeldWrite, WantContent)
+
+    def __init__(
+        self, core: Core, approvals: Approvals, stores: WriteQueue, authoring: Authoring
+    ) -> None:
+        super().__init__(core)
+        self._approvals, self._stores, self._authoring = approvals, stores, authoring
+        self.held: dict[bytes, _Entry] = {}
+        self._storing: dict[Token, RequestId] = {}
+        self.fetching: dict[RequestId, tuple[Action, PeerId, int]] = {}
+
+    def recover(self, now: Now) -> None:
+        for slot in _SLOTS if self.core.policies.versions else ():
+            if write := noted(self.core.reader, slot, _parse):
+                self.held[write.proposal.id] = _Entry(slot, write, write.sequence, write.drafts)
+
+    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+        if isinstance(command, WantContent):
+            return self._fetch(request, command, now)
+        assert isinstance(command, HeldWrite)
+        taken = {each.slot for each in self.held.values()}
+        slot = next((each for each in _SLOTS if each not in taken), None)
+        if slot is None:
+            detail = f"{HELD_COUNT_MAX} writes of this node are pending; this one was not queued"
+            return [Reply(request, Declined(Refusal(refusals.APPROVAL_REQUIRED, detail)))]
+        token = self.core.tokens.fresh()
+        self.held[command.proposal.id] = _Entry(slot, command, command.sequence, command.drafts)
+        self._storing[token] = request
+        store = self._stores.store(token, (PutMeta(slot, command.to_body()),))
+        return [store, Reply(request, Done())]
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        self._storing.pop(token, None)
+        return []
+
+    def store_failed(self, token: Token, now: Now) -> Effects:
+        request = self._storing.pop(token, None)
+        return [Reply(request, Declined(Refusal(refusals.STORE_FAILED)))] if request else []
+
+    # Performing.
+
+    def advance(self, now: Now) -> Effects:
+        """Writes what was approved, and drops the content of closed actions."""
+        at_ms, effects = now.wall_us // MILLISECOND_US, self._retry_fetches(now)
+        for id, entry in list(self.held.items()):
+            action, proposal = self._approvals.actions.get(id), entry.write.proposal
+            if action is None:
+                is_old = at_ms - proposal.at_ms > 2 * PROPOSAL_AGE_MS_MAX
+                is_closed = is_old and self.core.gate.has_lease(proposal.namespace, now)
+            else:
+                is_closed = not action.is_open(at_ms)
+            if is_closed:
+                del self.held[id]
+                emptied = (PutMeta(entry.slot, b""),)
+                effects.append(self._stores.store(self.core.tokens.fresh(), emptied))
+            elif action and action.state == "approved" and proposal.node == self.core.own.inception:
+                effects += self._perform(entry, now)
+        return effects
+
+    def _perform(self, entry: _Entry, now: Now) -> Effects:
+        proposal = entry.write.proposal
+        author = Inception(proposal.author)
+        chain = chain_digest(author, proposal.node, proposal.namespace)
+        if self._authoring.is_writing(author, proposal.namespace):
+            return []
+        page = self.core.reader.chain_slice(chain, entry.scanned + 1, _SCAN_COUNT)
+        written = {each.delta.header.commitment for each in page}
+        entry.scanned += len(page)
+        entry.unwritten = [d for d in entry.unwritten if commitment_of(d.body) not in written]
+        if len(page) == _SCAN_COUNT or not entry.unwritten or now.monotonic_us < entry.retry_at_us:
+            return []
+        entry.retry_at_us = now.monotonic_us + RETRY_US
+        drafts = tuple(each.to_draft() for each in entry.unwritten)
+        return self._authoring.ask(_NOBODY, Author(author, proposal.namespace, drafts), now)
+
+    def completed(self) -> list[bytes]:
+        """The actions whose writes are all durable."""
+        return [id for id, entry in self.held.items() if not entry.unwritten]
+
+    # Showing.
+
+    def _fetch(self, request: RequestId, want: WantContent, now: Now) -> Effects:
+        action, own = self._approvals.actions.get(want.action), self.core.own
+        if action is None or action.proposal.node == own.inception:
+            return [Reply(request, self._content(want.action, own.peer))]
+        peer = peer_id(action.proposal.node, action.proposal.proposer.org)
+        self.fetching[request] = action, peer, now.monotonic_us + FETCH_TIMEOUT_US
+        return self.send(peer, want)
+
+    def _retry_fetches(self, now: Now) -> Effects:
+        effects: Effects = []
+        for request, (action, peer, until_us) in list(self.fetching.items()):
+            if now.monotonic_us < until_us:
+                effects += self.send(peer, WantContent(action.id))
+            else:
+                del self.fetching[request]
+                effects.append(Reply(request, PendingContent(action.id)))
+        return effects
+
+    def _content(self, id: bytes, peer: PeerId) -> PendingContent:
+        entry = self.held.get(id)
+        if entry is None or not self.core.may_hold(peer, entry.write.proposal.namespace):
+            return PendingContent(id)
+        # Parents may be ids of other namespaces.
+        return PendingContent(id, tuple(HeldDraft(d.kind, d.body) for d in entry.write.drafts))
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        return 0, 1
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if isinstance(message, WantContent):
+            return self.send(sender, self._content(message.action, sender))
+        assert isinstance(message, PendingContent)
+        effects: Effects = []
+        for request, (action, peer, _) in list(self.fetching.items()):
+            if (action.id, peer) == (message.action, sender):
+                del self.fetching[request]
+                is_genuine = tuple(each.ref for each in message.drafts) == action.proposal.writes
+                effects.append(Reply(request, message if is_genuine else PendingContent(action.id)))
+        return effects
+
+
+def _parse(kept: bytes) -> HeldWrite | None:
+    return HeldWrite.from_body_untrusted(kept) if kept else None

@@ -1,0 +1,73 @@
+"""Write leases. A lease is a linearizable read of the log, counted from when it was sent.
+
+A read that missed an entry began before the entry was certified. So once a voter has applied a
+policy change and waited `LEASE_WAIT_US`, every lease from before the change has ended. Voters keep
+no table of leases, and only clock rates matter, not their readings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from hive.policy.epochs import epoch_in
+from hive.protocol.consensus.application import Outcome
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.core import Core
+from hive.trust.records import FreshnessRecord
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
+
+LEASE_US: Final = 10 * SECOND_US
+LEASE_WAIT_US: Final = LEASE_US * 111 // 100
+"""Allows for clocks that run up to 5% fast or slow."""
+RENEW_US: Final = LEASE_US // 4
+
+
+class Leases:
+    """Renews this node's lease while any policy exists."""
+
+    def __init__(self, core: Core, log: GovernanceLog, wake: Callable[[], None]) -> None:
+        self._core, self._log, self._wake = core, log, wake
+        self._renew_at_us: int | None = 0
+        """None while a read is under way."""
+        self._answer: tuple[int, Outcome] | None = None
+        core.gate.is_behind = self._is_behind
+
+    def _is_behind(self, now: Now) -> bool:
+        """No first policy waits for a node that is not on the roster, so it asks the issuers."""
+        if self._log.is_catching_up:
+            return True
+        member = self._log.members.nodes.get(self._core.own.inception)
+        if member is not None and now.wall_us // MILLISECOND_US <= member.not_after_ms:
+            return False
+        newest = self._core.policies.newest_epoch
+        return any(
+            isinstance(each.record, FreshnessRecord) and epoch_in(each.record.epoch_root) > newest
+            for each in self._core.trust.records_of(FreshnessRecord)
+        )
+
+    def lease_start(self, sent_at_us: int, now: Now) -> int:
+        """The answer may have been delayed, so its arrival proves nothing."""
+        return sent_at_us
+
+    def advance(self, now: Now) -> None:
+        """Takes a finished read, and starts the next when it is due."""
+        gate = self._core.gate
+        if self._answer is not None:
+            (sent_at_us, outcome), self._answer = self._answer, None
+            self._renew_at_us = sent_at_us + RENEW_US
+            if outcome.ok and self._core.own.inception in self._log.members.nodes:
+                gate.lease = outcome.index
+                gate.lease_until_us = self.lease_start(sent_at_us, now) + LEASE_US
+            elif outcome.ok:  # an activation would not wait for a node that the roster lacks
+                self._renew_at_us = now.monotonic_us + RENEW_US // 10
+            gate.is_unavailable = not outcome.ok
+        is_due = self._renew_at_us is not None and self._renew_at_us <= now.monotonic_us
+        if is_due and self._core.policies.versions:
+            self._renew_at_us = None
+            self._log.read(now, partial(self._answered, now.monotonic_us))
+
+    def _answered(self, sent_at_us: int, outcome: Outcome) -> None:
+        self._answer = sent_at_us, outcome
+        self._wake()

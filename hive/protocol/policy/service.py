@@ -1,0 +1,122 @@
+"""Composes the policy parts of a peer and gives them one timer, which is off without policies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from hive.policy.actions import COMPLETE, DISCOUNT
+from hive.policy.approvals import Approvals
+from hive.protocol.consensus.application import Outcome
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.core import Effects
+from hive.protocol.dispatch import Dispatcher
+from hive.protocol.extension import Extension
+from hive.protocol.policy.activation import Activation
+from hive.protocol.policy.application import PolicyApplication
+from hive.protocol.policy.handover import Handover, peer_of
+from hive.protocol.policy.held_writes import HeldWrites
+from hive.protocol.policy.leases import Leases
+from hive.protocol.policy.stale_writes import audit
+from hive.protocol.ports import Write
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+from hive.wire.ids import PeerId
+
+IDLE_US: Final = SECOND_US
+BUSY_US: Final = SECOND_US // 5
+REVIEW_US: Final = 5 * SECOND_US
+LINK_COUNT_MAX: Final = 32
+
+
+class PolicyService(Extension):
+    """Reacts to changes of the log and to time."""
+
+    name = "policy"
+
+    def __init__(self, log: GovernanceLog, parts: Dispatcher) -> None:
+        core = parts.core
+        super().__init__(core)
+        self._log, self._parts = log, parts
+        self.approvals = Approvals(core.policies)
+        self.leases = Leases(core, log, self._wake)
+        self.activation = Activation(core, log, self.approvals, parts.authorship.in_flight)
+        wants = parts.replication.disseminator.wants
+        self.handover = Handover(core, log.members, parts.stores, wants)
+        self.held_writes = HeldWrites(core, self.approvals, parts.stores, parts.authorship)
+        log.register(PolicyApplication(self.approvals, self.activation, self._wake))
+        self._due_us = self._review_at_us = 0
+        self._revision = core.policies.revision
+        self._proposing: dict[tuple[str, bytes], None] = {}
+        self._links: list[PeerId] = []
+        self._audit: Iterator[tuple[Write, ...]] | None = None
+
+    def _wake(self) -> None:
+        self._due_us = 0
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        is_needed = self.approvals.actions or self._parts.authorship.has_parked
+        return MonotonicUs(self._due_us) if is_needed else None
+
+    def ticked(self, now: Now) -> Effects:
+        if self.deadline is None or now.monotonic_us < self._due_us:
+            return []
+        parts = self._parts
+        self.leases.advance(now)
+        effects = self._review(now)
+        effects += parts.authorship.resume(now)
+        effects += self.held_writes.advance(now)
+        effects += self.handover.advance(now)
+        effects += self._continue_audit()
+        for command in self._due_commands(now):
+            self._propose(command, now)
+        fetched = [peer for _, peer, _ in self.held_writes.fetching.values()]
+        parts.replication.pins.keep(self.name, (*self._links, *fetched))
+        is_changing = self.activation.waiting_since_us or self.handover.transfers or self._audit
+        is_writing = parts.authorship.has_parked or self.held_writes.held
+        self._due_us = now.monotonic_us + (BUSY_US if is_changing or is_writing else IDLE_US)
+        return effects
+
+    def _review(self, now: Now) -> Effects:
+        has_changed = self._revision != self.core.policies.revision
+        if has_changed or now.monotonic_us >= self._review_at_us:
+            self._review_at_us = now.monotonic_us + REVIEW_US
+            self.handover.review(now)
+            self._links = list(dict.fromkeys(self._needed_peers(now)))[:LINK_COUNT_MAX]
+        if not has_changed:
+            return []
+        self._revision, self._audit = self.core.policies.revision, audit(self.core)
+        return self._parts.of(self._parts.intake.policy_changed(now), now)
+
+    def _needed_peers(self, now: Now) -> Iterator[PeerId]:
+        """Handover targets, and a ring of each policy's holders: other regions cannot relay."""
+        core = self.core
+        yield from (peer_of(t.holder) for t in self.handover.transfers.values() if t.holder)
+        for prefix in core.policies.prefixes:
+            if core.policies.of(prefix).regions and core.may_hold(core.own.peer, prefix):
+                yield from map(peer_of, self.handover.holders(prefix, now)[:3])
+
+    def _continue_audit(self) -> Effects:
+        writes = next(self._audit, None) if self._audit else None
+        if writes is None:
+            self._audit = None
+        return [self._parts.stores.store(self.core.tokens.fresh(), writes)] if writes else []
+
+    def _due_commands(self, now: Now) -> list[tuple[str, bytes]]:
+        due = self.activation.due_commands(now)
+        due += [(COMPLETE, id) for id in self.held_writes.completed()]
+        for action in self.approvals.in_state("pending") if self._log.is_leader else ():
+            if action.is_open(now.wall_us // MILLISECOND_US):
+                revoked = [v for v in action.votes if self.core.is_known_revoked(v.record)]
+                due += [(DISCOUNT, vote.to_body()) for vote in revoked]
+        return due
+
+    def _propose(self, command: tuple[str, bytes], now: Now) -> None:
+        """Whatever the outcome, a command that is still due is proposed again by a later tick."""
+
+        def finished(outcome: Outcome) -> None:
+            del self._proposing[command]
+
+        if command not in self._proposing:
+            self._proposing[command] = None
+            self._log.propose(*command, now, finished)

@@ -1,0 +1,99 @@
+"""Applies the policy table to verified chains and to the node's own settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from hive.memory.delta import ACTION_OF, Header
+from hive.memory.namespaces import COMMONS
+from hive.policy.decisions import ALLOWED, DENY, Decision
+from hive.policy.model import ACTION_NAMES, Request
+from hive.policy.regions import intersect
+from hive.policy.table import NamespacePolicy, PolicyTable
+from hive.protocol.ports import LawPort
+from hive.protocol.state.holders import Holders
+from hive.trust.capability import RECALL, Capability
+from hive.trust.chain import Chain
+from hive.wire.ids import Inception
+
+
+class GovernedRules:
+    """The `LawPort` of a peer: its settings, combined with the policies from the log."""
+
+    __slots__ = ("name", "settings", "table")
+
+    def __init__(self, settings: LawPort, table: PolicyTable) -> None:
+        self.name, self.settings, self.table = settings.name, settings, table
+
+    def denial(self, header: Header, kind: int, region: str) -> str:
+        return self.settings.denial(header, kind, region)
+
+    def regions(self, namespace: str) -> tuple[str, ...]:
+        policy = self.table.of(namespace)
+        if policy.sets_residency:
+            return policy.regions
+        configured = self.settings.regions(namespace)
+        return intersect((configured, policy.regions)) if policy.regions else configured
+
+    def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
+        """Only settings have regional DHTs. Under a policy, holders meet through the roster."""
+        return self.settings.admissible_sets(prefix)
+
+    def extra_holders(self, namespace: str) -> tuple[Inception, ...]:
+        return self.settings.extra_holders(namespace) + self.table.of(namespace).holders
+
+    def holder_prefixes(self) -> tuple[str, ...]:
+        return self.settings.holder_prefixes() + self.table.prefixes
+
+    def life_ms(self, namespace: str) -> int:
+        return self.table.of(namespace).active.retention_ms or self.settings.life_ms(namespace)
+
+
+def write_request(agent: Chain, kind: int, namespace: str, region: str, at_ms: int) -> Request:
+    """The question that a write puts to the policy."""
+    used = (c for c in agent.capabilities if c.allows(ACTION_OF[kind], namespace, region, at_ms))
+    return Request(
+        ACTION_NAMES[kind], namespace, agent.org_name, agent.name, region, _assertions(used)
+    )
+
+
+def decide_recall(
+    policy: NamespacePolicy,
+    holders: Holders,
+    agent: Chain,
+    namespace: str,
+    at_ms: int,
+    *,
+    region: str,
+    cross_region: bool,
+) -> Decision:
+    """Whether an agent in a region may read a namespace, by capability or by a reader grant."""
+    used = [c for c in agent.capabilities if c.allows(RECALL, namespace, region, at_ms)]
+    is_owner = bool(used)
+    is_reader = all(agent.org in each.readers for each in policy.in_force)
+    if is_reader and not is_owner and agent.org not in holders.owners(namespace):
+        used = [
+            each
+            for each in agent.capabilities
+            if each.allows(RECALL, each.prefix, region, at_ms)
+            and _is_top(each.prefix, agent, holders)
+        ]
+    if not used or not agent.is_valid_at(at_ms):
+        return Decision(DENY, f"no capability or reader grant covers {namespace}")
+    if not policy:
+        return ALLOWED
+    who = agent.org_name, agent.name, region, _assertions(used)
+    return policy.decide(Request("recall", namespace, *who, is_owner, cross_region))
+
+
+def _is_top(prefix: str, agent: Chain, holders: Holders) -> bool:
+    """Whether a prefix is the root of a tree that only the agent's organisation owns.
+
+    A reader grant reaches only such agents, so it never widens one that was confined on purpose.
+    """
+    is_private = prefix != COMMONS and holders.owners(prefix) == (agent.org,)
+    return is_private and agent.org not in holders.owners(prefix.rpartition("/")[0])
+
+
+def _assertions(capabilities: Iterable[Capability]) -> tuple[str, ...]:
+    return tuple([each for capability in capabilities for each in capability.assertions])

@@ -1,0 +1,65 @@
+"""Policy before write (P6), as the writer sees it: may this node acknowledge a write now?
+
+A write under a policy needs a lease when it is signed, when it goes to the disk and when it is
+acknowledged. A change becomes active only after this node has confirmed it or its lease has run
+out, and the node confirms only once no write of the old epoch alone is on its way to the disk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from hive.memory.delta import Header
+from hive.policy.table import PolicyTable
+from hive.wire.clock import Now
+from hive.wire.ids import Digest
+
+
+class Ticket(NamedTuple):
+    """A write on its way to the disk, and the end of the lease under which it was admitted."""
+
+    header: Header
+    lease_until_us: int
+
+
+def handed_over_meta(chain: Digest) -> str:
+    """The store's note of how long one of this node's own logs was when the node erased it."""
+    return f"handed-over/{chain.hex()}"
+
+
+class WriteGate:
+    """This node's lease. `hive.protocol.policy.leases` keeps it current."""
+
+    def __init__(self, policies: PolicyTable) -> None:
+        self.policies = policies
+        self.lease = 0
+        """The log index that the lease vouches for."""
+        self.lease_until_us = 0
+        self.is_unavailable = False
+        """Whether the last renewal failed. Writes then fail at once instead of waiting."""
+        self.is_behind: Callable[[Now], bool] = _never
+        """Whether there may be active policies that this node has never heard of."""
+
+    def has_lease(self, namespace: str, now: Now) -> bool:
+        """Whether no policy that this node lacks can be active for the namespace."""
+        if self.policies.of(namespace):
+            return now.monotonic_us < self.lease_until_us
+        return not self.is_behind(now)
+
+    def is_current(self, header: Header) -> bool:
+        """Whether a write was judged by every epoch that is in force here."""
+        return all(each in header.epochs for each in self.policies.of(header.namespace).epochs)
+
+    def epochs_hold_at_ack(self, ticket: Ticket) -> bool:
+        """Whether the write was judged by the active epoch."""
+        return self.policies.of(ticket.header.namespace).epochs[0] in ticket.header.epochs
+
+    def lease_holds_at_ack(self, ticket: Ticket, now: Now) -> bool:
+        """A renewal covers a write only if it brought no epoch that the write has not met."""
+        is_covered = self.is_current(ticket.header)
+        return now.monotonic_us < (self.lease_until_us if is_covered else ticket.lease_until_us)
+
+
+def _never(now: Now) -> bool:
+    return False

@@ -1,0 +1,161 @@
+"""Epochs, leases, grants and handover on real peers."""
+
+import pytest
+
+from hive.memory.log import State
+from hive.node.monitoring.policy import handovers
+from hive.policy.rules import CapabilityRules
+from hive.protocol.events import Stored
+from hive.protocol.policy.leases import LEASE_US
+from tests.policy.policy_world import Governed, holds
+
+FROZEN = (
+    """rules = '@id("frozen") forbid (principal, action in Hive::Action::"write", resource);'"""
+)
+EU = 'regions = ["eu-*"]'
+
+
+@pytest.fixture
+def world():
+    return Governed()
+
+
+def code(answer):
+    return answer.refusal.reason.code
+
+
+def test_a_change_outwaits_the_lease_of_a_node_that_is_cut_off(world):
+    world.enact("acme/x")
+    world.isolate(world.us)
+    id, ids = world.propose("acme/x", FROZEN), []
+    world.vote(world.eu, id)
+    assert "frozen" in world.write(world.eu, "acme/x").refusal.detail
+    while hasattr(answer := world.write(world.us, "acme/x/deep"), "ids"):
+        assert world.state(id) == "prepared"
+        ids += answer.ids
+        world.run(0.5)
+    assert ids
+    assert code(answer) == "no_lease"
+    world.until(lambda: world.state(id) == "active")
+    assert world.write(world.us, "acme/other").ids
+    assert world.hits(world.us, "acme/x")
+    world.heal()
+    late = world.start("acme-late", "eu-north")
+    world.until(lambda: holds(world.eu, ids) and holds(late, ids))
+    assert code(world.write(late, "acme/x")) == "law_denied"
+
+
+def test_a_first_policy_waits_for_every_writer_but_not_for_other_organisations(world):
+    world.isolate(world.us)
+    world.stop(world.bell)
+    id = world.propose("acme/x", FROZEN)
+    world.vote(world.eu, id)
+    world.run(25)
+    assert world.write(world.us, "acme/x").ids
+    assert world.state(id) == "prepared"
+    world.heal()
+    world.until(lambda: world.state(id) == "active")
+    assert code(world.write(world.us, "acme/x")) == "law_denied"
+
+
+def test_a_lease_that_ends_during_the_disk_write_withholds_the_acknowledgement(world, monkeypatch):
+    world.enact("acme/x")
+    world.isolate(world.us)
+    put = world._put
+    monkeypatch.setattr(
+        world, "_put", lambda us, to, e: put(LEASE_US if isinstance(e, Stored) else us, to, e)
+    )
+    answer = world.write(world.us, "acme/x")
+    assert (code(answer), len(answer.already)) == ("no_lease", 1)
+
+
+def test_narrowing_hands_over_the_only_copy_then_erases_and_widening_does_not_fork(world):
+    world.enact("acme/x")
+    world.isolate(world.us)
+    ids = world.write(world.us, "acme/x", *(f"otter {n}" for n in range(300))).ids
+    world.enact("acme/x", EU)
+    world.heal()
+    world.until(lambda: handovers(world.us.peer))
+    assert not world.hits(world.us, "acme/x")
+    world.until(lambda: not holds(world.us, ids[-1:]))
+    assert holds(world.eu, ids)
+    world.until(lambda: "acme/x" not in world.us.store.namespaces())
+    assert "outside eu-*" in world.write(world.us, "acme/x").refusal.detail
+    ids += world.write(world.eu, "acme/x").ids
+    us = world.restart(world.us)
+    world.run(10)
+    assert "acme/x" not in us.store.namespaces()
+
+    arrive, us.peer.intake.arrive = us.peer.intake.arrive, lambda arrivals, now: []
+    world.enact("acme/x", 'regions = ["eu-*", "us-*"]')
+    assert code(world.write(us, "acme/x")) == "log_handed_over"
+    us.peer.intake.arrive = arrive
+    world.until(lambda: holds(us, ids), 300)
+    more = world.write(us, "acme/x").ids
+    world.until(lambda: holds(world.eu, more))
+    assert not world.eu.store.forks()
+
+
+def test_nothing_is_erased_until_some_node_may_hold_it(world):
+    ids = world.write(world.eu, "acme/x").ids
+    world.enact("acme/x", 'regions = ["ap-*"]')
+    world.run(20)
+    assert holds(world.eu, ids)
+    assert "waiting" in handovers(world.eu.peer)[0]["state"]
+    asia = world.start("acme-ap", "ap-south")
+    world.until(lambda: not world.eu.store.has(ids[0]) and not world.us.store.has(ids[0]))
+    assert holds(asia, ids)
+
+
+def test_a_late_joiner_needs_no_settings_for_history_written_under_them():
+    world = Governed(CapabilityRules({"acme/x": ("eu-west",)}))
+    ids = world.write(world.eu, "acme/x").ids
+    world.enact("acme/x", EU)
+    late = world.start("acme-late", "eu-north")
+    world.until(lambda: holds(late, ids))
+    assert not world.us.store.has(ids[0])
+
+
+def test_a_grant_lets_another_organisation_hold_then_read_and_can_be_taken_back(world):
+    ids, private = world.write(world.eu, "acme/x").ids, world.write(world.eu, "acme/y").ids
+    world.enact("acme/x", 'holders = ["bell"]')
+    world.until(lambda: holds(world.bell, ids))
+    assert not world.hits(world.bell, "acme")
+    world.enact("acme/x", 'holders = ["bell"]\nreaders = ["bell"]')
+    assert len(world.hits(world.bell, "acme")) == 1
+    assert code(world.write(world.bell, "acme/x")) == "not_covered"
+    assert not world.bell.store.has(private[0])
+    world.enact("acme/x")
+    assert not world.hits(world.bell, "acme")
+    world.until(lambda: not world.bell.store.has(ids[0]))
+
+
+def test_retention_erases_bodies(world):
+    ids = world.write(world.eu, "acme/x").ids
+    world.enact("acme", "retention_days = 1")
+    assert holds(world.eu, ids)
+    world.let_pass(25)
+    world.until(lambda: not holds(world.eu, ids))
+
+
+def test_replicas_agree_on_a_writer_that_ignores_its_lease(world):
+    lagging = world.start("acme-lagging", "us-east")
+    world.run(5)
+    world.enact("acme/x")
+    world.partition([world.us, lagging], [world.eu, world.bell])
+    world.enact("acme/x", FROZEN)
+    world.run(75)
+    world.us.peer.core.gate.lease_until_us = 2**62
+    (id,) = world.write(world.us, "acme/x").ids
+    world.until(lambda: holds(lagging, [id]))
+    world.heal()
+    stores = world.eu.store, lagging.store
+    world.until(lambda: all(s.has(id) and s.delta(id).state is State.VOID for s in stores))
+
+
+def test_a_node_of_protocol_4_is_sent_nothing_under_a_policy(world):
+    world.enact("acme/x")
+    core, peer = world.eu.peer.core, world.us.peer.core.own.peer
+    assert core.may_hold(peer, "acme/x")
+    core.contact(peer).version = 4
+    assert (core.may_hold(peer, "acme/x"), core.may_hold(peer, "acme/y")) == (False, True)
