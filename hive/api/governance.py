@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 import trio
@@ -13,7 +14,6 @@ from hive.node import clocks
 from hive.node.node import Node
 from hive.protocol.commands import ExtensionCommand
 from hive.protocol.consensus.charter import ENABLE
-from hive.protocol.consensus.finality import Past
 from hive.protocol.consensus.requests import NO_QUORUM
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex, RequestClose, SubmitCharter
 
@@ -78,15 +78,33 @@ async def require_listed_key(node: Node) -> None:
     )
 
 
-async def past(call: Call, prefix: str | None, as_of_ms: int | None) -> Past:
-    """How to answer as of a time. Call it before the query reads its index."""
+class PastView:
+    """The part of the store that an as-of query may use."""
+
+    def __init__(self, call: Call, prefix: str, as_of_ms: int | None) -> None:
+        finality = call.node.peer.governance.anchoring.finality
+        self._store = call.node.store
+        self._look = partial(finality.past, prefix, as_of_ms or 0, call.may_read)
+        self._row = self._store.last_row() if as_of_ms else 0
+        self._past = self._look()
+        self.hidden = self._past.hidden
+        """Deltas that the query must treat as not yet written."""
+
+    @property
+    def final(self) -> bool:
+        """Read it after the query: a late delta that arrived meanwhile was not hidden from it."""
+        if not self._past.final:
+            return False
+        return self._store.last_row() == self._row or self._look() == self._past
+
+
+async def past(call: Call, prefix: str | None, as_of_ms: int | None) -> PastView:
+    """Prepares an as-of query, and briefly waits for an idle log to close that time."""
     governance = call.node.peer.governance
     anchoring = governance.anchoring
-    if as_of_ms is None or not governance.log.is_enabled:
-        return Past()
-    if anchoring.is_closable(as_of_ms, clocks.read()):
+    if as_of_ms and governance.log.is_enabled and anchoring.is_closable(as_of_ms, clocks.read()):
         with trio.move_on_after(CLOSE_WAIT_S):
-            await call.node.driver.ask(RequestClose(as_of_ms))
-            while anchoring.index.cursor.frontier_ms < as_of_ms:  # noqa: ASYNC110
-                await trio.sleep(POLL_S)
-    return anchoring.finality.past(prefix or "", as_of_ms, call.may_read)
+            while anchoring.index.cursor.frontier_ms < as_of_ms:
+                await call.node.driver.ask(RequestClose(as_of_ms))
+                await trio.sleep(CLOSE_WAIT_S / 10)
+    return PastView(call, prefix or "", as_of_ms)

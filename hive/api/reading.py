@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Annotated, Final, Unpack, cast
 
 from hive.api.arguments import Cursor, HistoryFilters, Prefix, require_namespace
@@ -11,6 +12,7 @@ from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import question, refused
 from hive.api.filters import parse_filter
+from hive.api.governance import past
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Hit, Page, Recollection, Taxonomy
@@ -64,6 +66,9 @@ async def search(
 async def _ranked(call: Call, command: Recall, budget_tokens: int | None) -> Recollection:
     if command.prefix:
         require_namespace(command.prefix)
+    then = await past(call, command.prefix, command.filter.as_of_ms)
+    wanted = replace(command.filter, hidden=then.hidden)
+    command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
     answer = await call.node.driver.ask(command)
     if not isinstance(answer, Recalled):
         raise refused(answer)
@@ -76,6 +81,7 @@ async def _ranked(call: Call, command: Recall, budget_tokens: int | None) -> Rec
         "freshness_age_ms": freshness_age_ms(call.core),
         "tokens": tokens,
         "omitted": len(found) - len(hits),
+        "final": then.final,
     }
 
 
@@ -102,18 +108,23 @@ async def list_memories(
     **filters: Unpack[HistoryFilters],
 ) -> Page:
     """List memories, most recently written first, a page at a time."""
-    node, namespaces, wanted = call.node, call.namespaces(prefix), parse_filter(call, filters)
+    node, wanted = call.node, parse_filter(call, filters)
+    then = await past(call, prefix, wanted.as_of_ms)
+    namespaces = call.namespaces(prefix)
     key = await call.shared.cursors.key(node, "list", call.caller.agent, prefix, wanted)
     before = None
     if cursor:
         position = open_cursor(key, cursor)
         before = int.from_bytes(position[:8]), DeltaId(position[8:])
-    ids = await node.indexer.select(namespaces, wanted, count + 1, before)
+    ids = await node.indexer.select(
+        namespaces, replace(wanted, hidden=then.hidden), count + 1, before
+    )
     last = next(filter(None, map(call.get, reversed(ids[:count]))), None)
     following = ""
     if last and len(ids) > count:
         following = seal_cursor(key, last.delta.header.hlc.to_bytes(8) + last.delta.id)
-    return {"memories": await live_memories(call, ids[:count]), "cursor": following}
+    memories = await live_memories(call, ids[:count])
+    return {"memories": memories, "cursor": following, "final": then.final}
 
 
 @operation(agents=True, read_only=True, tool="memory_get_taxonomy", needs=RECALL)

@@ -82,6 +82,7 @@ class Recollection(TypedDict):
     freshness_age_ms: Annotated[int | None, "Age of the node's knowledge of revocations."]
     tokens: Annotated[int, "Estimated tokens in the titles and texts of the hits."]
     omitted: Annotated[int, "Hits left out to stay within `budget_tokens`."]
+    final: Annotated[bool, "Whether nothing will ever be added at or before `as_of`."]
 
 
 class Page(TypedDict):
@@ -89,6 +90,7 @@ class Page(TypedDict):
 
     memories: list[Memory]
     cursor: Annotated[str, "Continues the listing; empty on the last page."]
+    final: Annotated[bool, "Whether nothing will ever be added at or before `as_of`."]
 
 
 class NamespaceCount(TypedDict):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Annotated, Any, Final, TypedDict
 
 from hive.api.arguments import Prefix
 from hive.api.call import Call
-from hive.api.graph.arguments import AsOf, Name, ValidAt, node_name, scope_of
+from hive.api.governance import PastView, past
+from hive.api.graph.arguments import AsOf, Name, ValidAt, node_name, scope_of, time_of
 from hive.api.operation import operation
 from hive.api.schema import Range
 from hive.graph import results
@@ -67,10 +69,10 @@ async def kg_query(
 
     Without valid_at, links of every interval are returned, except invalidated ones.
     """
-    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated)
+    scope, then = await past_scope(call, prefix, as_of, valid_at, relation, include_invalidated)
     query = Query(results.neighbourhood, (node_name(call, entity), depth, direction))
     page = await call.node.graph.page(scope, query, count, cursor)
-    return {"links": page.items, **_answer(scope, page)}
+    return {"links": page.items, **_answer(scope, then, page)}
 
 
 @operation(agents=True, read_only=True, needs=RECALL)
@@ -85,9 +87,9 @@ async def kg_links(
     cursor: Cursor = None,
 ) -> Links:
     """List all links in the order in which they were written."""
-    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated)
+    scope, then = await past_scope(call, prefix, as_of, valid_at, relation, include_invalidated)
     page = await call.node.graph.page(scope, Query(results.all_links, seeks=True), count, cursor)
-    return {"links": page.items, **_answer(scope, page)}
+    return {"links": page.items, **_answer(scope, then, page)}
 
 
 @operation(agents=True, read_only=True, tool="memory_kg_timeline", needs=RECALL)
@@ -103,12 +105,12 @@ async def kg_timeline(
     cursor: Cursor = None,
 ) -> Links:
     """List an entity's links in the order in which they became true, invalidated ones included."""
-    scope = scope_of(
-        call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated=True
+    scope, then = await past_scope(
+        call, prefix, as_of, valid_at, relation, include_invalidated=True
     )
     query = Query(results.timeline, (node_name(call, entity), direction))
     page = await call.node.graph.page(scope, query, count, cursor)
-    return {"links": page.items, **_answer(scope, page)}
+    return {"links": page.items, **_answer(scope, then, page)}
 
 
 @operation(agents=True, read_only=True, tool="memory_find_paths", needs=RECALL)
@@ -126,11 +128,11 @@ async def find_paths(
     cursor: Cursor = None,
 ) -> Paths:
     """Find the paths between two entities or memories, shortest first."""
-    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation)
+    scope, then = await past_scope(call, prefix, as_of, valid_at, relation)
     ends = node_name(call, source, "source"), node_name(call, target, "target")
     query = Query(results.paths, (*ends, depth, direction))
     page = await call.node.graph.page(scope, query, count, cursor)
-    return {"paths": page.items, **_answer(scope, page)}
+    return {"paths": page.items, **_answer(scope, then, page)}
 
 
 @operation(agents=True, read_only=True, tool="memory_kg_contradictions", needs=RECALL)
@@ -150,19 +152,33 @@ async def kg_contradictions(
     Links with the relation `contradicts` are listed too. Hive does not know which relations allow
     several objects, so name a relation that does not.
     """
-    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation)
+    scope, then = await past_scope(call, prefix, as_of, valid_at, relation)
     subject = None if entity is None else node_name(call, entity)
     query = Query(results.contradictions, (subject, between_orgs))
     page = await call.node.graph.page(scope, query, count, cursor)
-    return {"contradictions": page.items, **_answer(scope, page)}
+    return {"contradictions": page.items, **_answer(scope, then, page)}
 
 
-def _answer(scope: Scope, page: Page[Any]) -> Answer:
+async def past_scope(
+    call: Call,
+    prefix: str,
+    as_of: str | int | None,
+    valid_at: str | int | None = None,
+    relation: str | None = None,
+    include_invalidated: bool = False,
+) -> tuple[Scope, PastView]:
+    """The scope of a query, without the deltas that were anchored too late for `as_of`."""
+    then = await past(call, prefix, time_of(as_of, "as_of"))
+    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated)
+    return replace(scope, hidden=then.hidden), then
+
+
+def _answer(scope: Scope, then: PastView, page: Page[Any]) -> Answer:
     return {
         "digest": page.digest,
         "cursor": page.cursor,
         "truncated": page.truncated,
         "as_of": None if scope.as_of_ms is None else format_time(scope.as_of_ms),
         "valid_at": None if scope.valid_at_ms is None else format_time(scope.valid_at_ms),
-        "final": False,  # a delta stamped before `as_of` can still arrive
+        "final": then.final,
     }

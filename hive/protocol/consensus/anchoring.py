@@ -131,8 +131,8 @@ class Anchoring(Application):
     def close_wanted(self, at_ms: int, now: Now) -> None:
         """Notes that a query waits for a time to be closed."""
         if self.is_closable(at_ms, now):
-            if self._wanted_ms <= self.frontier_ms:
-                self.deadline = self._due_us = 0
+            soon_us = now.monotonic_us + self._config.heartbeat_us // 4
+            self.deadline = self._due_us = min(self._due_us, soon_us)
             self._wanted_ms = max(self._wanted_ms, at_ms)
 
     def poll(self, now: Now) -> None:
@@ -158,7 +158,11 @@ class Anchoring(Application):
         """Moves the frontier, once this node has anchored all it wrote until `now`."""
         if self._should_close(now):
             at_ms = (now.wall_us - self._config.grace_us) // MILLISECOND_US
-            self._log.propose(CLOSE, Close(at_ms).to_body(), now)
+            self._is_proposing = True
+            self._log.propose(CLOSE, Close(at_ms).to_body(), now, self._closed)
+
+    def _closed(self, outcome: Outcome) -> None:
+        self._is_proposing = False
 
     def _should_close(self, now: Now) -> bool:
         log, frontier_ms = self._log, self.frontier_ms
