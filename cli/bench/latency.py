@@ -26,7 +26,7 @@ from hive.node.home import initialise
 from hive.search.embedders.static import StaticEmbedder
 
 from .fixtures.homes import running
-from .node import resident_bytes
+from .node import cpu_seconds, resident_bytes
 from .recall import P95_GOAL_MS, Latency, memories
 
 CHROMADB_PYTHON: Final = "HIVE_BENCH_CHROMADB_PYTHON"
@@ -65,6 +65,8 @@ class LatencyReport:
     after_write: Latency
     chromadb: Latency | None
     resident_bytes: int
+    node_cpu_ms: float
+    """Mean CPU time of the node per recall, which depends less on other load."""
 
     @property
     def ratio(self) -> float | None:
@@ -91,6 +93,7 @@ class LatencyReport:
                 f"{self.memories_count:,} memories, p50 / p95 (target {P95_GOAL_MS} ms)",
                 *(f"{n:16}{v.p50_ms:8.2f} /{v.p95_ms:7.2f} ms" for n, v in rows.items() if v),
                 f"worst p50 ratio {ratio} (target {RATIO_GOAL})",
+                f"node CPU        {self.node_cpu_ms:8.2f} ms per recall",
                 f"resident MB     {self.resident_bytes / 1e6:8.0f}"
                 f" (target {RESIDENT_GOAL_BYTES / 1e6:.0f})",
             ]
@@ -110,16 +113,26 @@ def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyRep
                 hive.remember_many([_item(*each) for each in enumerate(batch, first)])
                 chromadb("add", batch)
             hive.recall(queries[0])
+            cpu_s = 0.0
             for first in range(0, queries_count, TURN_COUNT):
                 turn = queries[first : first + TURN_COUNT]
                 baseline += chromadb("query", turn)
+                cpu_s -= cpu_seconds(pid)
                 plain += [_recall_ms(hive, query) for query in turn]
+                cpu_s += cpu_seconds(pid)
                 for number, query in enumerate(turn, first):
                     hive.remember(texts[number % memories_count])
                     after_write.append(_recall_ms(hive, query))
             resident = resident_bytes(pid)
     other = _summary(baseline) if baseline else None
-    return LatencyReport(memories_count, _summary(plain), _summary(after_write), other, resident)
+    return LatencyReport(
+        memories_count,
+        _summary(plain),
+        _summary(after_write),
+        other,
+        resident,
+        1_000 * cpu_s / queries_count,
+    )
 
 
 def _item(number: int, text: str) -> dict[str, Any]:

@@ -143,11 +143,12 @@ class Catalogue:
     def neighbours(self, visible: Mask) -> tuple[Integers, Integers]:
         """Pairs (earlier, later) of consecutive visible slots with the same author and source."""
         self._update_order()
-        order = self._order[visible[self._order]]
-        threads, created = self._column(_THREAD)[order], self._column(_CREATED)[order]
-        is_numbered = self._column(_POSITION)[order[:-1]] != NONE
-        is_close = np.abs(created[1:] - created[:-1]) <= CONVERSATION_GAP_MS
-        is_pair = (threads[1:] == threads[:-1]) & (is_numbered | is_close)
+        order = self._order if visible.all() else self._order[visible.take(self._order)]
+        threads = self._column(_THREAD).take(order)
+        is_pair = threads[1:] == threads[:-1]
+        timed = (self._column(_POSITION) == NONE).take(order[:-1]).nonzero()[0]
+        gaps = self._column(_CREATED)[order[timed + 1]] - self._column(_CREATED)[order[timed]]
+        is_pair[timed] &= np.abs(gaps) <= CONVERSATION_GAP_MS
         return order[:-1][is_pair], order[1:][is_pair]
 
     def versions(self, live: Mask, slot: int) -> list[int]:

@@ -32,6 +32,9 @@ OCCURRENCE: Final = 1_000
 """Fixed-point term frequency of one occurrence."""
 K1: Final = 1_200
 B_PERCENT: Final = 75
+COMMON_COUNT_MIN: Final = 200
+COMMON_PERCENT: Final = 4
+"""A term in more rows than this says little about its neighbours and is costly to spread."""
 SIMILARITY_GAIN: Final = 2
 """Good matches have a cosine near 0.5, while BM25 is scaled to reach 1."""
 STRONG_SIMILARITY: Final = UNIT * 40 // 100
@@ -112,11 +115,12 @@ class Corpus:
             if number < query.identifier_count:
                 identifiers[own] += 1
             # Normalised by the row that contains the term: a short neighbour gains no advantage.
-            norms = K1 * (100 - B_PERCENT) // 100 + (self._lengths[own] * slope >> UNIT_BITS)
+            norms = K1 * (100 - B_PERCENT) // 100 + (self._lengths.take(own) * slope >> UNIT_BITS)
             positions, frequencies = own, counts * (OCCURRENCE * K1) // norms + 1
-            if with_context and self._has_context:
+            is_common = len(own) > max(COMMON_COUNT_MIN, self._count * COMMON_PERCENT // 100)
+            if with_context and self._has_context and not is_common:
                 positions, frequencies = self._spread(own, frequencies)
-            scores[positions] += (weight << 12) * frequencies // (frequencies + K1)
+            np.add.at(scores, positions, (weight << 12) * frequencies // (frequencies + K1))
         scores <<= UNIT_BITS
         scores //= max(1, int(scores.max()) >> UNIT_BITS)
         return WordScores(scores, matched, identifiers, query)
