@@ -26,7 +26,7 @@ from hive.node.home import initialise
 from hive.search.embedders.static import StaticEmbedder
 
 from .fixtures.homes import running
-from .node import cpu_seconds, resident_bytes
+from .node import cpu_s, resident_bytes
 from .recall import P95_GOAL_MS, Latency, memories
 
 CHROMADB_PYTHON: Final = "HIVE_BENCH_CHROMADB_PYTHON"
@@ -113,13 +113,13 @@ def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyRep
                 hive.remember_many([_item(*each) for each in enumerate(batch, first)])
                 chromadb("add", batch)
             hive.recall(queries[0])
-            cpu_s = 0.0
+            used_s = 0.0
             for first in range(0, queries_count, TURN_COUNT):
                 turn = queries[first : first + TURN_COUNT]
                 baseline += chromadb("query", turn)
-                cpu_s -= cpu_seconds(pid)
+                used_s -= cpu_s(pid)
                 plain += [_recall_ms(hive, query) for query in turn]
-                cpu_s += cpu_seconds(pid)
+                used_s += cpu_s(pid)
                 for number, query in enumerate(turn, first):
                     hive.remember(texts[number % memories_count])
                     after_write.append(_recall_ms(hive, query))
@@ -131,7 +131,7 @@ def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyRep
         _summary(after_write),
         other,
         resident,
-        1_000 * cpu_s / queries_count,
+        1_000 * used_s / queries_count,
     )
 
 

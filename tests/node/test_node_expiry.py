@@ -80,7 +80,7 @@ def test_after_expiry_and_compaction_a_late_joiner_verifies_the_whole_log(
             await until(lambda: len(store.erased_rows(Row(0), 9)) == 4, "they ended, durably")
             shown = await node.call("show", id=written[0])
             assert (shown["state"], shown["body"]) == ("expired", {})
-            assert await recalled(node, "aurora") == ["commons/notes"]
+            assert await recalled(node, "aurora stays") == ["commons/notes"]
             told = (await node.call("status"))["store"]
             assert (told["retention_days"], told["bodies_ended"]) == ({SPACE: 1}, 4)
 

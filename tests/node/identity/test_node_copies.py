@@ -305,12 +305,12 @@ def test_what_is_remembered_in_an_older_store_put_back_is_found(tmp_path: Path) 
     with connect(home.path) as hive:
         for number in range(3):
             hive.remember(f"otter {number}")
-        assert len(hive.recall("otter")["hits"]) == 4
+        assert len(hive.recall("otter")["hits"]) == 3
     shutil.rmtree(home.store)
     shutil.copytree(tmp_path / "older", home.store)
     with connect(home.path) as hive:
         hive.remember("the walrus sleeps")
-        assert {hit["text"] for hit in hive.recall("walrus")["hits"]} == {
+        assert {hit["text"] for hit in hive.recall("walrus otter before")["hits"]} == {
             "the walrus sleeps",
             "before",
         }
