@@ -51,8 +51,10 @@ MUTANTS = "simulations/sweeps/mutants.py"
 
 
 def test_every_ingress_is_made_with_all_steps(shipped) -> None:
-    # hive/graph counts the `steps` of a traversal, and the layers keep it from importing ingress.
-    scanned = [s for s in shipped if not s.name.startswith((MUTANTS, "hive/graph/"))]
+    # In hive/graph, `steps` are those of a traversal, unless the file names an ingress or a peer.
+    graph = [s for s in shipped if s.name.startswith("hive/graph/")]
+    exempt = {MUTANTS, *(s.name for s in graph if "Ingress" not in s.text and "Peer" not in s.text)}
+    scanned = [s for s in shipped if s.name not in exempt]
     assert [place for s in scanned for place in weak_ingresses(s)] == []
 
 
