@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from discovery_world import Resident, World, identity, make_contact, peer_record, provider_record
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -60,6 +61,7 @@ def collude(world: World, colluders: list[Resident]) -> None:
     world.liar = answer
 
 
+@pytest.mark.slow
 def test_reads_are_right_with_forty_percent_colluders() -> None:
     world = World(51)
     people = world.populate(150)
@@ -89,6 +91,7 @@ def test_reads_are_right_with_forty_percent_colluders() -> None:
     assert found_nearest == 15
 
 
+@pytest.mark.slow
 def test_disjoint_paths_find_the_nearest_honest_peer() -> None:
     config = DiscoveryConfig(refresh_paths=4)
     world = World(52, config=config)
@@ -112,6 +115,7 @@ def test_disjoint_paths_find_the_nearest_honest_peer() -> None:
     assert hits >= 0.99 * asked
 
 
+@pytest.mark.slow
 def test_forty_five_sybils_nearest_to_a_key_deny_less_than_one_percent() -> None:
     world = World(53)
     people = world.populate(120)
@@ -254,6 +258,7 @@ structured = st.one_of(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(payload=st.binary(max_size=1_300) | structured.map(encode))
 def test_no_payload_raises_or_grows_the_table(payload: bytes) -> None:
@@ -266,6 +271,7 @@ def test_no_payload_raises_or_grows_the_table(payload: bytes) -> None:
     assert len(victim.machine.table) == 1
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     lies=st.lists(structured, min_size=1, max_size=8),

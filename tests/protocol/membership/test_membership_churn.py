@@ -3,6 +3,7 @@ agree on who speaks. The seed is one in which a goodbye was missed and a speaker
 
 from __future__ import annotations
 
+import pytest
 from hierarchy_network import HierarchyNetwork
 from membership_network import SECOND, now_at
 
@@ -70,6 +71,7 @@ def agreed(network: HierarchyNetwork) -> list[set[str]]:
     return elected
 
 
+@pytest.mark.slow
 def test_after_churn_all_agree_who_speaks_and_nobody_that_runs_is_held_gone() -> None:
     network, drawn = grown(SEED), Stream(b"%d" % SEED, "churn")
     assert gone(network) == []

@@ -196,6 +196,7 @@ def test_two_that_move_at_once_find_each_other_again() -> None:
         assert known.endpoint == sought.endpoint
 
 
+@pytest.mark.slow
 def test_who_is_kept_apart_by_a_firewall_is_sought_ever_less_often() -> None:
     """Two organisations let a third in and not each other, which knows one by another address."""
     world = Counted(found("acme", "bell", "corp"))
@@ -210,6 +211,7 @@ def test_who_is_kept_apart_by_a_firewall_is_sought_ever_less_often() -> None:
     assert 1 <= world.greetings.count((id_of(one), inner)) <= 10
 
 
+@pytest.mark.slow
 def test_a_node_whose_key_was_rotated_says_anew_that_it_is_alive() -> None:
     world, (node, *_), _ = two_cells()
     fresh = key("next")
@@ -265,6 +267,7 @@ class Dialled(World):
 SILENT = ev.Endpoint("198.51.100.7", 9)
 
 
+@pytest.mark.slow
 def test_who_was_shown_at_an_address_and_never_answers_there_is_not_called_for_ever() -> None:
     """Anybody can show all records of a federation, and then give its address to somebody else."""
     world = Dialled(found("acme", "bell", "corp"))
@@ -291,6 +294,7 @@ class Firewalled(World):
             super()._perform_one(node, effect)
 
 
+@pytest.mark.slow
 def test_the_longer_no_stream_comes_about_the_rarer_it_is_tried() -> None:
     """Each try may be a handshake for the other side, which refuses many such callers at once."""
     world = Firewalled(found("acme", "bell"))

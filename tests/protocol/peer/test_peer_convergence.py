@@ -109,6 +109,7 @@ def _gathered(draw: st.DrawFn, messages: list[Record]) -> list[Record]:
     return gathered
 
 
+@pytest.mark.slow
 @orders
 @given(messages=arrivals(), keep=st.integers(0, 100))
 def test_any_order_of_arrival_ends_in_the_same_replica(messages: list[Record], keep: int) -> None:

@@ -169,6 +169,7 @@ class Deaf(World):
             super()._perform_one(node, effect)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
 def test_who_lost_everybody_in_a_time_without_answers_finds_others_again(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch

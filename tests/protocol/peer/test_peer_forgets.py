@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -112,6 +113,7 @@ def states(node: Node) -> dict[DeltaId, State]:
     }
 
 
+@pytest.mark.slow
 @orders
 @given(messages=st.permutations(story().all))
 def test_a_forget_behind_a_seal_parts_replicas_on_its_target_and_on_nothing_else(
@@ -124,6 +126,7 @@ def test_a_forget_behind_a_seal_parts_replicas_on_its_target_and_on_nothing_else
     assert first == other
 
 
+@pytest.mark.slow
 @orders
 @given(messages=st.permutations((*story().all, story().second)))
 def test_a_second_forget_by_somebody_who_stands_makes_all_replicas_equal(

@@ -56,6 +56,7 @@ def holders(nodes: list[Node], id: bytes) -> list[int]:
     return [at for at, node in enumerate(nodes) if node.store.delta(id) is not None]  # type: ignore[arg-type]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
 def test_a_namespace_that_nobody_in_a_cell_wants_does_not_enter_it(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
@@ -74,6 +75,7 @@ def test_a_namespace_that_nobody_in_a_cell_wants_does_not_enter_it(
         assert holders(nodes, tides) == everybody[::2]
 
 
+@pytest.mark.slow
 def test_what_an_agent_writes_outside_its_nodes_interest_leaves_and_is_kept_there() -> None:
     world, nodes, agents = two_cells((LOCKS,))
     own = written(world, nodes[1], agents[1], TIDES)
@@ -95,6 +97,7 @@ def test_what_an_agent_writes_outside_its_nodes_interest_leaves_and_is_kept_ther
     assert set(again.peer.replication.disseminator.interest) == {TIDES, LOCKS}
 
 
+@pytest.mark.slow
 def test_few_who_want_the_same_among_many_who_do_not_find_each_other() -> None:
     world, nodes, agents = two_cells((LOCKS,), (TIDES,), ("acme",))
     world.run(300)
@@ -121,6 +124,7 @@ def test_who_asks_about_what_it_may_not_recall_makes_its_node_keep_nothing_of_it
     assert set(node.peer.replication.disseminator.interest) == {LOCKS, TIDES}
 
 
+@pytest.mark.slow
 def test_who_changes_its_mind_without_end_pays_for_what_a_super_peer_tells_all_others() -> None:
     world, nodes, _ = two_cells((LOCKS,))
     speaker, mate = next(

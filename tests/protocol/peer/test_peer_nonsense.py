@@ -6,6 +6,8 @@ really travels, in the names of its contacts, and affords them all.
 
 from __future__ import annotations
 
+import pytest
+
 from cli.bench.fixtures.mutation import Mutator
 from cli.bench.fixtures.random_messages import RandomMessages
 from hive.policy.rules import CapabilityRules
@@ -58,6 +60,7 @@ class Babel(World):
                 self.run(0.005)
 
 
+@pytest.mark.slow
 def test_well_formed_nonsense_of_every_type_raises_nothing_and_loses_nothing() -> None:
     world = Babel(1)
     assert all(map(world.victim.peer.hierarchy.is_in_ring, (Level.CLUSTER, Level.REGION)))

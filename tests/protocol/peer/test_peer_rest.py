@@ -92,6 +92,7 @@ def test_statements_are_heard_from_three_neighbours_and_not_from_six() -> None:
         assert node.peer.core.freshness.age_us(world.now(node)) <= 12 * SECOND_US
 
 
+@pytest.mark.slow
 def test_tellers_that_fall_silent_are_replaced_before_knowledge_is_stale() -> None:
     world, nodes = mesh(7)
     world.run(20)
@@ -106,6 +107,7 @@ def test_tellers_that_fall_silent_are_replaced_before_knowledge_is_stale() -> No
     assert world.count(StatementsWanted.LABEL) > 0
 
 
+@pytest.mark.slow
 def test_replicas_that_agree_are_compared_ever_more_seldom_until_something_changes() -> None:
     world, nodes = mesh(3, "scribe")
     world.run(300)
@@ -119,6 +121,7 @@ def test_replicas_that_agree_are_compared_ever_more_seldom_until_something_chang
     assert world.count(Probe.LABEL) >= 3 * 2
 
 
+@pytest.mark.slow
 def test_a_quiet_hive_needs_no_streams_and_stays_fresh() -> None:
     world, nodes = mesh(7)
     world.run(120)
@@ -132,6 +135,7 @@ def test_a_quiet_hive_needs_no_streams_and_stays_fresh() -> None:
     assert world.count(Probe.LABEL)
 
 
+@pytest.mark.slow
 def test_an_issuer_that_falls_silent_has_nobody_open_a_stream() -> None:
     """Everybody misses its word in the same moment: what each then did would be a storm."""
     world, nodes = mesh(7)
@@ -199,6 +203,7 @@ class Censored(Overheard):
         return not isinstance(record, FreshnessRecord) or record.issuer == kept
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
 def test_tellers_that_withhold_an_issuer_starve_nobody(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from hive.memory.delta import Delta
 from hive.memory.log import State
 from hive.protocol import events as ev
@@ -227,6 +229,7 @@ def test_records_that_a_peer_never_saw_are_fetched_on_demand() -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_late_joiner_verifies_expired_leaves_at_the_time_they_were_used() -> None:
     world, federation, nodes, _ = three()
     short = federation.orgs["acme"].agent("brief", life_ms=60_000)

@@ -29,6 +29,7 @@ def forged(delta: Delta) -> Delta:
     return replace(delta, proof=replace(delta.proof, signature=bytes(64)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_known", [False, True], ids=["records unknown", "records known"])
 @pytest.mark.parametrize("twist", [without_body, forged])
 def test_who_pushes_a_twisted_memory_first_keeps_nobody_from_asking_others_for_it(

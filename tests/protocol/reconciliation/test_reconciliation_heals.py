@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
 
+import pytest
 from reconciliation_world import START_US, Replica, chain_of, memory, peer, pen_of
 
 from hive.memory.delta import Delta, parse_delta_untrusted
@@ -191,6 +192,7 @@ def p99_us(delays_us: list[int]) -> int:
     return sorted(delays_us)[len(delays_us) * 99 // 100]
 
 
+@pytest.mark.slow
 def test_a_week_long_partition_heals_without_starving_live_deltas() -> None:
     partition, seconds = heal(ReconciliationConfig())
     assert seconds <= 30
@@ -200,6 +202,7 @@ def test_a_week_long_partition_heals_without_starving_live_deltas() -> None:
     assert all(side.deltas_sent < 1.3 * CHAINS * LENGTH + 400 for side in partition.sides)
 
 
+@pytest.mark.slow
 def test_without_pacing_live_deltas_wait_behind_the_heal() -> None:
     """The twin: large asks without rest. What the pace is for."""
     paced, _ = heal(ReconciliationConfig())
@@ -214,6 +217,7 @@ def test_without_pacing_live_deltas_wait_behind_the_heal() -> None:
     assert p99_us(rushed.delays_us) > 2 * p99_us(paced.delays_us)
 
 
+@pytest.mark.slow
 def test_a_heal_goes_on_where_the_stream_was_cut() -> None:
     partition, seconds = heal(ReconciliationConfig(), cut_at=4)
     assert seconds <= 40

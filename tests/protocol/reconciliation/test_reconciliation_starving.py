@@ -40,6 +40,7 @@ def beyond_quota(names: int, logs: int) -> tuple[World, Replica, Replica]:
     return world, full, other
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["bell/notes", "acme/z"], ids=["another's", "its own"])
 def test_namespaces_that_differ_for_good_keep_no_other_from_being_compared(name: str) -> None:
     world, full, other = beyond_quota(names=3 * HELD, logs=1)

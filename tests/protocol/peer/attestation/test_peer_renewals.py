@@ -56,6 +56,7 @@ def renewals(federation: Federation) -> tuple[Signed[Any], ...]:
     return first, second, org, issuer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 2, 3, 4])
 def test_what_was_renewed_above_a_node_while_it_was_away_is_told_when_it_is_back(
     count: int,

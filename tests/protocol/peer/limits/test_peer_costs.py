@@ -6,6 +6,8 @@ import sys
 from collections.abc import Callable
 from functools import partial
 
+import pytest
+
 from hive.protocol import events as ev
 from hive.protocol import refusals
 from hive.protocol.discovery.records import SignedRecord
@@ -28,6 +30,7 @@ from tests.protocol.peer.peer_history import (
 from tests.protocol.peer.peer_world import World
 
 
+@pytest.mark.slow
 def test_long_lists_of_ids_cost_a_peer_by_their_length() -> None:
     world, node = observer(history().federation)
     frame = RevocationList((bytes(32),) * REVOCATION_COUNT_MAX).to_body()

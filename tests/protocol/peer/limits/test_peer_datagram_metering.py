@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
+import pytest
+
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
 from hive.protocol.discovery.config import DiscoveryConfig
@@ -203,6 +205,7 @@ def test_who_passes_on_what_was_signed_under_a_rotated_key_is_not_at_fault() -> 
     assert world.health() == {FULL_HEALTH}
 
 
+@pytest.mark.slow
 def test_an_honest_cell_idle_or_busy_stays_far_within_its_budgets() -> None:
     world, nodes = met(each=4)
     world.partition(nodes[:4], nodes[4:])

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections import deque
 from typing import Protocol
 
+import pytest
+
 from hive.node.runtime.driver import QUEUE_COUNT_MAX
 from hive.node.runtime.inbox import Inbox
 from hive.protocol import events as ev
@@ -130,6 +132,7 @@ def slowest_us(inbox: Waiting, *, is_flooded: bool) -> tuple[int, int]:
     return sorted(world.delays_us)[WRITES * 99 // 100 - 1], world.waiting_max
 
 
+@pytest.mark.slow
 def test_junk_at_ten_times_its_budget_delays_an_honest_peer_twofold_at_most() -> None:
     quiet_us, _ = slowest_us(Inbox(), is_flooded=False)
     flooded_us, waiting = slowest_us(Inbox(), is_flooded=True)
@@ -172,6 +175,7 @@ def slowest_own_us(inbox: Waiting, flood_count: int) -> int:
     return delays_us[WRITES * 99 // 100 - 1]
 
 
+@pytest.mark.slow
 def test_valid_deltas_of_one_organisation_delay_the_writes_of_another_twofold_at_most() -> None:
     quiet_us, flooded_us = slowest_own_us(Inbox(), 0), slowest_own_us(Inbox(), FLOOD_DELTAS)
     print(f"\np99 of an own write: {quiet_us} us in quiet, {flooded_us} us under valid deltas")
