@@ -156,11 +156,11 @@ def test_status_and_peers_show_which_namespaces_are_provided_and_by_whom(tmp_pat
 
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as (one, other):
-            await one.call("remember", text="otters", namespace="acme/otters")
+            await one.call("remember", text="otters", namespace="commons/otters")
             provided = one.node.peer.neighbours.directory.providers
-            await until(lambda: provided.provided.get("acme/otters", 0) == 1, "bell keeps it")
+            await until(lambda: provided.provided.get("commons/otters", 0) == 1, "bell keeps it")
             assert (await one.call("status"))["providers"] == {
-                "provided": {"acme": 1, "acme/otters": 1},
+                "provided": {"commons": 1, "commons/otters": 1},
                 "sought": [],
             }
             await other.call("recall", text="otters", prefix="commons/none")
