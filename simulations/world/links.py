@@ -247,7 +247,8 @@ class Links:
                 self._taken(node, source, event)
             case SynTaken():
                 if node.dialling.get(source) == event.stream:
-                    self._opened(node, source, event.stream)
+                    # Not queued: the first frame may arrive in the same microsecond.
+                    self._world.handle(node, self._opened(node, source, event.stream))
             case Frame():
                 if node.streams.get(source) == event.stream:
                     sender = self._world.nodes[source].id
@@ -267,12 +268,12 @@ class Links:
             self._broken(node, Broken(source, node.streams[source]))
         taken = SynTaken(event.stream)
         self._on_stream(node, source, event.stream, taken, SYN_BYTES)
-        self._opened(node, source, event.stream)
+        self._tell(node, self._opened(node, source, event.stream))
 
-    def _opened(self, node: Node, other: int, stream: int) -> None:
+    def _opened(self, node: Node, other: int, stream: int) -> ev.StreamOpened:
         node.dialling.pop(other, None)
         node.streams[other] = stream
-        self._tell(node, ev.StreamOpened(self._world.nodes[other].id))
+        return ev.StreamOpened(self._world.nodes[other].id)
 
     def _broken(self, node: Node, event: Broken) -> None:
         was_open = node.streams.get(event.entity) == event.stream
