@@ -184,6 +184,7 @@ def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
             )
         if without:  # first, so that a kill cannot leave them in the index alone
             shutil.rmtree(home.recall, ignore_errors=True)
+            shutil.rmtree(home.graph, ignore_errors=True)
         sizes = compact_store(store, lambda data: [PutMeta(PLACE_META, home.place(data))], without)
     shutil.rmtree(home.recall, ignore_errors=True)
     shutil.rmtree(home.graph, ignore_errors=True)
