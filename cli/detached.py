@@ -17,16 +17,19 @@ from .session import VARIABLE, Session
 _LOG_BYTES_SHOWN = 4_096
 
 
-def start(session: Session, log: Path, bootstrap: tuple[str, ...]) -> dict[str, Any]:
+def start(
+    session: Session, log: Path, bootstrap: tuple[str, ...], http: str | None = None
+) -> dict[str, Any]:
     """Starts the node and gives what it says once it listens; its own error where it does not."""
     from hive.node.home import Home
 
-    Home(session.home).settings(bootstrap=bootstrap or None)
+    Home(session.home).settings(bootstrap=bootstrap or None, http=http)
     secret = session.passphrase(session.home / "keys")
     reading, writing = os.pipe()
     command = [sys.executable, "-P", "-m", "hive.cli", "up", "--home", str(session.home.absolute())]
     command += ["--ready-fd", str(writing)]
     command += [part for address in bootstrap for part in ("--bootstrap", address)]
+    command += [] if http is None else ["--http", http]
     environment = {name: value for name, value in os.environ.items() if name != VARIABLE}
     passed = [writing]
     if secret is not None:

@@ -26,21 +26,32 @@ PID_FILE, LOG_FILE = "node.pid", "node.log"
     "--detach", is_flag=True, help="Run in the background and log to node.log in the home."
 )
 @click.option("--bootstrap", multiple=True, help="The address of a bootstrap node, as host:port.")
+@click.option("--http", metavar="HOST:PORT", help="Serve the HTTP API and MCP at this address.")
 @click.option("--ready-fd", type=click.IntRange(min=3), hidden=True)
-def up(session: Session, detach: bool, bootstrap: tuple[str, ...], ready_fd: int | None) -> None:
+def up(
+    session: Session,
+    detach: bool,
+    bootstrap: tuple[str, ...],
+    ready_fd: int | None,
+    http: str | None = None,
+) -> None:
     """Run the node until SIGTERM, SIGINT or `hive down`.
 
     In the foreground it logs to stderr and prints its addresses to stdout once it listens.
     """
+    if http and http.startswith("localhost:"):
+        http = http.replace("localhost", "127.0.0.1")
     if detach:
         from ..detached import start
 
-        session.emit(*_shown(start(session, session.home / LOG_FILE, bootstrap)))
+        session.emit(*_shown(start(session, session.home / LOG_FILE, bootstrap, http)))
         return
-    run(session, bootstrap, ready_fd)
+    run(session, bootstrap, ready_fd, http)
 
 
-def run(session: Session, bootstrap: tuple[str, ...], ready_fd: int | None) -> None:
+def run(
+    session: Session, bootstrap: tuple[str, ...], ready_fd: int | None, http: str | None = None
+) -> None:
     """The daemon, in this process."""
     from functools import partial
 
@@ -51,16 +62,26 @@ def run(session: Session, bootstrap: tuple[str, ...], ready_fd: int | None) -> N
     from hive.server.control import serve
 
     home = Home(session.home)
-    settings = home.settings(bootstrap=bootstrap or None)
+    settings = home.settings(bootstrap=bootstrap or None, http=http)
     pid_file = session.home / PID_FILE
     passphrase = session.passphrase(home.keys)
-    is_told = False
+    is_told, url = False, ""
+    if settings.http:  # a slow import, so not on the running node's event loop
+        from hive.server.http import listener
+
+    async def servers(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
+        nonlocal url
+        async with trio.open_nursery() as nursery:
+            if settings.http:
+                url = await nursery.start(listener.serve, node)
+            await nursery.start(serve, node)
+            task_status.started()
 
     def ready(node: Node) -> None:
         nonlocal is_told
         with suppress(OSError):  # it is for people: a full disk keeps no node from running
             pid_file.write_text(f"{os.getpid()}\n", encoding="ascii")
-        found = _described(node, session.home)
+        found = _described(node, session.home) | ({"http": url} if url else {})
         is_told = True
         if ready_fd is None:
             session.emit(*_shown(found))
@@ -68,7 +89,7 @@ def run(session: Session, bootstrap: tuple[str, ...], ready_fd: int | None) -> N
             _tell(ready_fd, found)
 
     try:
-        trio.run(partial(node_up, home, settings, passphrase, control=serve, ready=ready))
+        trio.run(partial(node_up, home, settings, passphrase, control=servers, ready=ready))
     except (BaseExceptionGroup, HiveError) as raised:
         error = _innermost(raised)
         if ready_fd is not None and not is_told and isinstance(error, HiveError):
@@ -106,6 +127,8 @@ def _shown(found: dict[str, Any]) -> tuple[dict[str, Any], str]:
     where = f"udp {found['udp']}, tls {found['tls']}, process {found['pid']}"
     if not found["udp"]:
         where = f"currently offline (see `hive doctor`); process {found['pid']}"
+    if "http" in found:
+        where += f"\nHTTP API: {found['http']}/docs  MCP: {found['http']}/mcp"
     return found, f"{found['node']} is up: {where}"
 
 

@@ -39,6 +39,10 @@ class Api:
         found = self._shared.tokens.require(token_hash(token))
         return Caller(Inception(bytes.fromhex(found["inception"])), found["sha256"])
 
+    def authorise(self, caller: Caller) -> None:
+        """Raises unless the caller's token and record are still valid. `call` does this itself."""
+        Call(self.node, self._shared, caller, None, read_only=True)
+
     def as_agent(self, name: str) -> Caller:
         """For an operator who restricts itself to one agent; "" is the default agent."""
         return Caller(find_agent(self.node, name))

@@ -105,6 +105,21 @@ class NodeConfig:
     model_directory: str = ""
     """A directory with the optional models, absolute or relative to the home. If empty, they are
     downloaded from the Hugging Face hub on first use."""
+    http: str = ""
+    """The numeric `host:port` for the HTTP API and MCP endpoint; empty for none. Port 0 picks a
+    free port. An address other than loopback needs `http_cert_file` or `http_behind_proxy`."""
+    http_cert_file: str = ""
+    """A PEM certificate chain, absolute or relative to the home. Turns on HTTPS."""
+    http_key_file: str = ""
+    """The certificate's unencrypted PEM key, if it is in a separate file."""
+    http_behind_proxy: bool = False
+    """Allow plain HTTP on any address, because a proxy in front of the node terminates TLS."""
+    http_hosts: tuple[str, ...] = ()
+    """Names to accept in the Host header besides localhost and the bound address, without ports."""
+    http_requests_per_s: int = 1_000
+    """The rate limit and burst size for each agent, 1 to 1,000,000."""
+    http_metrics_agent: str = ""
+    """The agent whose tokens may read `/metrics`. If empty, the default agent."""
     log_level: str = "info"
     """The lowest level logged to stderr: `debug`, `info`, `warning` or `error`."""
 
@@ -154,6 +169,19 @@ class NodeConfig:
             parse_address(_with_port(self.advertise))
         for address in self.bootstrap:
             parse_seed(address)
+        self._check_http()
+
+    def _check_http(self) -> None:
+        if self.http:
+            parse_address(self.http)
+        if not 1 <= self.http_requests_per_s <= 10**6:
+            raise ConfigError("http_requests_per_s is out of range", hint="use 1 to 1000000")
+        for name in self.http_hosts:
+            try:
+                parse_seed(_with_port(name))
+            except ConfigError:
+                hint = "write a name or address without scheme, port or wildcard"
+                raise ConfigError(f"{name!r} in http_hosts is not a host", hint=hint) from None
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -272,13 +300,15 @@ def absent(path: Path) -> ConfigError:
     return ConfigError(f"{path.parent} is not a hive home", hint=hint)
 
 
-_LISTS: Final = ("bootstrap", "also_listen", "interest", "retention", "residency")
+_LISTS: Final = ("bootstrap", "also_listen", "interest", "retention", "residency", "http_hosts")
 _TYPES: Final = {field.name: field.type for field in dataclasses.fields(NodeConfig)}
 
 
 def _parsed(name: str, text: str) -> object:
     if _TYPES.get(name) == "int":
         return int(text) if text.isascii() and text.isdigit() else text
+    if _TYPES.get(name) == "bool":
+        return {"true": True, "1": True, "false": False, "0": False}.get(text.lower(), text)
     if name in _LISTS:
         return [part for part in text.split(",") if part]
     return text
@@ -292,7 +322,7 @@ def _fitting(name: str, value: object, source: str) -> object:
         raise ConfigError(
             f"{source} has an unknown setting {name!r}", hint=f"known settings: {known}"
         )
-    if expected == "int" and type(value) is int:
+    if expected in ("int", "bool") and type(value).__name__ == expected:
         return value
     if expected == "str" and isinstance(value, str):
         return value
@@ -318,6 +348,6 @@ def _toml(value: object) -> str:
     if isinstance(value, tuple):
         return "[" + ", ".join(_toml(item) for item in value) + "]"
     if isinstance(value, int):
-        return str(value)
+        return str(value).lower()
     escaped = str(value).replace("\\", "\\\\").replace('"', '\\"')
     return f'"{escaped}"'

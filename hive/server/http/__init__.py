@@ -1,0 +1,1 @@
+"""The HTTP API: `listener` accepts connections, `guard` admits requests, `app` routes them."""

@@ -1,0 +1,173 @@
+"""The checks before every route, in order: Host, Origin, token, rate, body size and body time.
+
+A route runs only once its whole body has arrived, so a broken upload writes nothing.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+import trio
+from starlette.datastructures import Headers
+from starlette.responses import Response
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from hive.api.schema import ECHO_MAX
+from hive.api.service import Api
+from hive.api.tokens import TOKEN_COUNT_MAX
+from hive.errors import (
+    DeltaTooLarge,
+    HiveError,
+    NotPermitted,
+    ResourceError,
+    TransportError,
+    Unauthenticated,
+)
+from hive.protocol.limits.rate_limits import TokenBuckets
+from hive.server.errors import REQUEST_BYTES_MAX, internal_error
+from hive.server.http.problems import Rejected, problem
+
+BODY_S: Final = 10
+LINGER_S: Final = 2
+PUBLIC_BODY_BYTES_MAX: Final = 64 * 1_024
+CONCURRENT_COUNT_MAX: Final = 64
+"""Requests and streams of one agent, so that it cannot take every connection."""
+
+_HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([\w.-]+))(?::\d{1,5})?", re.ASCII)
+_DEFAULT_HEADERS: Final = {
+    b"cache-control": b"no-store",
+    b"x-content-type-options": b"nosniff",
+    b"content-security-policy": b"default-src 'none'; frame-ancestors 'none'",
+}
+
+
+class Guard:
+    """ASGI middleware. Outside the `public` path segments it sets `request.auth` to the caller."""
+
+    def __init__(self, app: ASGIApp, api: Api, public: Collection[str]) -> None:
+        self._app, self._api, self._public = app, api, public
+        names = [name.lower() for name in api.node.settings.http_hosts]
+        self._hosts = {"localhost", "127.0.0.1", "::1", *names}
+        self._origins = {f"https://{name}" for name in names}
+        self._rate = api.node.settings.http_requests_per_s
+        self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, TOKEN_COUNT_MAX)
+        self._running = Counter[str]()
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            await send({"type": "websocket.close"})
+            return
+        exchange, headers = _Exchange(scope, receive, send), Headers(scope=scope)
+        try:
+            self._check_host_and_origin(scope, headers)
+            if scope["path"][1:].partition("/")[0] in self._public:
+                account, limit = scope["client"][0], PUBLIC_BODY_BYTES_MAX
+            else:
+                scope["auth"] = self._api.authenticate(_bearer_token(headers))
+                scope["state"]["connection"].is_authenticated = True
+                account, limit = scope["auth"].agent.hex(), REQUEST_BYTES_MAX
+            with self._admitted(account):
+                await exchange.read_body(int(headers.get("content-length", 0)), limit)
+                await self._app(scope, exchange.receive, exchange.send)
+        except (HiveError, Rejected) as error:
+            await exchange.fail(problem(error))
+        except Exception as defect:  # noqa: BLE001 (reported to the client and the log)
+            await exchange.fail(problem(internal_error(self._api.node.log, defect)))
+
+    def _check_host_and_origin(self, scope: Scope, headers: Headers) -> None:
+        host, origin = headers.get("host", "").lower(), headers.get("origin")
+        match = _HOST.fullmatch(host)
+        if not match or (match[1] or match[2]) not in (*self._hosts, scope["server"][0]):
+            hint = "the operator can add the name to http_hosts"
+            raise Rejected(421, NotPermitted(f"unknown Host {host[:ECHO_MAX]!r}", hint=hint))
+        if origin not in (None, f"{scope['scheme']}://{host}", f"https://{host}", *self._origins):
+            raise NotPermitted(
+                "the request has a foreign Origin", hint="other sites' pages may not call a node"
+            )
+
+    @contextmanager
+    def _admitted(self, account: str) -> Iterator[None]:
+        if self._running[account] >= CONCURRENT_COUNT_MAX:
+            message = f"more than {CONCURRENT_COUNT_MAX} requests at once"
+            raise Rejected(429, ResourceError(message, hint="close unused streams, then retry"))
+        if not self._buckets.take(account, int(trio.current_time() * 10**6)):
+            hint = "retry in a second; the operator can raise http_requests_per_s"
+            raise Rejected(429, ResourceError(f"more than {self._rate} requests/s", hint=hint))
+        self._running[account] += 1
+        try:
+            yield
+        finally:
+            self._running -= Counter([account])
+
+
+def _bearer_token(headers: Headers) -> str:
+    scheme, _, token = headers.get("authorization", "").partition(" ")
+    if scheme.lower() != "bearer":
+        raise Unauthenticated(
+            "the request has no bearer token",
+            hint="send `Authorization: Bearer TOKEN`, with a token from `hive token create`",
+        )
+    return token
+
+
+class _Exchange:
+    """One request and its response."""
+
+    def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        self._connection = scope["state"]["connection"]
+        self._receive, self._send = receive, send
+        self._body: bytes | None = None
+        self._has_more = True
+        self._has_responded = False
+
+    async def read_body(self, announced: int, limit: int) -> None:
+        body = bytearray()
+        with trio.move_on_after(BODY_S):
+            while max(announced, len(body)) <= limit:
+                if not self._has_more:
+                    self._body = bytes(body)
+                    return
+                message = await self._next()
+                if message["type"] == "http.disconnect":
+                    raise Rejected(400, TransportError("the request body is incomplete"))
+                body += message["body"]
+            raise DeltaTooLarge(f"the request exceeds {limit} bytes", hint="send smaller batches")
+        message_text = f"the request body did not arrive within {BODY_S} s"
+        raise Rejected(408, TransportError(message_text, hint="send smaller batches"))
+
+    async def _next(self) -> Message:
+        message = await self._receive()
+        self._has_more = message.get("more_body", False)
+        return message
+
+    async def receive(self) -> Message:
+        body, self._body = self._body, None
+        return await self._receive() if body is None else {"type": "http.request", "body": body}
+
+    async def send(self, message: Message) -> None:
+        if message["type"] == "http.response.start":
+            self._has_responded = True
+            own = dict(message["headers"])
+            defaults = [each for each in _DEFAULT_HEADERS.items() if each[0] not in own]
+            message["headers"] = [*message["headers"], *defaults]
+        await self._send(message)
+
+    async def fail(self, response: Response) -> None:
+        """Responds at once, then discards the unread body: closing on it would lose the reply."""
+        if self._has_responded:
+            self._connection.abort()
+            return
+        start = {"status": response.status_code, "headers": response.raw_headers}
+        await self.send({"type": "http.response.start", **start})
+        await self.send({"type": "http.response.body", "body": response.body, "more_body": True})
+        with trio.move_on_after(LINGER_S):
+            while self._has_more:
+                await self._next()
+        if self._has_more:
+            self._connection.abort()
+        else:
+            await self.send({"type": "http.response.body"})

@@ -1,0 +1,72 @@
+"""`POST /v1/OPERATION`: a JSON object of arguments in, the operation's result out."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+
+from fastapi import Request, Response
+
+from hive.api.pacing import encode_result
+from hive.api.registry import find_operation
+from hive.api.schema import ECHO_MAX
+from hive.api.service import Api
+from hive.errors import ConfigError, NotFound, TransportError
+from hive.server.http.changes import while_connected
+from hive.server.http.idempotency import IdempotencyKeys
+from hive.server.http.problems import JSON, Rejected
+
+
+def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[Response]]:
+    """The handler for every operation in the registry. `Api.call` authorises and validates."""
+
+    async def call(request: Request) -> Response:
+        name = request.path_params["name"]
+        operation = find_operation(name)
+        if operation is None:
+            raise NotFound(f"unknown operation {name[:ECHO_MAX]!r}", hint="/docs lists them")
+        arguments = await read_arguments(request)
+        run = partial(api.call, name, arguments, request.auth)
+        key = request.headers.get("idempotency-key")
+        if key is not None and not (operation.read_only or arguments.get("dry_run")):
+            operation.validate(arguments)
+            api.authorise(request.auth)
+            return await keys.run_once(request.auth.agent, key, [name, arguments], run)
+        is_long_poll = operation.read_only and arguments.get("wait_s")
+        result = await (while_connected(request.receive, run) if is_long_poll else run())
+        if result is None:
+            raise TransportError("the client disconnected")
+        return Response(await encode_result(result), media_type=JSON)
+
+    return call
+
+
+async def read_arguments(request: Request) -> dict[str, Any]:
+    """The JSON object in the body; an empty body means no arguments."""
+    hint = "send the arguments as one JSON object in the body"
+    if request.scope["query_string"]:  # ignoring `?dry_run=true` would erase data
+        name = next(iter(request.query_params), "")[:ECHO_MAX]
+        raise ConfigError(f"unexpected query parameter {name!r}", hint=hint)
+    body = await request.body()
+    if body and request.headers.get("content-type", JSON).partition(";")[0].strip().lower() != JSON:
+        raise Rejected(415, ConfigError(f"the Content-Type must be {JSON}", hint=hint))
+    try:
+        arguments = json.loads(body or b"{}", object_pairs_hook=_without_duplicates)
+    except RecursionError:
+        raise ConfigError("the body is nested too deeply", hint=hint) from None
+    except ValueError as error:
+        raise ConfigError(f"the body is not valid JSON: {error}", hint=hint) from None
+    if not isinstance(arguments, dict):
+        raise ConfigError("the body is not a JSON object", hint=hint)
+    return arguments
+
+
+def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    found = dict(pairs)
+    if len(found) < len(pairs):
+        name = Counter(name for name, _ in pairs).most_common(1)[0][0]
+        raise ValueError(f"the key {name[:ECHO_MAX]!r} is repeated")
+    return found
