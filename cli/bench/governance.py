@@ -27,6 +27,7 @@ from hive.federation.governance_files import CharterFile
 from hive.node import clocks
 
 from ..simulation.options import module
+from . import policy
 from .fixtures.etcd import etcd_put
 from .fixtures.homes import found_homes, running
 
@@ -47,12 +48,16 @@ class GovernanceReport:
     leader_round_trips: float
     follower_round_trips: float
     failover_ms: list[float]
+    activation_ms: float
+    policy_write_ratio: float
 
     @property
     def goal_met(self) -> bool:
-        """Whether round trips and every failover are within the goals."""
+        """Whether every figure is within its goal."""
         is_short = self.follower_round_trips <= ROUND_TRIPS_GOAL
-        return is_short and max(self.failover_ms) <= FAILOVER_GOAL_MS
+        is_quick = self.activation_ms <= policy.ACTIVATION_GOAL_MS
+        is_cheap = self.policy_write_ratio <= policy.WRITE_RATIO_GOAL
+        return is_short and is_quick and is_cheap and max(self.failover_ms) <= FAILOVER_GOAL_MS
 
     def as_dict(self) -> dict[str, object]:
         """Plain values."""
@@ -68,7 +73,10 @@ class GovernanceReport:
         return (
             f"certified commit   {self.commit_ms:.1f} ms   {baseline}\n"
             f"round trips        {trips} at a follower   goal {ROUND_TRIPS_GOAL}\n"
-            f"after SIGKILL      {failovers} ms   goal {FAILOVER_GOAL_MS:,}"
+            f"after SIGKILL      {failovers} ms   goal {FAILOVER_GOAL_MS:,}\n"
+            f"policy activation  {self.activation_ms:.0f} ms   goal {policy.ACTIVATION_GOAL_MS:,}\n"
+            f"write with policy  {self.policy_write_ratio:.2f} times one without"
+            f"   goal {policy.WRITE_RATIO_GOAL}"
         )
 
 
@@ -141,8 +149,13 @@ def measure(commit_count: int = 200, failover_count: int = 5) -> GovernanceRepor
             commits += [baseline.enter_context(etcd_put(etcd, folder))] if etcd else []
             rounds = [[_rested_ms(each) for each in commits] for _ in range(commit_count)]
         failovers = [voters.failover_ms() for _ in range(failover_count)]
+        voters.leader()
+        owners = [stack.enter_context(connect(folder / org, opens_store=False)) for org in ORGS]
+        governed = policy.activation_ms(owners), policy.write_ratio(owners[0], 2 * commit_count)
     medians = [median(column) for column in zip(*rounds, strict=True)]
-    return GovernanceReport(medians[0], medians[1] if etcd else None, *_round_trips(), failovers)
+    return GovernanceReport(
+        medians[0], medians[1] if etcd else None, *_round_trips(), failovers, *governed
+    )
 
 
 def _round_trips() -> tuple[float, float]:

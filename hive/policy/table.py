@@ -8,7 +8,7 @@ at most two epochs in force. Old versions stay, because a delta is judged by the
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
@@ -125,12 +125,25 @@ UNGOVERNED: Final = NamespacePolicy()
 class PolicyTable:
     """What a node enforces. Only the governance log changes it."""
 
-    __slots__ = ("_by_namespace", "_by_prefix", "approved", "prefixes", "revision", "versions")
+    __slots__ = (
+        "_by_namespace",
+        "_by_prefix",
+        "approved",
+        "is_incomplete",
+        "is_syncing",
+        "prefixes",
+        "revision",
+        "versions",
+    )
 
     def __init__(self, versions: Iterable[Version] = ()) -> None:
         self.revision = 0
         self.approved: dict[bytes, None] = {}
         """The `WriteRef.approval_key` of every approved write."""
+        self.is_syncing: Callable[[], bool] = bool
+        """Whether the log is still being fetched, after joining or after a reset."""
+        self.is_incomplete: Callable[[], bool] = bool
+        """The same, on a node that had policies before: its data may lack their protection."""
         self.replace(versions)
 
     def replace(self, versions: Iterable[Version]) -> None:

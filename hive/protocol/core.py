@@ -210,7 +210,7 @@ class Core:
         is not a contact may hold only what everybody may.
         """
         orgs = self.holders.of(namespace)
-        if self.own.org not in orgs:
+        if self.own.org not in orgs or self.policies.is_incomplete():
             return False
         if len(orgs) < self.trust.org_count and self.org_of(peer) not in orgs:
             return False

@@ -4,7 +4,9 @@ import pytest
 
 from hive.memory.log import State
 from hive.node.monitoring.policy import handovers
+from hive.policy.actions import VOTE
 from hive.policy.rules import CapabilityRules
+from hive.protocol.consensus.service import Propose
 from hive.protocol.events import Stored
 from hive.protocol.policy.leases import LEASE_US
 from tests.policy.policy_world import Governed, holds
@@ -56,6 +58,18 @@ def test_a_first_policy_waits_for_every_writer_but_not_for_other_organisations(w
     world.heal()
     world.until(lambda: world.state(id) == "active")
     assert code(world.write(world.us, "acme/x")) == "law_denied"
+
+
+def test_writes_go_on_through_a_change_that_allows_them(world):
+    id, agent = world.propose("acme/x"), world.agents["acme-us"]
+    world.ask(world.eu, Propose(VOTE, world.ballot(world.eu, id).to_body()))
+    requests = []
+    for _ in range(60):
+        requests.append(world.remember(world.us, agent, "otter", namespace="acme/x"))
+        world.run(0.002)
+    ids = [world.answer(world.us, each).ids[0] for each in requests]
+    world.until(lambda: holds(world.eu, ids))
+    assert {world.eu.store.delta(id).delta.header.epochs for id in ids} >= {(1,), (2,)}
 
 
 def test_a_lease_that_ends_during_the_disk_write_withholds_the_acknowledgement(world, monkeypatch):
@@ -151,6 +165,30 @@ def test_replicas_agree_on_a_writer_that_ignores_its_lease(world):
     world.heal()
     stores = world.eu.store, lagging.store
     world.until(lambda: all(s.has(id) and s.delta(id).state is State.VOID for s in stores))
+
+
+def test_a_node_that_is_fetching_the_log_fails_closed(world, monkeypatch):
+    world.enact("acme/x")
+    world.write(world.us, "acme/x")
+    log = world.us.peer.governance.log
+    with monkeypatch.context() as patch:
+        patch.setattr(type(log), "is_catching_up", property(lambda each: each is log))
+        ids = world.write(world.eu, "acme/y").ids
+        assert code(world.write(world.us, "acme/x")) == "no_lease"
+        assert not world.hits(world.us, "acme/x")
+        assert not holds(world.us, ids)
+    world.until(lambda: holds(world.us, ids))
+    assert world.write(world.us, "acme/x").ids
+
+
+def test_a_joiner_that_is_denied_the_log_learns_from_the_issuers_not_to_write(world):
+    world.enact("acme/x", FROZEN)
+    world.run(12)
+    late = world.start("acme-late", "eu-north")
+    late.peer.governance.log.receive = lambda *arguments: None
+    world.run(12)
+    assert not late.peer.governance.log.is_enabled
+    assert code(world.write(late, "acme/x")) == "no_lease"
 
 
 def test_a_node_of_protocol_4_is_sent_nothing_under_a_policy(world):

@@ -135,8 +135,13 @@ def namespace_is_well_formed(judgement: Judgement, view: View) -> Verdict | None
 
 
 def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
-    """A delta with a lease was written under a policy, which may still be on its way here."""
+    """A delta with a lease was written under a policy, which may still be on its way here.
+
+    Older deltas wait while the log is fetched, or agents could read them before their policy came.
+    """
     header = judgement.header
+    if not judgement.is_own and view.gate.policies.is_syncing():
+        return Waiting(refusals.POLICY_UNKNOWN, until_us=judgement.now.wall_us + SECOND_US // 4)
     if header.lease and max(header.epochs, default=0) > view.gate.policies.newest_epoch:
         return Waiting(refusals.POLICY_UNKNOWN)
     return None

@@ -272,9 +272,9 @@ class IngressPipeline:
         run, sender = judgement.run, judgement.arrival.sender
         id, reason = run.ids[0], Refusal(waiting.reason)
         refused = DeltaRefused(reason, sender, id, run.count)
-        if waiting.reason is refusals.POLICY_UNKNOWN:  # which may forbid logging the id here
+        if waiting.reason is refusals.POLICY_UNKNOWN and not waiting.until_us:
             self.waiting.for_record(id, arrival, _POLICY)
-            return [replace(refused, delta=b"")]
+            return [replace(refused, delta=b"")]  # the policy may forbid logging the id here
         if waiting.records:
             self.waiting.for_record(id, arrival, waiting.records[0])
             return [refused, *self._ask_for(waiting.records, sender, judgement.now)]

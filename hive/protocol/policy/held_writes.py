@@ -147,7 +147,7 @@ class HeldWrites(Extension):
 
     def advance(self, now: Now) -> Effects:
         """Writes what was approved, and drops the content of closed actions."""
-        at_ms, effects = now.wall_us // MILLISECOND_US, self._retry_fetches(now)
+        at_ms, effects = now.wall_us // MILLISECOND_US, self.retry_fetches(now)
         for id, entry in list(self.held.items()):
             action, proposal = self._approvals.actions.get(id), entry.write.proposal
             if action is None:
@@ -193,7 +193,8 @@ class HeldWrites(Extension):
         self.fetching[request] = action, peer, now.monotonic_us + FETCH_TIMEOUT_US
         return self.send(peer, want)
 
-    def _retry_fetches(self, now: Now) -> Effects:
+    def retry_fetches(self, now: Now) -> Effects:
+        """Asks again for content, or gives up."""
         effects: Effects = []
         for request, (action, peer, until_us) in list(self.fetching.items()):
             if now.monotonic_us < until_us:

@@ -35,14 +35,15 @@ class Leases:
         core.gate.is_behind = self._is_behind
 
     def _is_behind(self, now: Now) -> bool:
-        """No first policy waits for a node that is not on the roster, so it asks the issuers."""
-        if self._log.is_catching_up:
-            return True
+        """No first policy waits for a node that is not on the roster, so it asks the issuers.
+
+        It takes as many as freshness does, so that one of them cannot stop all writes.
+        """
         member = self._log.members.nodes.get(self._core.own.inception)
         if member is not None and now.wall_us // MILLISECOND_US <= member.not_after_ms:
             return False
         newest = self._core.policies.newest_epoch
-        return any(
+        return self._core.trust.freshness_threshold <= sum(
             isinstance(each.record, FreshnessRecord) and epoch_in(each.record.epoch_root) > newest
             for each in self._core.trust.records_of(FreshnessRecord)
         )

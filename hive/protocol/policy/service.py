@@ -17,7 +17,7 @@ from hive.protocol.policy.application import PolicyApplication
 from hive.protocol.policy.handover import Handover, peer_of
 from hive.protocol.policy.held_writes import HeldWrites
 from hive.protocol.policy.leases import Leases
-from hive.protocol.policy.stale_writes import audit
+from hive.protocol.policy.stale_writes import AUDITED_META, audit
 from hive.protocol.ports import Write
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
@@ -44,11 +44,16 @@ class PolicyService(Extension):
         self.handover = Handover(core, log.members, parts.stores, wants)
         self.held_writes = HeldWrites(core, self.approvals, parts.stores, parts.authorship)
         log.register(PolicyApplication(self.approvals, self.activation, self._wake))
+        core.policies.is_syncing = lambda: log.is_catching_up
+        core.policies.is_incomplete = self._is_incomplete
         self._due_us = self._review_at_us = 0
         self._revision = core.policies.revision
         self._proposing: dict[tuple[str, bytes], None] = {}
         self._links: list[PeerId] = []
         self._audit: Iterator[tuple[Write, ...]] | None = None
+
+    def _is_incomplete(self) -> bool:
+        return self._log.is_catching_up and self.core.reader.meta(AUDITED_META) is not None
 
     def _wake(self) -> None:
         self._due_us = 0
@@ -62,6 +67,11 @@ class PolicyService(Extension):
         if self.deadline is None or now.monotonic_us < self._due_us:
             return []
         parts = self._parts
+        if self._log.is_catching_up:  # nothing may be erased or confirmed by a past state
+            self._due_us = now.monotonic_us + BUSY_US
+            self.core.gate.lease_until_us = 0
+            self.handover.transfers.clear()
+            return [*parts.authorship.resume(now), *self.held_writes.retry_fetches(now)]
         self.leases.advance(now)
         effects = self._review(now)
         effects += parts.authorship.resume(now)

@@ -46,7 +46,8 @@ class GovernedRules:
         return self.settings.holder_prefixes() + self.table.prefixes
 
     def life_ms(self, namespace: str) -> int:
-        return self.table.of(namespace).active.retention_ms or self.settings.life_ms(namespace)
+        life_ms = self.table.of(namespace).active.retention_ms or self.settings.life_ms(namespace)
+        return 0 if life_ms and self.table.is_incomplete() else life_ms
 
 
 def write_request(agent: Chain, kind: int, namespace: str, region: str, at_ms: int) -> Request:

@@ -43,6 +43,8 @@ class WriteGate:
 
     def has_lease(self, namespace: str, now: Now) -> bool:
         """Whether no policy that this node lacks can be active for the namespace."""
+        if self.policies.is_syncing():
+            return False
         if self.policies.of(namespace):
             return now.monotonic_us < self.lease_until_us
         return not self.is_behind(now)
