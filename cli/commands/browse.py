@@ -102,5 +102,7 @@ def _emit_page(session: Session, page: Mapping[str, Any], text: str, if_empty: s
     session.emit(page, text)
     if not session.is_json and not text:
         session.say(if_empty)
+    if not session.is_json and page.get("final"):
+        session.say("Final: nothing will be added at or before that time.")
     if not session.is_json and page["cursor"]:
         session.say(f"To continue, add: --cursor {page['cursor']}")

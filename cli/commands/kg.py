@@ -295,6 +295,8 @@ def _ask(
     session.emit(answer, f"{render(found)}\ndigest {answer['digest']}" if found else "")
     if session.is_json:
         return
+    if answer["final"]:
+        session.say("Final: nothing will be added at or before that time.")
     if answer["cursor"]:
         names = [name for name in ("as_of", "valid_at") if arguments[name] == "now"]
         flags = " ".join(

@@ -62,6 +62,8 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         found = session.call(operation, text=text, **options)
     hits = found["hits"]
     session.emit(found, "\n\n".join(shown(hit) for hit in hits))
+    if found.get("final") and not session.is_json:
+        session.say("Final: nothing will be added at or before that time.")
     if found.get("omitted") and not session.is_json:
         session.say(f"Results left out by the token budget: {found['omitted']}.")
     elif not hits and not session.is_json:

@@ -15,7 +15,7 @@ from hive.api.filters import parse_filter
 from hive.api.governance import past
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
-from hive.api.results import Hit, Page, Recollection, Taxonomy
+from hive.api.results import Hit, MemoryList, Recollection, Taxonomy
 from hive.api.schema import Range
 from hive.api.versions import live_memories
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
@@ -106,7 +106,7 @@ async def list_memories(
     count: Count = 20,
     cursor: Cursor = "",
     **filters: Unpack[HistoryFilters],
-) -> Page:
+) -> MemoryList:
     """List memories, most recently written first, a page at a time."""
     node, wanted = call.node, parse_filter(call, filters)
     then = await past(call, prefix, wanted.as_of_ms)

@@ -90,6 +90,11 @@ class Page(TypedDict):
 
     memories: list[Memory]
     cursor: Annotated[str, "Continues the listing; empty on the last page."]
+
+
+class MemoryList(Page):
+    """Memories that match a filter, newest first."""
+
     final: Annotated[bool, "Whether nothing will ever be added at or before `as_of`."]
 
 

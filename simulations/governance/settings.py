@@ -9,11 +9,13 @@ from hive.errors import ConfigError
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
 
 from .lying_voter import LIES
+from .policies import RACES
 
 GOVERNANCE_SITUATIONS: Final = (
     *(f"voter lied: {lie}" for lie in LIES),
     *("leader changed", "voters changed", "snapshot installed", "log reset"),
-    *("late write hidden", "policy activated"),
+    *("late write hidden", "policy activated", "policy replaced"),
+    *(f"policy race: {race}" for race in RACES),
 )
 
 
@@ -33,18 +35,18 @@ class GovernanceSettings:
     """Increments of the replicated counter. Reads on other nodes follow each one."""
     voter_changes: int = 0
     backdated_writes: int = 0
-    policies: int = 0
-    """Successive policies for one namespace."""
-    governed_writes: int = 0
-    """Writes to that namespace."""
+    races: tuple[str, ...] = ()
+    """Each seed draws one of these for a policy change; without any there are no policies."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
-            if name != "lies" and getattr(self, name) < 0:
+            if name not in ("lies", "races") and getattr(self, name) < 0:
                 raise ConfigError(f"{name} must not be negative")
         if self.voters and not max(3 * self.faults, self.liars) < self.voters <= VOTER_COUNT_MAX:
             raise ConfigError(
                 f"voters must exceed liars and 3 × faults, and be at most {VOTER_COUNT_MAX}"
             )
+        if any(race not in RACES for race in self.races):
+            raise ConfigError("races must name known races", hint=f"some of: {', '.join(RACES)}")
         if not self.lies or any(lie not in LIES for lie in self.lies):
             raise ConfigError("lies must name known behaviours", hint=f"some of: {', '.join(LIES)}")

@@ -30,6 +30,7 @@ from .cluster import Cluster
 from .counter import INCREMENT, TOKEN_BYTES, Operation, is_linearizable
 from .lying_voter import LyingVoter
 from .past import PastCheck, backdate
+from .policies import PolicyRace, race_of
 from .settings import GovernanceSettings
 
 RESET_AFTER_US: Final = 20 * SECOND_US
@@ -52,6 +53,8 @@ class GovernanceWorkload:
         self._stream = stream = Stream(world.seed, "governance")
         self.cluster = Cluster(world)
         self._past = PastCheck(self.cluster, guarantees)
+        race = race_of(world.seed, settings.races) if settings.races else ""
+        self._race = PolicyRace(self.cluster, guarantees, race) if race else None
         liars = stream.sample(range(settings.voters), settings.liars)
         self._lies = {number: stream.sample(settings.lies, 1)[0] for number in liars}
         self._history: list[Operation] = []
@@ -78,6 +81,7 @@ class GovernanceWorkload:
 
         return [
             (len(nodes) * SECOND_US // 10, self._enable),
+            *(self._race.actions(first_us, last_us) if self._race else ()),
             *draw(settings.operations, self._increment),
             *draw(settings.voter_changes, self._change_voters),
             *draw(settings.backdated_writes, self._backdate),
@@ -129,18 +133,16 @@ class GovernanceWorkload:
         return log.generation, log.index
 
     def _applied(self, node: Node, now: Now) -> Effects:
-        ledger, position, note = (
-            self.cluster.log(node).ledger,
-            self._position(node),
-            self._world.note,
-        )
-        entry = ledger.last
+        ledger, note = self.cluster.log(node).ledger, self._world.note
+        entry, position = ledger.last, self._position(node)
         if entry is not None and position not in self._hashes:
             note("voters changed", bool(entry.voters and entry.voters[0].configuration.outgoing))
             note("leader changed", entry.term > 1 and not entry.commands and not entry.voters)
         note("snapshot installed", ledger.position.first > 1)
         is_same = self._hashes.setdefault(position, ledger.head) == ledger.head
         self._expect("G1", is_same, node, f"nodes applied different entries at {ledger.index}")
+        if self._race:
+            self._race.applied(node)
         return []
 
     def recover(self) -> bool:

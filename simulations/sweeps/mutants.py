@@ -5,6 +5,7 @@ They exist only here; no setting of the product can omit a check.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from functools import partial
@@ -24,6 +25,8 @@ from hive.wire.clock import Now
 from hive.wire.ids import Inception, PeerId
 from hive.wire.schema import label_of_untrusted
 
+from ..governance import defects
+from ..governance.defects import returning
 from ..world.nodes import Machine, Node
 from ..world.simulation import Make, World
 from ..world.wrapped import Wrapped
@@ -197,6 +200,7 @@ class Mutant:
     around: Around | None = None
     settings: tuple[tuple[str, str], ...] = ()
     is_everybody: bool = True
+    scenario_name: str = "mutants"
 
     def make(self) -> Make:
         """The constructor of its peers."""
@@ -220,7 +224,7 @@ class Mutant:
 
     def scenario(self) -> Scenario:
         """Where it is looked for."""
-        return with_settings(load("mutants"), dict(self.settings))
+        return with_settings(load(self.scenario_name), dict(self.settings))
 
     def run(self, seed: int) -> Outcome:
         """One seed of it."""
@@ -245,6 +249,61 @@ def _lie(kind: str) -> tuple[tuple[str, str], ...]:
 
 _BOUND: Final = (("residency.commons/bound", '["eu"]'),)
 
+
+def _governed(name: str, promise: str, around: Around | None, **section: object) -> Mutant:
+    """A mutant in the governance scenario, without random faults and with this section."""
+    section = {"liars": int("lies" in section), "voter_changes": 0, "races": []} | section
+    settings = [(f"governance.{key}", json.dumps(value)) for key, value in section.items()]
+    return Mutant(
+        name=name,
+        promises=(promise,),
+        around=around,
+        settings=(("faults.all", "0"), *settings),
+        scenario_name="governance",
+    )
+
+
+def _racing(name: str, around: Around, race: str) -> Mutant:
+    return _governed(name, "P6", around, races=[race], operations=0)
+
+
+_GOVERNANCE: Final = (
+    _racing("ignores leases since an earlier change", defects.reuses_first_wait, "partition"),
+    _racing(
+        "does not wait for leases", returning(True, "policy.activation.is_wait_over"), "partition"
+    ),
+    _racing(
+        "does not recheck the lease",
+        returning(True, "core.gate.lease_holds_at_ack"),
+        "stalled disk",
+    ),
+    _racing("does not re-judge writes in flight", defects.never_rejudges, "slow signer"),
+    _racing("confirms a policy before switching", defects.confirms_before_switching, "no fault"),
+    _racing("counts a lease from its receipt", defects.counts_from_receipt, "late lease"),
+    _racing("stops its clock in suspend", defects.ClockStopsInSuspend, "suspend"),
+    _governed(
+        "reads without a quorum",
+        "G1",
+        returning(True, "governance.log.requests.is_confirmed"),
+        races=["partition"],
+    ),
+    _governed("trusts the leader", "G1", defects.trusts_the_leader, lies=["forged command"]),
+    _governed(
+        "accepts any certificate",
+        "G1",
+        returning(None, "governance.log.ledger._verify"),
+        lies=["short certificate"],
+    ),
+    _governed(
+        "uses a majority despite a liar", "G1", None, voters=3, faults=0, lies=["equivocation"]
+    ),
+    _governed(
+        "adds late writes to the past",
+        "P10",
+        returning((), "governance.anchoring.finality._late"),
+        backdated_writes=6,
+    ),
+)
 
 MUTANTS: Final = (
     Mutant(
@@ -346,6 +405,7 @@ MUTANTS: Final = (
         settings=_lie("spills private data"),
     ),
     Mutant(name="answers no ping", promises=("M1",), around=AnswersNoPing, is_everybody=False),
+    *_GOVERNANCE,
 )
 
 

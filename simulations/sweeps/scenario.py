@@ -28,6 +28,7 @@ from ..engine.randomness import MILLION
 from ..engine.topology import ONE_WAY_US, REGIONS, matrix_of_round_trips
 from ..faults.byzantine import LIES
 from ..faults.swarm import DRAWS
+from ..governance.policies import RACE_PHASE_S_MIN
 from ..governance.settings import GOVERNANCE_SITUATIONS, GovernanceSettings
 from ..invariants.coverage import SITUATIONS
 from ..invariants.guarantees import PROMISES
@@ -216,6 +217,9 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     residency = _bounds(file, data, parts["world"].regions)
     if parts["governance"].voters > parts["world"].nodes:
         raise file.wrong("voters must not exceed the number of nodes", "governance", "voters")
+    if parts["governance"].races and parts["phases"].inject_s < RACE_PHASE_S_MIN:
+        said = f"a policy race needs inject_s of at least {RACE_PHASE_S_MIN}"
+        raise file.wrong(said, "phases", "inject_s")
     if not isinstance(about, str):
         raise file.wrong("about must be a string", "", "about")
     try:

@@ -30,6 +30,7 @@ from ..faults import catalogue as fault_data
 from ..faults.byzantine import ASKED_FOR, LIES, wrap
 from ..faults.catalogue import Absent, Fault, start_again
 from ..faults.swarm import Ground, draw_faults
+from ..governance.policies import race_faults, race_of
 from ..governance.workload import GovernanceWorkload, shortened
 from ..invariants.coverage import Coverage, note_rings
 from ..invariants.guarantees import NOT_BUILT, REVOKED_WITHIN_US, Guarantees, Violation
@@ -155,10 +156,12 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     first = phases.warm_s * SECOND_US
     last = first + phases.inject_s * SECOND_US
     ground = Ground(_topology(scenario, seed, world.nodes), world.nodes, first, last)
+    races = scenario.governance.races
+    planted = race_faults(race_of(key, races), world.nodes, last) if races else []
     return Case(
         scenario=scenario,
         seed=seed,
-        faults=draw_faults(key, scenario.chances_ppm, ground),
+        faults=(*draw_faults(key, scenario.chances_ppm, ground), *planted),
         deeds=draw_deeds(
             key,
             scenario.users,

@@ -101,6 +101,8 @@ class Node:
 
     # The processor: what one event costs, and what waits for it.
     cost_us: int = 0
+    agent_sign_us: int = 0
+    """Extra time for the next signature by its agent's key, as with a slow hardware token."""
     free_us: int = 0
     inbox: deque[tuple[int, Happening]] = field(default_factory=deque)
     dropped_count: int = 0

@@ -388,7 +388,10 @@ class World:
             case ev.SignAs():
                 signer = node.custody.by_digest.get(effect.key)
                 signature = b"" if signer is None else signer.sign(effect.label, effect.digest)
-                self._inside(node, SignatureMade(effect.token, signature), SIGN_US)
+                delay_us = SIGN_US
+                if node.agent_sign_us and effect.key == node.identity.agents[0].record.key.digest:
+                    delay_us, node.agent_sign_us = node.agent_sign_us, 0
+                self._inside(node, SignatureMade(effect.token, signature), delay_us)
             case ev.Search():
                 self._search(node, effect)
             case ev.Reply():

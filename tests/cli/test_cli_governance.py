@@ -4,8 +4,12 @@ import base64
 import shutil
 from dataclasses import replace
 
+from hive.client.client import connect
+from hive.node import clocks
+from hive.protocol.authoring import Authoring
 from hive.protocol.consensus.entries import Certified
 from tests.cli.shell import Laptop
+from tests.compatibility.release import eventually
 
 
 def test_a_laptop_is_its_own_voter_and_its_log_verifies_offline(laptop, tmp_path):
@@ -71,3 +75,32 @@ def test_a_copied_laptop_does_not_vote_until_it_is_reset(laptop, tmp_path):
     assert copy.ask("governance", "reset", "--yes")["generation"] == 2
     index = copy.ask("governance", "probe")["index"]
     assert copy.ask("governance", "verify")["entries"] >= index
+
+
+def test_as_of_answers_become_final_and_leave_out_a_backdated_write(laptop, monkeypatch):
+    def shift_clock(seconds):
+        def read():
+            now = real()
+            return replace(now, wall_us=now.wall_us + seconds * 10**6)
+
+        monkeypatch.setattr(clocks, "read", read)
+
+    real = clocks.read
+    with connect(laptop.home) as hive:
+        on_time = hive.remember("an otter")
+        hive.call("link", subject="otter", relation="eats", object="fish")
+        as_of = real().wall_us // 1_000 + 1
+        assert not hive.call("list", as_of=as_of)["final"]
+    laptop.ask("governance", "enable")
+    shift_clock(15)
+    with connect(laptop.home) as hive:
+        eventually(lambda: hive.call("list", as_of=as_of)["final"])
+        links, late = hive.call("kg_links", as_of=as_of), f"{on_time['namespace']}/late"
+        monkeypatch.setattr(Authoring, "_time", lambda *_: (0, (as_of - 1) * 1_000))
+        hive.remember("a backdated otter", namespace=late)
+        hive.call("link", subject="otter", relation="eats", object="figs", namespace=late)
+        assert len(hive.call("list", until=as_of)["memories"]) == 2
+        assert hive.call("kg_links", as_of=as_of) == {**links, "final": True}
+        page, found = hive.call("list", as_of=as_of), hive.recall("otter", as_of=as_of)
+        assert [each["id"] for each in page["memories"] + found["hits"]] == [on_time["id"]] * 2
+        assert (page["final"], found["final"], found["exact"]) == (True, True, True)

@@ -32,7 +32,7 @@ def test_run_says_how_each_promise_stands_and_writes_the_case_it_can_replay(
     told = json.loads(one.stdout)
     assert told["promises"]["P8"].startswith("checked ")
     assert told["promises"]["P7"] == "never exercised"
-    assert told["promises"]["P6"] == "not built yet"
+    assert told["promises"]["P6"] == "never exercised"
     again = json.loads(simulate("replay", case, "--json").stdout)
     assert again["digest"] == told["digest"]
 

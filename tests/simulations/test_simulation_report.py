@@ -242,7 +242,7 @@ def test_promises_are_checked_never_exercised_or_not_built_and_findings_are_repl
     )
     text = report_of(read(folder)).markdown
     assert "| P1 | only verified data is stored | checked 12 times | 0 |" in text
-    assert "| P10 | history is immutable | not built yet | 0 |" in text
+    assert "| P10 | history is immutable | never exercised | 0 |" in text
     assert "| P5 | forks are proven everywhere | never exercised | 0 |" in text
     assert "| P14 | same seed, same history | checked 1 times | 0 |" in text
     assert "`hive simulate run correctness --seed 2`" in text

@@ -11,6 +11,7 @@ from hive.api.arguments import Namespace, Prefix
 from hive.api.call import Call
 from hive.api.graph.arguments import BATCH_COUNT_MAX, AsOf, require_citable, scope_of, write_lock
 from hive.api.graph.links import BatchWritten
+from hive.api.graph.queries import past_scope
 from hive.api.operation import operation
 from hive.api.results import Written
 from hive.api.schema import Range
@@ -48,6 +49,7 @@ class EntityView(TypedDict):
 
 class EntitiesFound(TypedDict):
     entities: list[EntityView]
+    final: bool
 
 
 @operation(agents=True, tool="memory_entity_register", needs=ENTITY)
@@ -174,7 +176,8 @@ async def entity_get_by_alias(
             found[origin.org]["ids"].append(id.hex())
         return list(found.values())
 
-    return {"entities": await _read(call, scope_of(call, call.namespaces(prefix), as_of), look_up)}
+    scope, then = await past_scope(call, prefix, as_of)
+    return {"entities": await _read(call, scope, look_up), "final": then.final}
 
 
 async def _read(call: Call, scope: Scope, function: Callable[[Graph], T]) -> T:

@@ -169,8 +169,10 @@ class Anchoring(Application):
         if log.voter is None or not log.is_leader:
             return False
         # After an outage, writers get the grace period to anchor what they wrote meanwhile.
-        is_new = now.monotonic_us - log.voter.raft.leader_since_us < self._config.grace_us
-        if (is_new and len(log.members.nodes) > 1) or self.awaited(now):
+        is_new = now.monotonic_us - log.voter.raft.led_since_us < self._config.grace_us
+        now_ms = now.wall_us // MILLISECOND_US
+        writer_count = sum(each.not_after_ms >= now_ms for each in log.members.nodes.values())
+        if (is_new and writer_count > 1) or self.awaited(now):
             return False
         if not frontier_ms and not log.members.is_complete(now):
             return False

@@ -90,6 +90,9 @@ class Raft:
         self.role = Role.FOLLOWER
         self.leader: PeerId | None = None
         self.leader_since_us = now_us
+        self.led_since_us = now_us
+        """Since when there has been some leader, ignoring gaps as short as an election."""
+        self._led_us: int | None = None
         self.transferee: PeerId | None = None
         self.outbox: list[tuple[PeerId, RaftMessage]] = []
         self.is_dirty = False
@@ -300,7 +303,14 @@ class Raft:
 
     # Replication.
 
+    def _note_led(self, now_us: int) -> None:
+        is_gap = self._led_us is None or now_us - self._led_us > self._config.stall_us
+        if is_gap and not self.is_alone:
+            self.led_since_us = now_us
+        self._led_us = now_us
+
     def _replicate(self, now_us: int, *, with_entries: bool) -> None:
+        self._note_led(now_us)
         self._due_us = now_us + self._config.heartbeat_us
         if with_entries:
             self._sent_us = now_us
@@ -311,6 +321,7 @@ class Raft:
             self.outbox.append((peer, Append(*position, tuple(slots[:ENTRY_COUNT_MAX]))))
 
     def _accept(self, leader: PeerId, append: Append, now_us: int) -> None:
+        self._note_led(now_us)
         if self.leader is None:
             self.role, self.leader, self.leader_since_us = Role.FOLLOWER, leader, now_us
         self._due_us = now_us + self._timeout_us

@@ -22,7 +22,7 @@ from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Sign, Token
 from hive.wire.clock import MonotonicUs, Now
-from hive.wire.ids import PeerId
+from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
 
 SIGNING_COUNT_MAX: Final = 1_024
@@ -205,7 +205,7 @@ class Governance(Extension):
         progress = self.log.ledger.version, self.log.requests.finished_count
         if progress != self._reported:
             self._reported = progress
-            self._pins.keep(self.name, self.log.ledger.voters.configuration.members)
+            self._pins.keep(self.name, self._needed_peers())
             effects += [effect for listener in self.listeners for effect in listener(now)]
         if writes:
             self._writing = self.core.tokens.fresh()
@@ -213,6 +213,13 @@ class Governance(Extension):
                 return [Store(self._writing, writes)]
             self._postponed, self._is_due = Store(self._writing, writes), True
         return effects
+
+    def _needed_peers(self) -> list[PeerId]:
+        """A voter pins its clients too, because it has more of them than it accepts pins."""
+        members = self.members.nodes.values() if self.log.voter else ()
+        clients = (peer_id(each.node, each.org) for each in members)
+        linked = [peer for peer in clients if peer in self.core.connected]
+        return [*self.log.ledger.voters.configuration.members, *linked]
 
     def _sign(self, request: SignRequest) -> Effects:
         token = self.core.tokens.fresh()

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+import pytest
 from consensus_world import Governed
 
 from hive.protocol.commands import Authored
@@ -148,3 +149,13 @@ def test_a_voter_that_lost_its_disk_and_kept_its_keys_does_not_vote():
     assert hive.log(wiped).has_lost_votes
     hive.world.stop(second)
     assert hive.increment(first).is_unavailable
+
+
+@pytest.mark.slow
+def test_nodes_in_other_cells_reach_the_voters():
+    hive = Governed(nodes=24, cells=2)
+    assert hive.increment(hive.nodes[-1]).ok
+    hive.run(10)
+    for node in hive.nodes:
+        assert hive.ask(node, ReadIndex()).outcome.ok
+        assert hive.count(node) == 1

@@ -1,0 +1,101 @@
+"""Defects to plant in the governance log and in policy activation. `sweeps.mutants` lists them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from operator import attrgetter
+from typing import Any
+
+from hive.memory.authoring import Pen
+from hive.protocol import events as ev
+from hive.protocol.consensus.voter import VoterRole
+from hive.protocol.core import Effects
+from hive.protocol.peer import Peer
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
+
+from ..world.nodes import Machine, Node
+from ..world.simulation import World
+from ..world.wrapped import Wrapped
+
+
+def returning(value: object, *methods: str) -> Callable[[Peer, Node, World], Machine]:
+    """Makes methods, named by their path from the peer, return a constant."""
+
+    def plant(peer: Peer, node: Node, world: World) -> Machine:
+        for method in methods:
+            _override(peer, method, lambda *arguments: value)
+        return peer
+
+    return plant
+
+
+def _override(peer: Peer, method: str, function: Callable[..., object]) -> None:
+    path, _, name = method.rpartition(".")
+    owner = attrgetter(path)(peer)
+    assert hasattr(owner, name), method
+    setattr(owner, name, function)
+
+
+never_rejudges = returning(True, "core.gate.is_current", "core.gate.epochs_hold_at_ack")
+
+
+def reuses_first_wait(peer: Peer, node: Node, world: World) -> Machine:
+    """Ignores the leases that were granted since the first change was prepared."""
+    starts: list[int] = []
+
+    def wait_start(action: object, now: Now) -> int:
+        starts.append(now.monotonic_us)
+        return starts[0]
+
+    _override(peer, "policy.activation.wait_start", wait_start)
+    return peer
+
+
+def counts_from_receipt(peer: Peer, node: Node, world: World) -> Machine:
+    """Starts a lease when the answer arrives."""
+    _override(peer, "policy.leases.lease_start", lambda sent_at_us, now: now.monotonic_us)
+    return peer
+
+
+def confirms_before_switching(peer: Peer, node: Node, world: World) -> Machine:
+    """Confirms a prepared policy, but goes on writing under the active one alone."""
+    correct = peer.authorship._pen
+
+    def pen(*arguments: Any) -> Pen:
+        made = correct(*arguments)
+        return replace(made, epochs=made.epochs[:1])
+
+    _override(peer, "authorship._pen", pen)
+    return returning(True, "core.gate.is_current")(peer, node, world)
+
+
+def trusts_the_leader(peer: Peer, node: Node, world: World) -> Machine:
+    """Acknowledges commands without validating them."""
+    correct = peer.governance.log.make_voter
+
+    def make_voter(now: Now) -> VoterRole:
+        voter = correct(now)
+        vars(voter)["validate"] = lambda command, check: ""
+        return voter
+
+    _override(peer, "governance.log.make_voter", make_voter)
+    return peer
+
+
+class ClockStopsInSuspend(Wrapped):
+    """Its monotonic clock skips every long gap between two events."""
+
+    def __init__(self, peer: Peer, node: Node, world: World) -> None:
+        super().__init__(peer, node, world)
+        self._seen_us, self._lost_us = world.now(node).monotonic_us, 0
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        deadline = self.peer.deadline
+        return None if deadline is None else MonotonicUs(deadline + self._lost_us)
+
+    def handle(self, event: ev.Event, now: Now) -> Effects:
+        gap_us, self._seen_us = now.monotonic_us - self._seen_us, now.monotonic_us
+        self._lost_us += gap_us if gap_us > 5 * SECOND_US else 0
+        return super().handle(event, Now(MonotonicUs(self._seen_us - self._lost_us), now.wall_us))
