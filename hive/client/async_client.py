@@ -177,9 +177,9 @@ class AsyncClient(AsyncGraphMethods):
         """Deltas that arrived after a cursor; waits up to `wait_s` for the first."""
         return cast("results.Changes", await self.call("changes", **more))
 
-    async def list(self, **more: Unpack[shapes.ListOptions]) -> results.Page:
+    async def list(self, **more: Unpack[shapes.ListOptions]) -> results.MemoryList:
         """One page of memories, newest first."""
-        return cast("results.Page", await self.call("list", **more))
+        return cast("results.MemoryList", await self.call("list", **more))
 
     async def memories(self, **more: Unpack[shapes.ListOptions]) -> AsyncIterator[results.Memory]:
         """Iterates over every page of `list`; `count` is the page size."""

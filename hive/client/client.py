@@ -118,9 +118,9 @@ class Client(GraphMethods):
         """Deltas that arrived after a cursor; waits up to `wait_s` for the first."""
         return cast("results.Changes", self.call("changes", **more))
 
-    def list(self, **more: Unpack[shapes.ListOptions]) -> results.Page:
+    def list(self, **more: Unpack[shapes.ListOptions]) -> results.MemoryList:
         """One page of memories, newest first."""
-        return cast("results.Page", self.call("list", **more))
+        return cast("results.MemoryList", self.call("list", **more))
 
     def memories(self, **more: Unpack[shapes.ListOptions]) -> Iterator[results.Memory]:
         """Iterates over every page of `list`; `count` is the page size."""

@@ -41,7 +41,9 @@ Actions: TypeAlias = list[tuple[int, Callable[[], None]]]
 
 def shortened(config: PeerConfig) -> PeerConfig:
     """Timers with which a short trial reaches snapshots and a moving frontier."""
-    timers = GovernanceConfig(heartbeat_us=400_000, checkpoint_entries=4, grace_us=5 * SECOND_US)
+    timers = GovernanceConfig(
+        heartbeat_us=400_000, election_us=800_000, checkpoint_entries=4, grace_us=5 * SECOND_US
+    )
     return replace(config, governance=timers)
 
 

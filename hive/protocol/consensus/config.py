@@ -13,7 +13,7 @@ class GovernanceConfig:
     """Safety depends on none of these values."""
 
     heartbeat_us: int = 200 * MILLISECOND_US
-    election_us: int = 800 * MILLISECOND_US
+    election_us: int = 600 * MILLISECOND_US
     """Silence before a follower campaigns; each wait is drawn between this and twice this."""
     stall_us: int = 3 * SECOND_US
     """How long a valid proposal may stay uncertified before the leader is replaced."""
