@@ -11,18 +11,21 @@ from ..session import Session
 def compact(session: Session) -> None:
     """Rewrite the store to remove forgotten memories from disk.
 
-    The node must be stopped. The old file is deleted only after the new one is verified, so the
-    disk needs room for both. The recall index is rebuilt at the next start. Blocks of the deleted
-    file may remain on the device; use disk encryption to protect them.
+    Nodes do this by themselves within `erase_within_s`; this command does it now. A running node
+    keeps serving. For a stopped node it also verifies the store and has the indexes rebuilt. The
+    disk needs room for a copy of the store. Blocks of the deleted file may remain on the device;
+    use disk encryption to protect them.
     """
-    from hive.errors import StateError
     from hive.node.home import Home
     from hive.node.identity.records import compact as compact_home
 
-    if session.is_node_running():
-        raise StateError("the node is running", hint="stop it first: `hive down`")
     home = Home(session.home)
-    before, after = compact_home(home)
+    with session.explained("Rewriting the store..."):
+        if session.is_node_running():
+            sizes = session.call("compact")
+            before, after = sizes["bytes_before"], sizes["bytes"]
+        else:
+            before, after = compact_home(home)
     replaced = [str(store) for store in home.replaced_stores]
     data = {"home": str(session.home), "bytes_before": before, "bytes": after, "as_is": replaced}
     session.emit(data, outline(data))

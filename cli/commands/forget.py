@@ -10,8 +10,21 @@ import click
 from ..command import command
 from ..inputs import DELTA_ID, SOURCE_BYTES_MAX, checked_label
 from ..memories import acting_agent, filter_options, given
-from ..output import outline
+from ..output import outline, quoted, table
 from ..session import Session
+from ..times import moment
+
+UNCONFIRMED = {
+    "pending": "forgotten, but still in its files",
+    "not_forgotten": "has not received the forget",
+    "not_stored": "says that it does not store the memory",
+    "old_store": "keeps a store from before a restore",
+    "no_answer": "did not answer",
+    "not_asked": "could not be asked",
+    "old_protocol": "runs a release without receipts",
+    "revoked": "is revoked",
+    "invalid_receipt": "sent an invalid receipt",
+}
 
 
 @command("forget", example='hive forget 3f9a1c77 --reason "asked by its subject" --dry-run')
@@ -24,6 +37,7 @@ from ..session import Session
 @filter_options
 @click.option("--contains", help="Only memories with this in their text or title, in any case.")
 @click.option("-y", "--yes", is_flag=True, help="Forget by filter without asking.")
+@click.option("--status", is_flag=True, help="List which holders have erased one forgotten id.")
 def forget(
     session: Session,
     ids: tuple[str, ...],
@@ -31,6 +45,7 @@ def forget(
     reason: str,
     dry_run: bool,
     yes: bool,
+    status: bool = False,
     **filters: Any,
 ) -> None:
     """Permanently forget memories on every node.
@@ -38,9 +53,15 @@ def forget(
     Give IDS or filters. Every version of each memory is forgotten.
 
     This cannot be undone, even by importing an old copy. Nodes stop returning the text and keep
-    only the proof that it was forgotten. Run `hive compact` to remove its bytes from disk. Earlier
+    only the proof that it was forgotten. Its bytes leave each node's files within
+    `erase_within_s` (24 hours by default), or at once with `hive compact`. Earlier
     backups and exports still contain it.
     """
+    if status:
+        if len(ids) != 1 or given(filters) or agent or reason or dry_run or yes:
+            raise click.UsageError("--status takes one id and no other forget option")
+        _show_status(session, ids[0])
+        return
     label = checked_label(reason, "the reason", SOURCE_BYTES_MAX)
     call, filters = partial(session.call, agent=agent, reason=label), given(filters)
     if bool(ids) == bool(filters):
@@ -61,3 +82,24 @@ def forget(
         session.say("Nothing was changed.")
     if done.get("more"):
         session.say("More memories match than one command forgets; repeat it for the rest.")
+
+
+def _show_status(session: Session, id: str) -> None:
+    with session.explained("Waiting for holders to answer..."):
+        found = session.call("forget_status", id=id)
+    holders = [*found["confirmed"], *found["unconfirmed"]]
+    rows = [(quoted(each["name"]), quoted(each["org_name"]), _outcome(each)) for each in holders]
+    rows += [
+        ("?", quoted(org), "not confirmed: none of its nodes is known here")
+        for org in found["orgs_without_known_nodes"]
+    ]
+    session.emit(found, table([("NODE", "ORG", "ERASURE"), *rows]))
+    session.say(f"{len(found['confirmed'])} of {len(holders)} known holders have confirmed.")
+    if len(rows) > len(found["confirmed"]) and not session.is_node_running():
+        session.say("Run `hive up` so that other nodes can be asked.")
+
+
+def _outcome(holder: dict[str, Any]) -> str:
+    if "receipt" in holder:
+        return f"confirmed, signed {moment(holder['receipt']['at_ms'])}"
+    return f"not confirmed: {UNCONFIRMED[holder['state']]}"

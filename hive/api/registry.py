@@ -21,6 +21,7 @@ TOPICS: Final = (
     "graph.lineage",
     "admin.monitoring",
     "admin.data",
+    "admin.erasure",
     "admin.trust",
     "admin.tokens",
     "admin.governance",

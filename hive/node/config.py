@@ -27,6 +27,7 @@ ADDRESSES_MAX: Final = 4
 """As many as a peer record says."""
 DAYS_DIGITS_MAX: Final = 5
 DAY_MS: Final = 86_400_000
+ERASE_WITHIN_S_MAX: Final = 365 * 86_400
 MIB: Final = 1 << 20
 MAP_MIB_MAX: Final = 1 << 24
 """16 TiB: some machines give a process no more addresses than eight such maps take."""
@@ -93,6 +94,9 @@ class NodeConfig:
     retention: tuple[str, ...] = ()
     """`prefix=days` rules. A memory's body is erased that long after it was written; its header
     stays. If prefixes nest, the shortest period applies. Use the same rules on every node."""
+    erase_within_s: int = 86_400
+    """Seconds within which forgotten or expired text leaves this node's files, from 1 to a year.
+    Each pass rewrites the store; passes are at least half of this time apart."""
     residency: tuple[str, ...] = ()
     """`prefix=region+region` rules. Only nodes in those regions receive the contents or ids. If
     prefixes nest, all rules apply. Set the same rules on every node before anyone writes there:
@@ -146,6 +150,9 @@ class NodeConfig:
         if not 8 <= self.map_mib_max <= MAP_MIB_MAX:
             hint = f"use 8 to {MAP_MIB_MAX}; the default is 65536"
             raise ConfigError(f"map_mib_max is out of range: {self.map_mib_max}", hint=hint)
+        if not 1 <= self.erase_within_s <= ERASE_WITHIN_S_MAX:
+            hint = f"use 1 to {ERASE_WITHIN_S_MAX}; the default is 86400 (24 hours)"
+            raise ConfigError(f"erase_within_s is out of range: {self.erase_within_s}", hint=hint)
         for name in QUOTAS:
             if getattr(self, name) < 1:
                 raise ConfigError(f"{name} is too small", hint="a quota must be at least 1")

@@ -50,6 +50,7 @@ from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.trust_lookup import TrustLookup
 from hive.node.presets import datagram_config, link_config, peer_config, stream_config
 from hive.node.runtime.driver import Driver
+from hive.node.runtime.eraser import Eraser
 from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.node.runtime.indexer import Indexer, is_made_from
 from hive.node.signers import Signers
@@ -133,6 +134,8 @@ class Node:
         )
         self.graph = GraphIndexer(home.graph, store, core.trust, log)
         self.driver.store_changed = self.graph.store_changed
+        self.eraser = Eraser(home, store, self.driver, self.graph, settings.erase_within_s)
+        self.peer.erasure.on_disk = self.eraser.progress
         self.contexts = TlsContexts(None, ())
         book = TrustLookup(self.peer.core.trust)
         self.streams = TlsStreams(stream_config(settings), self.contexts, book)
@@ -441,11 +444,13 @@ async def running(
             if is_online:
                 node.projector.start()
                 await node.nursery.start(node.serve)
+            node.nursery.start_soon(node.eraser.run)
             try:
                 yield node
             finally:
                 with trio.CancelScope(shield=True):
                     await _say_goodbye(node, is_online)
+                    await node.eraser.finish(is_daemon=is_online)
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(store.close)

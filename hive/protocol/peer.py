@@ -97,6 +97,7 @@ from hive.protocol.messages import (
     WantRevocations,
 )
 from hive.protocol.neighbours import Neighbours
+from hive.protocol.persistence.erasure import ErasureReceipts
 from hive.protocol.persistence.legacy_forgets import LegacyForgets
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.policy.service import PolicyService
@@ -185,6 +186,8 @@ class Peer:
         self.replication.reconciler.notices = legacy.notices
         self.register(legacy)
         self.register(self.replication.pins)
+        self.erasure = ErasureReceipts(self.core, self.replication.pins)
+        self.register(self.erasure)
         self.governance = Governance(
             self.core, config.governance, self.replication.pins, self.consequences.of_records
         )

@@ -24,7 +24,7 @@ FAST = LmdbStoreConfig(is_durable=False)
 def entries(store: LmdbStore) -> dict[str, int]:
     """How many entries each table has."""
     with store.snapshot() as txn:
-        return {name: txn.stat(getattr(store._tables, name))["entries"] for name in TABLE_NAMES}
+        return {name: txn.stat(getattr(store.tables, name))["entries"] for name in TABLE_NAMES}
 
 
 def compacted(directory: Path, deltas: list[Delta], *cuts: Truncate) -> LmdbStore:

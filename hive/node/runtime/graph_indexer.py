@@ -84,6 +84,8 @@ class GraphIndexer:
             index.scrub()
 
         if self._folder.exists():
+            async with self._lock:  # reopening finds erasures that the driver has yet to report
+                await trio.to_thread.run_sync(self._close)
             await self.read(rewrite)
 
     async def run(self) -> None:

@@ -48,6 +48,8 @@ class Expiry:
         self._config = config
         self._now: Now | None = None
         self._sweep_at = 0
+        self.has_backlog = False
+        """Whether the last sweep was cut short."""
         self._reached: dict[str, tuple[Hlc, bytes]] = {}
         """The last delta looked at in each namespace."""
         self._left_off = ""
@@ -120,11 +122,20 @@ class Expiry:
         held = self._core.pending.delta(write.delta)
         return held is not None and self.has_ended(held.header)
 
+    def request_sweep(self) -> None:
+        """Makes the next tick sweep."""
+        self._sweep_at = 0
+
+    @property
+    def is_sweep_requested(self) -> bool:
+        return self._sweep_at == 0
+
     def sweep(self, now: Now) -> tuple[DropBody, ...]:
         """The bodies to be dropped now."""
         if now.monotonic_us < self._sweep_at:
             return ()
         self._sweep_at = now.monotonic_us + self._config.sweep_interval_us
+        self.has_backlog = False
         if not self._is_clock_good(now):
             self._reached.clear()
             return ()
@@ -135,7 +146,7 @@ class Expiry:
             ended += self._ended_among(page)
             looked_at += len(page)
             if looked_at >= self._config.looked_at_max:
-                self._left_off = namespace
+                self._left_off, self.has_backlog = namespace, True
                 self._sweep_at = now.monotonic_us + SECOND_US
                 break
         self.dropped_count += len(ended)

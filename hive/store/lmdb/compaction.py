@@ -6,6 +6,7 @@ shared between logs without reference counts, so only a full scan finds those th
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from itertools import islice
 from pathlib import Path
 from typing import Any, Final
@@ -20,9 +21,18 @@ COMMIT_BYTES: Final = 32 << 20
 """Of values in one transaction of the copy: it lies in memory until then."""
 
 
-def copy_entries(source: Transaction, tables: Tables, directory: Path, map_bytes: int) -> None:
+def copy_entries(
+    source: Transaction,
+    tables: Tables,
+    directory: Path,
+    map_bytes: int,
+    *,
+    checkpoint: Callable[[], None] = lambda: None,
+    marks_erased: bool = False,
+) -> None:
     """Writes what a transaction sees into an empty directory, and waits for the disk.
 
+    `checkpoint` may raise to cancel. `marks_erased` marks the copy's erased rows as scrubbed.
     Raises `lmdb.Error` and `OSError`.
     """
     env = lmdb.open(
@@ -35,9 +45,10 @@ def copy_entries(source: Transaction, tables: Tables, directory: Path, map_bytes
     )
     try:
         into = Tables(*(env.open_db(name.encode()) for name in TABLE_NAMES))
-        copy = _Copy(env)
+        copy = _Copy(env, checkpoint)
         for name in TABLE_NAMES:
-            copy.take(source, getattr(tables, name), getattr(into, name))
+            mark = b"\1" if marks_erased and name == "erased" else b""
+            copy.take(source, getattr(tables, name), getattr(into, name), mark)
         copy.commit()
         env.sync(True)
     finally:
@@ -47,15 +58,17 @@ def copy_entries(source: Transaction, tables: Tables, directory: Path, map_bytes
 class _Copy:
     """An environment that takes entries in ascending order, in few transactions."""
 
-    def __init__(self, env: Any) -> None:
+    def __init__(self, env: Any, checkpoint: Callable[[], None]) -> None:
+        self._checkpoint = checkpoint
         self._env = env
         self._txn: Transaction = None
         self._bytes = 0
 
-    def take(self, source: Transaction, table: object, into: object) -> None:
+    def take(self, source: Transaction, table: object, into: object, mark: bytes) -> None:
         with source.cursor(db=table) as cursor:
-            entries = iter(cursor)
+            entries = ((key, mark) for key, _ in cursor) if mark else iter(cursor)
             while some := list(islice(entries, ENTRIES_AT_ONCE)):
+                self._checkpoint()
                 self._txn = self._txn or self._env.begin(write=True)
                 with self._txn.cursor(db=into) as end:
                     end.putmulti(some, append=True)

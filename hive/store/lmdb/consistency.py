@@ -45,8 +45,8 @@ class Finding:
 def check(store: LmdbReader) -> tuple[Finding, ...]:
     """Everything that is wrong with a store, at most `FINDING_COUNT_MAX`; reads all of it."""
     found: list[Finding] = []
-    with store.snapshot() as txn:
-        for finding in _Walk(txn, store.tables).findings():
+    with store.view() as (txn, tables):
+        for finding in _Walk(txn, tables).findings():
             found.append(finding)
             if len(found) == FINDING_COUNT_MAX:
                 break

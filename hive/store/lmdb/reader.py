@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice, takewhile
 from types import TracebackType
-from typing import Any
+from typing import Any, NamedTuple
 
 import lmdb
 
@@ -69,12 +69,30 @@ class Snapshot:
             raise fault_of(error) from None
 
 
+class OpenFile(NamedTuple):
+    """An LMDB environment and its table handles, which are valid only together."""
+
+    env: Any
+    tables: Tables
+
+
+class View(Snapshot):
+    """A snapshot together with the tables of its file, which a rewrite may replace at any time."""
+
+    __slots__ = ("_handles",)
+
+    def __init__(self, file: OpenFile) -> None:
+        self._env, self._handles = file
+
+    def __enter__(self) -> tuple[Transaction, Tables]:
+        return Snapshot.__enter__(self), self._handles
+
+
 class LmdbReader:
     """A `StoreReader` over open tables; `bytes_max` is the cap that `usage` reports."""
 
     def __init__(self, env: Any, tables: Tables, bytes_max: int) -> None:
-        self._env = env
-        self._tables = tables
+        self._file = OpenFile(env, tables)
         self._bytes_max = bytes_max
         self._page_bytes: int = env.stat()["psize"]
         self._damaged: set[bytes] = set()
@@ -82,7 +100,7 @@ class LmdbReader:
     @property
     def tables(self) -> Tables:
         """The tables, for checks and measurements."""
-        return self._tables
+        return self._file.tables
 
     @property
     def damaged_count(self) -> int:
@@ -90,23 +108,27 @@ class LmdbReader:
         return len(self._damaged)
 
     def snapshot(self) -> Snapshot:
-        """A read transaction, for checks and measurements; end it soon."""
-        return Snapshot(self._env)
+        """A read transaction to use with `tables`; use `view` if a rewrite may be running."""
+        return Snapshot(self._file.env)
+
+    def view(self) -> View:
+        """A read transaction and its tables; end it soon."""
+        return View(self._file)
 
     def delta(self, id: DeltaId) -> Held | None:
         """See `StoreReader`; so for every method below."""
-        with Snapshot(self._env) as txn:
-            row = txn.get(id, db=self._tables.ids)
-            return None if row is None else self._held(EntryReader(txn, self._tables), row, id)
+        with View(self._file) as (txn, tables):
+            row = txn.get(id, db=tables.ids)
+            return None if row is None else self._held(EntryReader(txn, tables), row, id)
 
     def has(self, id: DeltaId) -> bool:
-        with Snapshot(self._env) as txn:
-            return txn.get(id, db=self._tables.ids) is not None
+        with View(self._file) as (txn, tables):
+            return txn.get(id, db=tables.ids) is not None
 
     def ids_with_prefix(self, prefix: bytes, count_max: int) -> tuple[DeltaId, ...]:
         found: list[DeltaId] = []
         prefix = prefix[: DIGEST_BYTES + 1]
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.ids) as cursor:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.ids) as cursor:
             is_there = cursor.set_range(prefix) if prefix else cursor.first()
             while is_there and len(found) < count_max and cursor.key().startswith(prefix):
                 found.append(DeltaId(cursor.key()))
@@ -114,8 +136,8 @@ class LmdbReader:
         return tuple(found)
 
     def head(self, chain: Digest) -> Head | None:
-        with Snapshot(self._env) as txn:
-            value = txn.get(chain, db=self._tables.chains)
+        with View(self._file) as (txn, tables):
+            value = txn.get(chain, db=tables.chains)
             return None if value is None else unpack_head(chain, value)[1]
 
     def at(self, chain: Digest, sequence: int) -> DeltaId | None:
@@ -124,14 +146,14 @@ class LmdbReader:
 
     def chain_slice(self, chain: Digest, first: int, count_max: int) -> tuple[Held, ...]:
         found: list[Held] = []
-        with Snapshot(self._env) as txn:
-            value = txn.get(chain, db=self._tables.chains)
+        with View(self._file) as (txn, tables):
+            value = txn.get(chain, db=tables.chains)
             if value is None:
                 return ()
             number, head = unpack_head(chain, value)
-            entries, first = EntryReader(txn, self._tables), max(first, 1)
+            entries, first = EntryReader(txn, tables), max(first, 1)
             for sequence in range(first, min(first + count_max, head.sequence + 1)):
-                row = row_at(txn, self._tables, number, sequence)
+                row = row_at(txn, tables, number, sequence)
                 assert row is not None
                 held = self._held(entries, row)
                 if held is not None:
@@ -139,47 +161,54 @@ class LmdbReader:
         return tuple(found)
 
     def chain_rows(self, chain: Digest, first: int) -> list[Row]:
-        with Snapshot(self._env) as txn:
-            value = txn.get(chain, db=self._tables.chains)
+        with View(self._file) as (txn, tables):
+            value = txn.get(chain, db=tables.chains)
             if value is None:
                 return []
             number, head = unpack_head(chain, value)
             places = range(max(first, 1), head.sequence + 1)
-            rows = (row_at(txn, self._tables, number, sequence) for sequence in places)
+            rows = (row_at(txn, tables, number, sequence) for sequence in places)
             return [Row(number_of(row)) for row in rows if row is not None]
 
     def heads(self, namespace: str, count_max: int | None = None) -> tuple[Head, ...]:
-        with Snapshot(self._env) as txn:
-            space = txn.get(space_name(namespace), db=self._tables.spaces)
+        with View(self._file) as (txn, tables):
+            space = txn.get(space_name(namespace), db=tables.spaces)
             if space is None:
                 return ()
-            return self._heads_under(txn, self._tables.by_space, space, count_max)
+            return self._heads_under(txn, tables, tables.by_space, space, count_max)
 
     def heads_of(self, author: Inception) -> tuple[Head, ...]:
-        with Snapshot(self._env) as txn:
-            return self._heads_under(txn, self._tables.by_author, author)
+        with View(self._file) as (txn, tables):
+            return self._heads_under(txn, tables, tables.by_author, author)
 
     def _heads_under(
-        self, txn: Transaction, table: Any, prefix: bytes, count_max: int | None = None
+        self,
+        txn: Transaction,
+        tables: Tables,
+        table: Any,
+        prefix: bytes,
+        count_max: int | None = None,
     ) -> tuple[Head, ...]:
         entries = islice(under(txn, table, prefix), count_max)
         chains = [Digest(key[len(prefix) :]) for key, _ in entries]
-        values = [(chain, txn.get(chain, db=self._tables.chains)) for chain in chains]
+        values = [(chain, txn.get(chain, db=tables.chains)) for chain in chains]
         return tuple(unpack_head(chain, value)[1] for chain, value in values)
 
     def namespaces(self) -> tuple[str, ...]:
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.spaces) as cursor:
-            return tuple(name[1:].decode() for name, space in cursor if self._has_chain(txn, space))
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.spaces) as cursor:
+            return tuple(
+                name[1:].decode() for name, space in cursor if self._has_chain(txn, tables, space)
+            )
 
-    def _has_chain(self, txn: Transaction, space: bytes) -> bool:
-        return next(under(txn, self._tables.by_space, space), None) is not None
+    def _has_chain(self, txn: Transaction, tables: Tables, space: bytes) -> bool:
+        return next(under(txn, tables.by_space, space), None) is not None
 
     def summaries(
         self, namespace: str, first: Hlc, last: Hlc, count_max: int, behind: bytes = b""
     ) -> tuple[Summary, ...]:
         found: list[Summary] = []
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.times) as cursor:
-            space = txn.get(space_name(namespace), db=self._tables.spaces)
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.times) as cursor:
+            space = txn.get(space_name(namespace), db=tables.spaces)
             if space is None or first > last:
                 return ()
             end = time_key(space, min(last, HLC_MAX), _ID_LAST)
@@ -191,8 +220,8 @@ class LmdbReader:
         return tuple(found)
 
     def lines(self, namespace: str, first: Hlc, last: Hlc, count_max: int) -> bytes:
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.times) as cursor:
-            space = txn.get(space_name(namespace), db=self._tables.spaces)
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.times) as cursor:
+            space = txn.get(space_name(namespace), db=tables.spaces)
             if space is None or first > last:
                 return b""
             if not cursor.set_range(time_key(space, first, DeltaId(b""))):
@@ -202,23 +231,23 @@ class LmdbReader:
             return b"".join([key[skipped:] + value for key, value in page])
 
     def missing_bodies(self, count_max: int, behind: DeltaId | None = None) -> tuple[DeltaId, ...]:
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.missing) as cursor:
-            row = None if behind is None else txn.get(behind, db=self._tables.ids)
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.missing) as cursor:
+            row = None if behind is None else txn.get(behind, db=tables.ids)
             if not cursor.set_range(b"" if row is None else row + b"\0"):
                 return ()
             return tuple(DeltaId(id) for _, id in islice(cursor, count_max))
 
     def newest_hlc(self) -> Hlc:
-        with Snapshot(self._env) as txn:
-            return Hlc(load_counters(txn, self._tables).newest_hlc)
+        with View(self._file) as (txn, tables):
+            return Hlc(load_counters(txn, tables).newest_hlc)
 
     def forgets_of(self, target: DeltaId) -> tuple[Forget, ...]:
-        with Snapshot(self._env) as txn:
-            kept = under(txn, self._tables.forgets, target)
+        with View(self._file) as (txn, tables):
+            kept = under(txn, tables.forgets, target)
             return tuple(unpack_forget(key, value) for key, value in kept)
 
     def named_by_forgets(self, ids: Sequence[DeltaId]) -> tuple[DeltaId, ...]:
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.forgets) as cursor:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.forgets) as cursor:
             sought = ids if cursor.first() else ()
             return tuple(
                 id for id in sought if cursor.set_range(id) and cursor.key().startswith(id)
@@ -233,13 +262,13 @@ class LmdbReader:
                 yield unpack_forget(key, value)
 
     def _forget_page(self, after: bytes) -> list[tuple[bytes, bytes]]:
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.forgets) as cursor:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.forgets) as cursor:
             if not cursor.set_range(after + b"\0"):
                 return []
             return [entry for _, entry in zip(range(_PAGE), cursor, strict=False)]
 
     def forks(self) -> tuple[KeptFork, ...]:
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.forks) as cursor:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.forks) as cursor:
             return tuple(unpack_fork(id, value) for id, value in cursor)
 
     def records(self) -> Iterator[bytes]:
@@ -250,18 +279,18 @@ class LmdbReader:
                 yield envelope
 
     def record(self, id: RecordId) -> bytes | None:
-        with Snapshot(self._env) as txn:
-            order = txn.get(id, db=self._tables.record_ids)
-            return None if order is None else txn.get(order, db=self._tables.records)
+        with View(self._file) as (txn, tables):
+            order = txn.get(id, db=tables.record_ids)
+            return None if order is None else txn.get(order, db=tables.records)
 
     def records_by_id(self) -> list[tuple[RecordId, bytes]]:
         """Every kept trust record with its id, in order of admission."""
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.record_ids) as cursor:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.record_ids) as cursor:
             orders = sorted((order, id) for id, order in cursor)
-            return [(RecordId(id), txn.get(key, db=self._tables.records)) for key, id in orders]
+            return [(RecordId(id), txn.get(key, db=tables.records)) for key, id in orders]
 
     def _record_page(self, after: int) -> list[tuple[int, bytes]]:
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.records) as cursor:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.records) as cursor:
             if not cursor.set_range(number_key(after + 1)):
                 return []
             page = zip(range(_PAGE), cursor, strict=False)
@@ -269,9 +298,9 @@ class LmdbReader:
 
     def rows_after(self, row: Row, count_max: int) -> Sequence[Held]:
         found: list[Held] = []
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.log) as cursor:
-            entries = EntryReader(txn, self._tables)
-            begun = place_of(txn, self._tables, number_key(row + 1))
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.log) as cursor:
+            entries = EntryReader(txn, tables)
+            begun = place_of(txn, tables, number_key(row + 1))
             is_there = cursor.set_range(number_key(begun.first_row if begun else row + 1))
             while is_there and len(found) < count_max:
                 page = self._page(entries, cursor.key(), cursor.value())
@@ -283,7 +312,7 @@ class LmdbReader:
         """The deltas in a value of the log; none where a disk changed what they are."""
         with suppress(StoreError):
             page = entries.unpack_all(row, value)
-            if entries.txn.get(page[0].delta.id, db=self._tables.ids) == row:
+            if entries.txn.get(page[0].delta.id, db=entries.tables.ids) == row:
                 return page
         self._pass_over(row)
         return ()
@@ -299,32 +328,32 @@ class LmdbReader:
             self._damaged.add(row)
 
     def erased_rows(self, row: Row, count_max: int) -> tuple[Row, ...]:
-        with Snapshot(self._env) as txn, txn.cursor(db=self._tables.erased) as cursor:
+        with View(self._file) as (txn, tables), txn.cursor(db=tables.erased) as cursor:
             if not cursor.set_range(number_key(row + 1)):
                 return ()
             page = zip(range(count_max), cursor.iternext(values=False), strict=False)
             return tuple(Row(number_of(key)) for _, key in page)
 
     def last_row(self) -> Row:
-        with Snapshot(self._env) as txn:
-            return Row(load_counters(txn, self._tables).row)
+        with View(self._file) as (txn, tables):
+            return Row(load_counters(txn, tables).row)
 
     def meta(self, name: str) -> bytes | None:
-        with Snapshot(self._env) as txn:
-            value: bytes | None = txn.get(meta_key(name), db=self._tables.meta)
+        with View(self._file) as (txn, tables):
+            value: bytes | None = txn.get(meta_key(name), db=tables.meta)
             return value
 
     def usage(self) -> Usage:
-        with Snapshot(self._env) as txn:
-            return Usage(self._bytes_used(txn), self._bytes_max)
+        with View(self._file) as (txn, tables):
+            return Usage(self._bytes_used(txn, tables), self._bytes_max)
 
-    def _bytes_used(self, txn: Transaction) -> int:
-        return sum(self.table_bytes(txn).values())
+    def _bytes_used(self, txn: Transaction, tables: Tables) -> int:
+        return sum(self.table_bytes(txn, tables).values())
 
-    def table_bytes(self, txn: Transaction) -> dict[str, int]:
+    def table_bytes(self, txn: Transaction, tables: Tables | None = None) -> dict[str, int]:
         """What each table takes, in pages of the file, by name."""
         return {
-            name: self._page_bytes * _page_count(txn.stat(getattr(self._tables, name)))
+            name: self._page_bytes * _page_count(txn.stat(getattr(tables or self.tables, name)))
             for name in TABLE_NAMES
         }
 

@@ -15,7 +15,8 @@ their own table, so erasing one leaves its header in place.
     by_author   author, chain digest -> nothing
     times       namespace number, hlc, delta id -> state
     missing     row -> delta id
-    erased      row that was live and was forgotten or truncated -> nothing
+    erased      row that was live and was forgotten or truncated -> nothing, or one byte once
+                the file has no trace of its body (see `rewrite`)
     forgets     target, forgetting id -> forget
     forks       id -> fork proof
     records     order of admission -> envelope

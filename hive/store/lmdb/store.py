@@ -7,7 +7,11 @@ the reserve. Acknowledged writes are synced, and a crash needs no repair.
 
 from __future__ import annotations
 
+import os
+import shutil
 import struct
+import threading
+import weakref
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,7 +25,8 @@ from hive.protocol.ports import Write, delta_count
 from hive.store.errors import fault_of, full
 from hive.store.lmdb.compaction import copy_entries
 from hive.store.lmdb.integrity import mark_directory, require_sound_file
-from hive.store.lmdb.reader import LmdbReader
+from hive.store.lmdb.journal import Journal
+from hive.store.lmdb.reader import LmdbReader, OpenFile
 from hive.store.lmdb.schema import TABLE_COUNT_MAX, Tables, open_tables
 from hive.store.lmdb.transaction import CHAINS_KEPT, Heads, WriteTransaction
 from hive.store.lmdb.writer import Writer
@@ -29,6 +34,8 @@ from hive.store.lock import StoreLock
 from hive.store.memory_store import Done, is_refused_when_full
 
 DATA_FILE: Final = "data.mdb"
+REWRITE_PREFIX: Final = "rewrite-"
+_LMDB_LOCK_FILE: Final = "lock.mdb"
 _MAP_UNIT: Final = 1 << 20
 _WRITE_BYTES_MAX: Final = 2 * DELTA_BYTES_MAX
 """More than one write can add to the file, its index pages included."""
@@ -91,6 +98,7 @@ class LmdbStore(LmdbReader):
         self._lock = StoreLock(directory)
         try:
             require_sound_file(directory / DATA_FILE, was_killed=self._lock.was_killed)
+            _remove_abandoned_rewrites(directory)
             env, tables = open_environment(directory, self.config)
             mark_directory(directory)
         except BaseException:
@@ -99,6 +107,11 @@ class LmdbStore(LmdbReader):
             raise
         super().__init__(env, tables, self.config.map_bytes_max)
         self._is_lost = False
+        self.commit_lock = threading.Lock()
+        self.journal: Journal | None = None
+        """Receives every commit while a rewrite runs. Set it under `commit_lock`."""
+        self._replaced: weakref.WeakSet[Any] = weakref.WeakSet()
+        """Environments of earlier files; each closes when its last reader lets go of it."""
         self._heads: Heads = {}
         self._writes_until_count = 0
         self._writer = Writer(
@@ -128,24 +141,50 @@ class LmdbStore(LmdbReader):
     def copy_to(self, directory: Path) -> None:
         """Writes one consistent state into an empty directory, entry by entry; writing goes on."""
         try:
-            with self.snapshot() as txn:
-                copy_entries(txn, self.tables, directory, self.config.map_bytes)
+            with self.view() as (txn, tables):
+                copy_entries(txn, tables, directory, self.config.map_bytes)
         except (lmdb.Error, OSError) as error:
             raise fault_of(error) from None
+
+    def replace_file(self, folder: Path, file: OpenFile) -> None:
+        """Switches to the synced, open copy in `folder`. Needs `commit_lock`; raises `OSError`."""
+        directory = os.open(self.directory, os.O_RDONLY)
+        try:
+            (folder / DATA_FILE).replace(self.directory / DATA_FILE)
+            self._replaced.add(self._file.env)
+            self._file, self.journal = file, None
+            was_lost, self._is_lost = self._is_lost, True  # no writes unless the rename is durable
+            os.fsync(directory)
+            self._is_lost = was_lost
+            (folder / _LMDB_LOCK_FILE).replace(self.directory / _LMDB_LOCK_FILE)
+        finally:
+            os.close(directory)
 
     def close(self) -> None:
         """Writes what is queued, then lets go of the directory."""
         try:
             self._writer.close()
         finally:
-            self._env.close()
+            for env in (*self._replaced, self._file.env):
+                env.close()
             self._lock.release(is_in_order=not self._is_lost)
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
+        if (journal := self.journal) is not None:
+            journal.wait_for_room()
+        with self.commit_lock:
+            if self.journal is None or not self.journal.is_open:
+                self._write(batches)
+                return
+            before = self.usage().bytes_used
+            self._write(batches)
+            self.journal.append(batches, self.usage().bytes_used - before)
+
+    def _write(self, batches: Sequence[Sequence[Write]]) -> None:
         if self._is_lost:
             raise StoreError("the disk failed during a commit", hint="restart hive")
         try:
-            with self._env.begin(write=True) as txn:
+            with self._file.env.begin(write=True) as txn:
                 changed = self._carry_out(txn, batches)
         except HiveError:
             raise
@@ -161,7 +200,7 @@ class LmdbStore(LmdbReader):
         self._remember(changed)
 
     def _carry_out(self, txn: Any, batches: Sequence[Sequence[Write]]) -> Heads | None:
-        ledger = WriteTransaction(txn, self._tables, self._heads)
+        ledger = WriteTransaction(txn, self.tables, self._heads)
         is_full = self._is_full(txn, sum(map(delta_count, batches)))
         for writes in batches:
             if is_full and any(map(is_refused_when_full, writes)):
@@ -179,10 +218,19 @@ class LmdbStore(LmdbReader):
         """Whether the cap is reached; counts pages only once it may have come near."""
         self._writes_until_count -= write_count
         if self._writes_until_count < 0:
-            room = self.config.map_bytes_max - self._bytes_used(txn)
+            room = self.config.map_bytes_max - self._bytes_used(txn, self.tables)
             self._writes_until_count = max(room, 0) // _WRITE_BYTES_MAX - write_count
             return room <= 0
         return False
+
+
+def _remove_abandoned_rewrites(directory: Path) -> None:
+    """The copy that a killed rewrite left would keep text that is forgotten later."""
+    try:
+        for folder in directory.glob(f"{REWRITE_PREFIX}*"):
+            shutil.rmtree(folder)
+    except OSError as error:
+        raise fault_of(error) from None
 
 
 def open_environment(

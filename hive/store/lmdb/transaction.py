@@ -299,7 +299,7 @@ class WriteTransaction:
     def _erase(self, row: bytes) -> None:
         self._delete(row, self._tables.bodies)
         self._delete(row, self._tables.missing)
-        self._put(row, b"", self._tables.erased)
+        self._put(row, b"", self._tables.erased, is_new=True)
 
     def _is_bound(self, delta: Delta) -> bool:
         if not self._is_named(delta.id):

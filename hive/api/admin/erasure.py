@@ -1,0 +1,144 @@
+"""Operator operations that erase forgotten text from the disk and collect receipts for it."""
+
+from __future__ import annotations
+
+import json
+from typing import Annotated, Final
+
+import trio
+
+from hive.api.arguments import Id
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.api.schema import Range
+from hive.errors import StateError
+from hive.memory.log import Held, State
+from hive.node.views import View
+from hive.policy.regions import admits
+from hive.protocol.consensus.members import Member
+from hive.protocol.persistence.erasure import AskHolder, HolderAnswer
+from hive.protocol.ports import PutMeta, is_dropped, noted
+from hive.trust.records import NodeRecord, OrgRecord
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import Inception, RecordId, peer_id
+from hive.wire.version import EXTENSIONS
+
+ASKED_AT_ONCE: Final = 32
+
+
+@operation()
+async def compact(call: Call) -> View:
+    """Remove forgotten and expired text from this node's files now, while it keeps running."""
+    before, after = await call.node.eraser.erase()
+    return {"bytes_before": before, "bytes": after}
+
+
+@operation()
+async def forget_status(
+    call: Call,
+    id: Id,
+    wait_s: Annotated[int, Range(1, 60), "How long to wait for each holder."] = 5,
+) -> View:
+    """List the holders that have signed a receipt for erasing a delta, and those that have not."""
+    held, store = call.find(id), call.node.store
+    id, namespace = held.delta.id.hex(), held.delta.header.namespace
+    if held.state is not State.FORGOTTEN and not is_dropped(store, held):
+        raise StateError(f"{id[:12]} is not forgotten", hint=f"see `hive show {id[:12]}`")
+    chains = (call.core.trust.chain_of(each.id) for each in call.core.trust.records_of(OrgRecord))
+    org_names = {chain.org: chain.org_name for chain in chains if chain}
+    key, limiter = f"erasure-receipts/{id}", trio.CapacityLimiter(ASKED_AT_ONCE)
+    rows: dict[str, View] = {}
+
+    def saved() -> dict[str, View]:
+        return noted(store, key, json.loads) or {}
+
+    async def ask(member: Member) -> None:
+        async with limiter:
+            answer = await _ask(call, member, held, wait_s)
+        rows[member.node.hex()] = _row(member, org_names.get(member.org, ""), answer)
+
+    earlier = saved()
+    async with trio.open_nursery() as nursery:
+        for member in _holders(call, namespace):
+            if "receipt" not in earlier.get(member.node.hex(), {}):
+                nursery.start_soon(ask, member)
+    async with call.shared.editing:
+        earlier = saved()  # a concurrent call may have added receipts
+        for node, row in earlier.items():
+            if "receipt" in row:
+                rows[node] = row
+            rows.setdefault(node, {**row, "state": "not_asked"})
+        if rows != earlier:
+            await trio.to_thread.run_sync(store.apply, [PutMeta(key, json.dumps(rows).encode())])
+    listed = sorted(rows.values(), key=lambda row: (row["org_name"], row["name"], row["node"]))
+    seen = {row["org"] for row in listed} | {each.org.hex() for each in _members(call)}
+    unseen = [org for org in call.core.holders.of(namespace) if org.hex() not in seen]
+    return {
+        "id": id,
+        "namespace": namespace,
+        "confirmed": [row for row in listed if "receipt" in row],
+        "unconfirmed": [row for row in listed if "receipt" not in row],
+        "orgs_without_known_nodes": sorted(org_names.get(org, org.hex()) for org in unseen),
+    }
+
+
+def _members(call: Call) -> list[Member]:
+    """Every node on the governance roster or in the trust state, by its newest record."""
+    trust = call.core.trust
+    found: dict[Inception, Member] = dict(call.node.peer.governance.log.members.nodes)
+    for signed in trust.records_of(NodeRecord):
+        chain = trust.chain_of(signed.id)
+        if chain and (member := Member.of(chain)).replaces(found.get(chain.identity)):
+            found[member.node] = member
+    return list(found.values())
+
+
+def _holders(call: Call, namespace: str) -> list[Member]:
+    """Includes former holders: they may not have handed the namespace over yet."""
+    core = call.core
+    orgs, regions = core.holders.of(namespace), core.admissible_set(namespace)
+    return [
+        each
+        for each in _members(call)
+        if each.node == core.own.inception
+        or (
+            admits(regions, each.region)
+            if each.org in orgs
+            else core.policies.of(namespace).was_holder(each.org)
+        )
+    ]
+
+
+async def _ask(call: Call, member: Member, held: Held, wait_s: int) -> HolderAnswer:
+    core, peer = call.core, peer_id(member.node, member.org)
+    if peer != core.own.peer:
+        if core.is_known_revoked(RecordId(member.record)):
+            return HolderAnswer("revoked")
+        is_holder = member.org in core.holders.of(held.delta.header.namespace)
+        if call.node.address is None or not is_holder:
+            return HolderAnswer("not_asked")
+        if (contact := core.contact(peer)) and 0 < contact.version < EXTENSIONS:
+            return HolderAnswer("old_protocol")
+    answer = await call.node.driver.ask(AskHolder(peer, held, wait_s * SECOND_US))
+    return answer if isinstance(answer, HolderAnswer) else HolderAnswer("not_asked")
+
+
+def _row(member: Member, org_name: str, answer: HolderAnswer) -> View:
+    row: View = {
+        "node": member.node.hex(),
+        "name": member.name,
+        "org": member.org.hex(),
+        "org_name": org_name,
+        "region": member.region,
+        "state": answer.state,
+    }
+    if answer.receipt and answer.signer:
+        row["receipt"] = {
+            "at_ms": answer.receipt.at_ms,
+            "body": answer.receipt.to_body().hex(),
+            "signature": answer.signature.hex(),
+            "algorithm": answer.signer.key.algorithm,
+            "key": answer.signer.key.octets.hex(),
+            "node_record": answer.signer.leaf.hex(),
+        }
+    return row

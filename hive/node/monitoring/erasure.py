@@ -1,0 +1,27 @@
+"""What `hive status` and `hive doctor` report about erasure."""
+
+from __future__ import annotations
+
+from hive.node.node import Node
+from hive.node.views import View
+
+
+def status(node: Node) -> View:
+    """How many erased deltas may still be in the files, and the time allowed to remove them."""
+    return {"pending": node.eraser.pending_count, "within_s": node.settings.erase_within_s}
+
+
+def findings(node: Node) -> list[View]:
+    """A warning while automatic passes fail."""
+    if (failure := node.eraser.failure) is None:
+        return []
+    return [
+        {
+            "code": "erasure_failed",
+            "step": 13,
+            "severity": "warning",
+            "cause": "Forgotten text is still on disk, because the last erasure pass failed.",
+            "remedy": "Remove the cause, then run `hive compact`.",
+            "detail": str(failure),
+        }
+    ]

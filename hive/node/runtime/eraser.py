@@ -1,0 +1,151 @@
+"""Removes erased text from the files of the store and the indexes, on demand and on a schedule.
+
+The indexes are purged after the store's snapshot is taken and before its file is replaced. The
+rename is thus the only commit point: a row marked as scrubbed is gone from every file.
+"""
+
+from __future__ import annotations
+
+import math
+import shutil
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+import trio
+
+from hive.errors import HiveError
+from hive.memory.log import Held
+from hive.node import clocks
+from hive.node.home import PLACE_META, Home
+from hive.node.identity.records import is_copied
+from hive.node.runtime.driver import Driver
+from hive.node.runtime.graph_indexer import GraphIndexer
+from hive.protocol.machine import Ticked
+from hive.protocol.persistence.erasure import Progress
+from hive.protocol.ports import PutMeta, Write
+from hive.store.errors import fault_of
+from hive.store.lmdb.rewrite import is_scrubbed, rewrite, unscrubbed_count
+from hive.store.lmdb.store import LmdbStore
+from hive.wire.clock import SECOND_US
+
+POLL_S_MAX: Final = 60
+SHUTDOWN_S: Final = 5
+"""How long a stopping daemon tries to erase; service managers kill one that takes much longer."""
+FRESHNESS_WAIT_S: Final = 0.5
+SWEPT_META: Final = "retention-swept"
+
+
+class Eraser:
+    """The erasure passes of one node."""
+
+    def __init__(
+        self, home: Home, store: LmdbStore, driver: Driver, graph: GraphIndexer, within_s: int
+    ) -> None:
+        self._home, self._store, self._driver, self._graph = home, store, driver, graph
+        self._poll_s = min(POLL_S_MAX, within_s / 10)
+        self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
+        self._due_us = 0  # what an earlier process left is of unknown age
+        self._lock = trio.Lock()
+        self.failure: HiveError | None = None
+        """Why the last automatic pass failed, until a pass succeeds."""
+
+    @property
+    def pending_count(self) -> int:
+        """How many erased deltas may still have bytes in the files."""
+        return unscrubbed_count(self._store)
+
+    def progress(self, held: Held) -> Progress:
+        """Whether a forgotten or expired body has left the home's files."""
+        if not is_scrubbed(self._store, held.row):
+            return Progress.PENDING
+        return Progress.OLD_STORE if self._home.replaced_stores else Progress.ERASED
+
+    async def run(self) -> None:
+        """Erases on schedule until cancelled."""
+        while True:
+            now_us = clocks.read().monotonic_us
+            if not self.pending_count:
+                self._due_us = now_us + self._delay_us
+            await trio.sleep(self._poll_s)
+            if clocks.read().monotonic_us >= self._due_us:
+                await self._erase_pending()
+
+    async def finish(self, *, is_daemon: bool) -> None:
+        """Erases before the node closes, because nothing may run again before the deadline."""
+        with trio.move_on_after(SHUTDOWN_S if is_daemon else math.inf) as scope:
+            await self._erase_pending(sweeps=not is_daemon)
+        if scope.cancelled_caught:
+            self._driver.log.write("warning", "erasure_postponed", hint="run `hive compact`")
+
+    async def erase(self) -> tuple[int, int]:
+        """Runs one pass now; returns the size of the store's file before and after."""
+        async with self._lock:
+            return await self._erase()
+
+    async def _erase_pending(self, *, sweeps: bool = False) -> None:
+        try:
+            if sweeps:
+                await self._sweep_expired()
+            async with self._lock:
+                if self.pending_count:
+                    await self._erase()
+        except HiveError as error:
+            self.failure = error
+            self._driver.log.write("error", "erasure_failed", reason=str(error), hint=error.hint)
+
+    async def _erase(self) -> tuple[int, int]:
+        began_us = clocks.read().monotonic_us
+        before, after = await trio.to_thread.run_sync(self._rewrite)
+        self._due_us, self.failure = began_us + self._delay_us, None
+        self._driver.log.write("info", "store_rewritten", bytes_before=before, bytes=after)
+        return before, after
+
+    def _rewrite(self) -> tuple[int, int]:
+        abandoned = self._home.store.with_suffix(".compact")  # by a killed offline compaction
+        try:
+            if abandoned.exists():
+                shutil.rmtree(abandoned)
+        except OSError as error:
+            raise fault_of(error) from None
+        return rewrite(
+            self._store,
+            copied=partial(trio.from_thread.run, self._purge_indexes),
+            last_writes=self._place,
+            checkpoint=trio.from_thread.check_cancelled,
+        )
+
+    async def _purge_indexes(self) -> None:
+        await self._driver.projector.purge()
+        await self._graph.scrub()
+
+    def _place(self, data: Path) -> list[Write]:
+        """A new file must neither look like a copy of the store nor make a copy look original."""
+        is_copy = is_copied(self._home, self._store)
+        return [PutMeta(PLACE_META, b"copy" if is_copy else self._home.place(data))]
+
+    async def _sweep_expired(self) -> None:
+        """Applies retention, because a short command ends before the peer's periodic sweep."""
+        peer, now_us = self._driver.peer, clocks.read().wall_us
+        swept_us = int.from_bytes(self._store.meta(SWEPT_META) or b"")
+        is_recent = 0 <= now_us - swept_us < self._delay_us
+        if is_recent or not any(map(peer.core.law.life_ms, self._store.namespaces())):
+            return
+        with trio.move_on_after(FRESHNESS_WAIT_S):
+            await _until(lambda: peer.core.freshness.is_fresh(clocks.read()))
+        expiry, has_backlog = peer.stores.expiry, True
+        while has_backlog:
+            expiry.request_sweep()
+            self._driver.post(Ticked())
+            await _until(lambda: not expiry.is_sweep_requested)
+            has_backlog = expiry.has_backlog
+        # The writer works in order, so this also waits for the sweep's writes.
+        await trio.to_thread.run_sync(self._store.apply, [PutMeta(SWEPT_META, now_us.to_bytes(8))])
+
+
+async def _until(condition: Callable[[], bool]) -> None:
+    while True:
+        await trio.sleep(0.005)
+        if condition():
+            return

@@ -1,0 +1,224 @@
+"""Erasure receipts: a holder's signed statement that a delta's body has left its files.
+
+Receipts are requested directly from each holder and never relayed. Both the question and the answer
+name a delta, so both pass `Core.may_hold` (P7, P15).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Annotated, Final
+
+from hive.memory.log import Held, State
+from hive.protocol.commands import ExtensionAnswer, ExtensionCommand
+from hive.protocol.connections.pins import StreamPins
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import Reply, RequestId
+from hive.protocol.extension import Extension
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.machine import Check, Sign, Token, Verify, earliest
+from hive.protocol.ports import is_dropped
+from hive.trust.capability import NAMESPACE_BYTES_MAX
+from hive.trust.chain import Chain
+from hive.trust.keys import SIGNATURE_BYTES
+from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
+from hive.wire.codec import Integer, Octets, Text
+from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId
+from hive.wire.schema import Record, record
+
+IN_FLIGHT_MAX: Final = 1_024
+_Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
+
+
+class Progress(IntEnum):
+    """How far one node is with erasing one delta."""
+
+    ERASED = 0
+    PENDING = 1
+    NOT_FORGOTTEN = 2
+    NOT_STORED = 3
+    OLD_STORE = 4
+
+
+@record("erasure-receipt", 1, bytes_max=256)
+@dataclass(frozen=True, slots=True)
+class ErasureReceipt(Record):
+    """At `at_ms`, the store and indexes of `node` had no trace of the body of `target`."""
+
+    federation: _Id
+    node: _Id
+    target: _Id
+    at_ms: Annotated[int, Integer()]
+
+    @property
+    def id(self) -> Digest:
+        """The digest that the node signs."""
+        return self.id_of(self.to_body())
+
+
+@record("erasure-query", 1, bytes_max=512)
+@dataclass(frozen=True, slots=True)
+class ErasureQuery(Record):
+    """Asks a holder for its progress."""
+
+    namespace: Annotated[str, Text(NAMESPACE_BYTES_MAX)]
+    target: _Id
+
+
+@record("erasure-report", 1, bytes_max=256)
+@dataclass(frozen=True, slots=True)
+class ErasureReport(Record):
+    """The answer. With `ERASED` it carries the time and signature of the sender's receipt."""
+
+    target: _Id
+    progress: Annotated[int, Integer(0, len(Progress) - 1)]
+    at_ms: Annotated[int, Integer()] = 0
+    signature: Annotated[bytes, Octets(0, SIGNATURE_BYTES)] = b""
+
+
+@dataclass(frozen=True, slots=True)
+class AskHolder(ExtensionCommand):
+    """Asks one node, which may be this one, about a stored delta."""
+
+    peer: PeerId
+    held: Held
+    timeout_us: int
+
+
+@dataclass(frozen=True, slots=True)
+class HolderAnswer(ExtensionAnswer):
+    """`state` is a `Progress` in lower case or why there is none. A receipt has been verified."""
+
+    state: str
+    receipt: ErasureReceipt | None = None
+    signature: bytes = b""
+    signer: Chain | None = None
+
+
+class ErasureReceipts(Extension):
+    """Both sides of the exchange."""
+
+    name = "erasure"
+    frames = (ErasureQuery, ErasureReport)
+    commands = (AskHolder,)
+
+    def __init__(self, core: Core, pins: StreamPins) -> None:
+        super().__init__(core)
+        self.on_disk: Callable[[Held], Progress] = lambda held: Progress.PENDING
+        """Set by the node, which knows the files."""
+        self._pins = pins
+        self._asking: dict[RequestId, tuple[AskHolder, int]] = {}
+        self._verifying: dict[RequestId, HolderAnswer] = {}
+        self._signing: BoundedMap[Token, tuple[PeerId, ErasureReceipt]] = BoundedMap(IN_FLIGHT_MAX)
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        return 1, int(isinstance(message, ErasureQuery))
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if isinstance(message, ErasureQuery):
+            return self._answer(message, sender, now)
+        assert isinstance(message, ErasureReport)
+        return [
+            effect
+            for request, (ask, _) in list(self._asking.items())
+            if (ask.peer, ask.held.delta.id) == (sender, message.target)
+            if request not in self._verifying
+            for effect in self._check(request, message, sender)
+        ]
+
+    def _deliver(self, peer: PeerId, message: Record, now: Now) -> Effects:
+        is_own = peer == self.core.own.peer
+        return self.received(message, peer, now) if is_own else self.send(peer, message)
+
+    def _may_know(self, peer: PeerId, held: Held) -> bool:
+        header, core = held.delta.header, self.core
+        return peer == core.own.peer or core.may_hold(peer, header.namespace, header.residency)
+
+    # Asking.
+
+    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+        assert isinstance(command, AskHolder)
+        if len(self._asking) >= IN_FLIGHT_MAX:
+            return [Reply(request, HolderAnswer("no_answer"))]
+        self._asking[request] = command, now.monotonic_us + command.timeout_us
+        self._pin()
+        return self._query(command, now)
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        asks = [ask for ask, _ in self._asking.values() if ask.peer == peer]
+        return [effect for ask in asks for effect in self._query(ask, now)]
+
+    def _query(self, ask: AskHolder, now: Now) -> Effects:
+        query = ErasureQuery(ask.held.delta.header.namespace, ask.held.delta.id)
+        return self._deliver(ask.peer, query, now) if self._may_know(ask.peer, ask.held) else []
+
+    def _check(self, request: RequestId, report: ErasureReport, sender: PeerId) -> Effects:
+        core, state = self.core, Progress(report.progress).name.lower()
+        if report.progress != Progress.ERASED:
+            return self._finish(request, HolderAnswer(state))
+        if sender == core.own.peer:
+            signer = core.trust.chain_of(core.own.record)
+        else:
+            contact = core.contact(sender)
+            signer = contact.chain if contact else None
+        if signer is None:
+            return self._finish(request, HolderAnswer("invalid_receipt"))
+        receipt = ErasureReceipt(core.federation, signer.identity, report.target, report.at_ms)
+        self._verifying[request] = HolderAnswer(state, receipt, report.signature, signer)
+        key = signer.key
+        check = Check(key.algorithm, key.octets, receipt.LABEL, receipt.id, report.signature)
+        return [Verify(core.tokens.route(self.name, Token(request)), (check,))]
+
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        request = RequestId(token)
+        if (answer := self._verifying.get(request)) is None:
+            return []
+        return self._finish(request, answer if all(verdicts) else HolderAnswer("invalid_receipt"))
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return earliest(*[at_us for _, at_us in self._asking.values()]) if self._asking else None
+
+    def ticked(self, now: Now) -> Effects:
+        late = [
+            request for request, (_, at_us) in self._asking.items() if at_us <= now.monotonic_us
+        ]
+        return [effect for each in late for effect in self._finish(each, HolderAnswer("no_answer"))]
+
+    def _finish(self, request: RequestId, answer: HolderAnswer) -> Effects:
+        del self._asking[request]
+        self._verifying.pop(request, None)
+        self._pin()
+        return [Reply(request, answer)]
+
+    def _pin(self) -> None:
+        self._pins.keep(self.name, [ask.peer for ask, _ in self._asking.values()])
+
+    # Answering.
+
+    def _answer(self, query: ErasureQuery, sender: PeerId, now: Now) -> Effects:
+        core = self.core
+        if sender != core.own.peer and not core.may_hold(sender, query.namespace):
+            return []
+        held = core.reader.delta(DeltaId(query.target))
+        if held is None or not self._may_know(sender, held):
+            progress = Progress.NOT_STORED
+        elif held.state is State.LIVE and not is_dropped(core.reader, held):
+            progress = Progress.NOT_FORGOTTEN
+        else:
+            progress = self.on_disk(held)
+        if progress is not Progress.ERASED:
+            return self._deliver(sender, ErasureReport(query.target, int(progress)), now)
+        at_ms, token = now.wall_us // MILLISECOND_US, core.tokens.fresh()
+        receipt = ErasureReceipt(core.federation, core.own.inception, query.target, at_ms)
+        self._signing.put(token, (sender, receipt))
+        return [core.sign(self.name, Sign(token, receipt.LABEL, receipt.id))]
+
+    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
+        if (waiting := self._signing.pop(token)) is None or not signature:
+            return []
+        peer, receipt = waiting
+        report = ErasureReport(receipt.target, int(Progress.ERASED), receipt.at_ms, signature)
+        return self._deliver(peer, report, now)
