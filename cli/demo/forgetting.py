@@ -22,7 +22,8 @@ def play(stage: Stage, federation: Federation, memory: Memory) -> None:
     author, elsewhere = federation["acme-1"], federation["corp-2"]
     copy = elsewhere.call("bundle", ids=[target])["bundle"]
     require(_is_recalled(federation["corp-1"], memory), "corp-1 does not recall the target")
-    require(_is_on_disk(elsewhere, memory), "the text is not in corp-2's files")
+    text = author.call("get", id=target)["text"]
+    require(_is_on_disk(elsewhere, text), "the text is not in corp-2's files")
     author.call("forget", ids=[target], reason="the author asked for it")
     began = time.perf_counter()
     with stage.busy("replicating the forget"):
@@ -51,16 +52,16 @@ def play(stage: Stage, federation: Federation, memory: Memory) -> None:
     with stage.busy("erasing the text from the running nodes' files"):
         for member in federation:
             member.call("compact")
-            require(not _is_on_disk(member, memory), f"the text is still in {member.name}'s files")
+            require(not _is_on_disk(member, text), f"the text is still in {member.name}'s files")
         confirmed = author.call("forget_status", id=target, wait_s=int(FORGET_S))["confirmed"]
     require(len(confirmed) == len(federation.members), "a holder did not confirm the erasure")
     stage.good("the text is in no file of the six running nodes, and each signed a receipt for it")
 
 
-def _is_on_disk(member: Member, memory: Memory) -> bool:
+def _is_on_disk(member: Member, text: str) -> bool:
     for path in filter(Path.is_file, member.home.rglob("*")):
         with suppress(FileNotFoundError):  # a running node replaces its index files
-            if memory.text.encode() in path.read_bytes():
+            if text.encode() in path.read_bytes():
                 return True
     return False
 

@@ -447,10 +447,10 @@ async def running(
             node.nursery.start_soon(node.eraser.run)
             try:
                 yield node
+                await node.eraser.finish(is_daemon=is_online)
             finally:
                 with trio.CancelScope(shield=True):
                     await _say_goodbye(node, is_online)
-                    await node.eraser.finish(is_daemon=is_online)
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(store.close)
