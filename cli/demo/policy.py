@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import Final
 
 from hive.errors import Refused
@@ -15,6 +14,8 @@ from .stage import DemoFailed, Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/eu"
 POLICY: Final = f'namespace = "{NAMESPACE}/*"\nregions = ["eu-*"]\n'
+INTRUDER: Final = "corp-rogue"
+"""Enrolled in the attack step, and offline since."""
 WAIT_S: Final = 60.0
 
 
@@ -31,14 +32,24 @@ def play(stage: Stage, federation: Federation) -> None:
     action = acme.call("policy_propose", source=POLICY, approve=True)["id"]
     state = bell.call("policy_approve", id=action)["state"]
     require(state == "pending", f"two of three owners made the policy {state}")
-    began = time.perf_counter()
-    state = corp.call("policy_approve", id=action, wait_s=15)["state"]
-    took_s = time.perf_counter() - began
-    require(state == "active", f"the policy is {state} after all approvals")
-    stage.figure("policy active after the last approval", took_s, "s")
-    stage.good(
-        f"{NAMESPACE}/* resides only in eu-*: active {took_s:.2f} s after the third approval"
-    )
+    corp.call("policy_approve", id=action, wait_s=0)
+
+    def await_action(key: str, value: object) -> None:
+        federation.wait(
+            lambda each: each.call("policy_action", id=action)[key] == value,
+            [corp],
+            f"to report {key} = {value}",
+            WAIT_S,
+            0.2,
+        )
+
+    with stage.busy("nodes confirm the policy"):
+        await_action("waiting_for", [INTRUDER])
+    stage.good(f"all owners approved and six nodes confirmed, but {INTRUDER} could still write")
+    with stage.busy(f"revoking {INTRUDER}"):
+        corp.call("revoke", name=INTRUDER)
+        await_action("state", "active")
+    stage.good(f"corp revoked it, and the policy is active: {NAMESPACE}/* resides only in eu-*")
 
     with bell.connection() as client:
         try:
