@@ -173,7 +173,7 @@ class Core:
 
     def bind(self, header: Header) -> bool:
         """Notes the regions that a delta names; whether that is to be kept with it."""
-        if not header.residency or self.policies.of(header.namespace).sets_residency:
+        if not header.residency:
             return False
         known = self.signed_regions.get(header.namespace)
         self.signed_regions[header.namespace] = both = _in_both(known, header.residency)

@@ -3,12 +3,16 @@
 import pytest
 
 from hive.memory.log import State
+from hive.node.issuer.seals import heads_signed_by, seal_of
 from hive.node.monitoring.policy import handovers
 from hive.policy.actions import VOTE
 from hive.policy.rules import CapabilityRules
+from hive.protocol.commands import AdmitRecords
 from hive.protocol.consensus.service import Propose
 from hive.protocol.events import Stored
 from hive.protocol.policy.leases import LEASE_US
+from hive.trust.envelope import parse_untrusted, sign_record
+from hive.trust.revocation import make_revocation
 from tests.policy.policy_world import Governed, holds
 
 FROZEN = (
@@ -108,6 +112,42 @@ def test_narrowing_hands_over_the_only_copy_then_erases_and_widening_does_not_fo
     more = world.write(us, "acme/x").ids
     world.until(lambda: holds(world.eu, more))
     assert not world.eu.store.forks()
+
+
+def revoke(world, node, reason):
+    """Revokes a node with the seal that it would draw up itself, as in a key rotation."""
+    acme, record = world.federation.orgs["acme"], parse_untrusted(node.records[0]).record
+    revocation = make_revocation(
+        federation=world.federation.id,
+        org=record.org,
+        signer_record=acme.issuer.id,
+        subject=record.inception,
+        generation=0,
+        reason=reason,
+        at_ms=world.now(node).wall_us // 1000,
+        seal=seal_of(node.store, heads_signed_by(node.store, record)),
+    )
+    signed = sign_record(revocation, acme.issuer_key).to_bytes()
+    assert world.answer(world.eu, world.ask(world.eu, AdmitRecords((signed,)))).outcomes == (
+        "admitted",
+    )
+
+
+def test_a_revocation_fences_a_node_that_never_confirms(world):
+    world.stop(world.us)
+    id = world.propose("acme/x")
+    world.vote(world.eu, id)
+    revoke(world, world.us, "compromised")
+    world.until(lambda: world.state(id) == "active")
+
+
+def test_a_seal_keeps_the_logs_that_its_node_handed_over(world):
+    ids = [world.write(world.us, f"acme/x/{number}").ids[0] for number in range(5)]
+    world.enact("acme/x", EU)
+    world.until(lambda: not world.us.store.namespaces())
+    revoke(world, world.us, "retired")
+    world.run(2)
+    assert holds(world.eu, ids)
 
 
 def test_nothing_is_erased_until_some_node_may_hold_it(world):

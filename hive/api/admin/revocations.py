@@ -70,12 +70,25 @@ async def revoke(node: Node, name: str, reason: str, *, is_dry_run: bool) -> Vie
     signer, held = signer_for(node, subject)
     seal = seal_of(node.store, _heads_of(node, subject))
     revocation = _revocation(subject, signer.id, reason, seal)
-    shown = {**_shown(subject, revocation), "stops_here": _what_stops_here(node, subject)}
+    shown = {
+        **_shown(subject, revocation),
+        "stops_here": _what_stops_here(node, subject) + _unseen(node),
+    }
     if is_dry_run:
         return shown
     signed = sign_record(revocation, held)
     await admit_own(node, [signed.to_bytes()])
     return {"revocation": signed.id.hex(), **shown}
+
+
+def _unseen(node: Node) -> list[str]:
+    """A seal keeps only what this node has seen, so the operator must confirm the loss."""
+    core = node.peer.core
+    return [
+        f"lost for good on every node: what it wrote in {name} that never reached this region"
+        for name in core.policies.prefixes
+        if core.own.org in core.holders.owners(name) and not core.may_reside(core.own.peer, name)
+    ]
 
 
 def _what_stops_here(node: Node, subject: AgentRecord | NodeRecord) -> list[str]:

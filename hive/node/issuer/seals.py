@@ -10,6 +10,7 @@ from hive.memory.log import Head
 from hive.memory.namespaces import COMMONS
 from hive.protocol.core import noted_regions
 from hive.protocol.ports import StoreReader
+from hive.protocol.state.handed_over import with_handed_over
 from hive.trust.capability import covers_namespace
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import (
@@ -57,19 +58,21 @@ def _public(reader: StoreReader, namespaces: set[str]) -> set[str]:
 
 def _entry(head: Head, *, is_free: bool) -> SealEntry:
     name = chain_digest(head.author, head.writer, head.namespace)
-    if is_free:
+    if is_free and any(head.delta):
         return SealEntry(name, head.sequence, head.delta)
     return SealEntry(name, head.sequence + 1, ZERO_DIGEST)
 
 
 def all_heads(reader: StoreReader) -> list[Head]:
-    """The head of every log."""
-    return [head for name in reader.namespaces() for head in reader.heads(name)]
+    """The head of every log, including those that were handed over."""
+    stored = [head for name in reader.namespaces() for head in reader.heads(name)]
+    return with_handed_over(reader, stored)
 
 
 def heads_signed_by(reader: StoreReader, subject: AgentRecord | NodeRecord) -> list[Head]:
     """The logs that an agent signed, or that were written through a node."""
     inception = Inception(subject.inception)
     if isinstance(subject, AgentRecord):
-        return list(reader.heads_of(inception))
+        heads = with_handed_over(reader, reader.heads_of(inception))
+        return [head for head in heads if head.author == inception]
     return [head for head in all_heads(reader) if head.writer == inception]

@@ -17,9 +17,11 @@ from hive.policy.regions import admits
 from hive.protocol.consensus.members import Member, Members
 from hive.protocol.core import Core, Effects
 from hive.protocol.extension import Extension
+from hive.protocol.machine import Token
 from hive.protocol.messages import IDS_PER_CHECK, Deltas
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta, Truncate
+from hive.protocol.state.handed_over import unsaved_note
 from hive.protocol.state.write_gate import handed_over_meta
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
@@ -92,6 +94,7 @@ class Handover(Extension):
         super().__init__(core)
         self._members, self._stores, self._wants = members, stores, wants
         self.transfers: dict[str, Transfer] = {}
+        self._noting: Token | None = None
 
     def holders(self, namespace: str, now: Now) -> list[Member]:
         """The other live nodes that may hold a namespace, in ring order after this node."""
@@ -163,7 +166,10 @@ class Handover(Extension):
         chain = next((h.chain for h in heads if h.sequence > confirmed.get(h.chain, 0)), None)
         if chain is None:
             transfer.progressed_at_us = now.monotonic_us
-            return self._erase(heads)
+            effects = self._erase(heads)
+            if heads and not effects:
+                transfer.offered_at_us = 0  # first in line for the next round
+            return effects
         page = self.core.reader.chain_slice(chain, confirmed.get(chain, 0) + 1, PAGE_COUNT)
         if not page:
             return []
@@ -174,16 +180,27 @@ class Handover(Extension):
         return self.send(peer, transfer.offer)
 
     def _erase(self, heads: list[Head]) -> Effects:
-        """The length of this node's own logs is made durable first, so that it never forks them."""
+        """The logs' lengths are made durable first, so that this node never forks or cuts them."""
+        if self._noting is not None:  # two writes of the note would overwrite each other
+            return []
         core = self.core
         own = [each for each in heads if each.writer == core.own.inception]
         notes = [PutMeta(handed_over_meta(each.chain), each.sequence.to_bytes(8)) for each in own]
-        if unsaved := tuple(n for n in notes if (core.reader.meta(n.name) or b"") < n.value):
-            return [self._stores.store(core.tokens.fresh(), unsaved)]
+        unsaved = tuple(n for n in notes if (core.reader.meta(n.name) or b"") < n.value)
+        if unsaved := unsaved + unsaved_note(core.reader, heads):
+            self._noting = core.tokens.fresh()
+            return [self._stores.store(self._noting, unsaved)]
         for head in heads:
             core.pending.truncate(head.chain, 0)
         cuts = tuple(Truncate(head.chain, 0) for head in heads)
         return [self._stores.store(core.tokens.fresh(), cuts)] if cuts else []
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        if token == self._noting:
+            self._noting = None
+        return []
+
+    store_failed = stored
 
     def cost(self, message: Record) -> tuple[int, int]:
         return 1 + PAGE_COUNT // IDS_PER_CHECK, 0

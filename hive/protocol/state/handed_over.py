@@ -1,0 +1,48 @@
+"""The store's note of the logs that this node handed over and erased. It holds no delta ids.
+
+A revocation or key rotation invalidates every log that its seal omits, so a seal made here must
+still list them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from hive.memory.log import Head
+from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.trust.capability import NAMESPACE_BYTES_MAX
+from hive.trust.records import chain_digest
+from hive.wire.clock import Hlc
+from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
+from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, DeltaId
+
+_META: Final = "handed-over"
+_ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
+_LOGS: Final = Array(Fields((Text(NAMESPACE_BYTES_MAX), _ID, _ID, Integer())), 2**20)
+_UNKNOWN: Final = DeltaId(ZERO_DIGEST), Hlc(0)
+
+
+def with_handed_over(reader: StoreReader, heads: Iterable[Head]) -> list[Head]:
+    """These heads and the erased ones, which have a zero id; the longer where a log has both."""
+    found = {head.chain: head for head in noted(reader, _META, _parse) or ()}
+    for head in heads:
+        if head.sequence >= found.get(head.chain, head).sequence:
+            found[head.chain] = head
+    return list(found.values())
+
+
+def unsaved_note(reader: StoreReader, heads: Iterable[Head]) -> tuple[PutMeta, ...]:
+    """The write that adds these logs to the note; nothing once the disk has them."""
+    logs = with_handed_over(reader, heads)
+    value = encode(
+        tuple((each.namespace, each.author, each.writer, each.sequence) for each in logs)
+    )
+    return () if reader.meta(_META) == value else (PutMeta(_META, value),)
+
+
+def _parse(note: bytes) -> list[Head]:
+    return [
+        Head(chain_digest(author, writer, name), name, author, writer, sequence, *_UNKNOWN)
+        for name, author, writer, sequence in decode_untrusted(note, _LOGS, bytes_max=len(note))
+    ]
