@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from .corpus import Memory
 from .federation import Federation
@@ -53,9 +53,16 @@ def play(stage: Stage, federation: Federation, memory: Memory) -> None:
         for member in federation:
             member.call("compact")
             require(not _is_on_disk(member, text), f"the text is still in {member.name}'s files")
-        confirmed = author.call("forget_status", id=target, wait_s=int(FORGET_S))["confirmed"]
-    require(len(confirmed) == len(federation.members), "a holder did not confirm the erasure")
+        status: dict[str, Any] = {}
+
+        def has_receipts(member: Member) -> bool:
+            status.update(member.call("forget_status", id=target, wait_s=1))
+            return len(status["confirmed"]) == len(federation.members)
+
+        federation.wait(has_receipts, [author], "to collect six receipts", FORGET_S, 0.1)
     stage.good("the text is in no file of the six running nodes, and each signed a receipt for it")
+    for holder in status["unconfirmed"]:
+        stage.good(f"{holder['name']}, which has left, is listed as not confirmed")
 
 
 def _is_on_disk(member: Member, text: str) -> bool:
