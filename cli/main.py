@@ -11,7 +11,7 @@ from .command import SETTINGS
 from .output import open_streams
 
 SECTIONS: Final[dict[str, tuple[str, ...]]] = {
-    "Start": ("demo", "init", "invite", "join", "up", "down"),
+    "Start": ("demo", "init", "invite", "join", "up", "down", "mcp"),
     "Memory": ("remember", "update", "import", "recall", "search", "forget", "export", "verify"),
     "Browse": ("list", "get", "history", "namespaces", "show", "log", "changes"),
     "Knowledge graph": ("kg", "lineage"),

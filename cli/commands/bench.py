@@ -28,6 +28,7 @@ BENCHES: Final[dict[str, str]] = {
     "quality": "Measure recall quality by known-item search over standard library docstrings.",
     "recall": "Measure recall at 10^5 memories against bare hnswlib, and restart against rebuild.",
     "reconciliation": "Measure the traffic and CPU time to reconcile two replicas of 10^6 deltas.",
+    "servers": "Measure the latency that HTTP and MCP add to a call on the control socket.",
     "storage": "Measure durable writes against raw LMDB with fsync, and disk use per memory.",
 }
 """Every benchmark is `bench/<name>.py` with a function `measure` whose arguments have defaults."""
@@ -42,6 +43,7 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "latency": {"memories_count": 1, "queries_count": 1},
     "peers": {"peer_count": 2, "cell_count": 1, "cluster_count": 1, "quiet_s": 1, "pace": 1},
     "recall": {"memories_count": 10_200, "queries_count": 1},
+    "servers": {"memories_count": 1, "queries_count": 1},
     "storage": {"memory_count": 1},
 }
 """With less there is nothing to measure: no graph of vectors, no whole receipt, no write."""

@@ -36,7 +36,7 @@ async def capabilities(call: Call) -> Capabilities:
 
     blocked = await _write_block(call) if has_any(REMEMBER) else "no `remember` capability"
     return {
-        "version": _version(),
+        "version": version(),
         "node": call.core.own.name,
         "online": node.address is not None,
         "embedder": node.settings.embedder,
@@ -70,7 +70,8 @@ async def _write_block(call: Call) -> str:
     return "" if await becomes_fresh(call) else "the node's knowledge of revocations is stale"
 
 
-def _version() -> str:
+def version() -> str:
+    """The installed version of hive."""
     try:
         return metadata.version("hive")
     except metadata.PackageNotFoundError:  # run from a source tree

@@ -18,6 +18,7 @@ from hive.server.http import changes, monitoring, operations, reference
 from hive.server.http.guard import Guard
 from hive.server.http.idempotency import IdempotencyKeys
 from hive.server.http.problems import Rejected, problem
+from hive.server.mcp.streamable import McpEndpoint
 
 PUBLIC: Final = ("", "docs", "openapi.json", "healthz", "readyz")
 """First path segments that need no agent's token."""
@@ -33,12 +34,16 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.add_middleware(Guard, api, PUBLIC)
+    mcp = McpEndpoint(api)
+    app.add_route("/mcp", mcp, ["POST"])
+    app.add_route("/mcp/", mcp, ["POST"])
     with closing(IdempotencyKeys(api.node.home.path, api.node.log)) as keys:
         app.add_route("/v1/{name}", operations.endpoint(api, keys), ["POST"])
         app.include_router(changes.router(api))
         app.include_router(monitoring.router(api))
         app.include_router(reference.router())
-        yield app
+        async with mcp.running():
+            yield app
 
 
 async def _no_route(request: Request, error: HTTPException) -> Response:

@@ -1,0 +1,1 @@
+"""What `hive mcp` needs besides the server: a running node, and settings for MCP hosts."""

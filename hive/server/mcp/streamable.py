@@ -1,0 +1,53 @@
+"""MCP over streamable HTTP. It is stateless: each request runs as the agent of its own token."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Any
+
+from mcp.server.streamable_http_manager import StreamableHTTPSessionManager
+from starlette.datastructures import QueryParams
+from starlette.types import Receive, Scope, Send
+
+from hive.api.service import Api
+from hive.errors import ConfigError
+from hive.server.mcp.server import Context, make_server
+from hive.server.mcp.tools import PROFILES
+
+
+class McpEndpoint:
+    """An ASGI application. It relies on the HTTP guard for the token, Host, Origin and limits."""
+
+    def __init__(self, api: Api) -> None:
+        self._api = api
+        self._managers = {
+            profile: StreamableHTTPSessionManager(
+                make_server(self._call, profile, api.node.log), json_response=True, stateless=True
+            )
+            for profile in PROFILES
+        }
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Requests are served only inside this block."""
+        async with AsyncExitStack() as stack:
+            for manager in self._managers.values():
+                await stack.enter_async_context(manager.run())
+            yield
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        query = dict(QueryParams(scope["query_string"]))
+        manager = self._managers.get(query.pop("profile", "core"))
+        if manager is None or query:
+            raise ConfigError("unknown profile or parameter", hint="use /mcp or /mcp?profile=full")
+        await manager.handle_request(scope, receive, send)
+
+    async def _call(
+        self, context: Context, name: str, arguments: dict[str, Any]
+    ) -> tuple[dict[str, Any], str]:
+        assert context.request is not None
+        result = await self._api.call(name, arguments, context.request.auth)
+        core = self._api.node.peer.core
+        own = core.trust.chain_of(core.own.record)
+        return result, own.org_name if own else ""

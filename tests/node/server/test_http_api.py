@@ -1,0 +1,171 @@
+"""The HTTP API's routes, through the URL clients where they reach."""
+
+import json
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import anyio
+import pytest
+from server_world import bearer, serving
+
+from hive import AsyncClient, ConfigError, NotFound, NotPermitted, Refused, Unauthenticated, connect
+from hive.api.registry import operations
+from hive.api.service import Api
+from hive.server.http import idempotency
+
+
+def test_the_sync_client_stores_updates_and_forgets(served):
+    with connect(served.url, token=served.token) as hive:
+        id = hive.remember("The otter lives in Köln", tags=["zoo"])["id"]
+        assert hive.recall("otter")["hits"][0]["id"] == id
+        hive.update(id, text="The otter moved")
+        assert hive.get(id) == served.operator.get(id)
+        history = hive.history(id)
+        operations()["history"].result.check(history)
+        assert len(history["memories"]) == 2
+        hive.forget([id])
+        with pytest.raises(NotFound):
+            hive.get(id)
+
+
+@pytest.mark.parametrize("backend", ["asyncio", "trio"])
+def test_the_async_client_runs_calls_concurrently(served, backend):
+    async def write_and_read(hive, text):
+        assert (await hive.show(id=(await hive.remember(text))["id"]))["body"]["text"] == text
+
+    async def main():
+        async with AsyncClient(served.url, token=served.token) as hive:
+            with anyio.move_on_after(0.1):
+                await hive.changes(wait_s=60)
+            async with anyio.create_task_group() as tasks:
+                for number in range(40):
+                    tasks.start_soon(write_and_read, hive, f"note {number}")
+
+    anyio.run(main, backend=backend)
+
+
+def test_a_token_has_only_its_agents_rights_until_revoked(served):
+    token, secret = served.token_of("narrow"), served.operator.remember("secret")["id"]
+    with connect(served.url, token=token) as hive:
+        with pytest.raises(NotFound):
+            hive.get(secret)
+        with pytest.raises(Refused, match="not_covered"):
+            hive.remember("x", namespace="home")
+        with pytest.raises(ConfigError, match="cursor"):
+            hive.changes(cursor=served.operator.changes()["cursor"], wait_s=1)
+        for name in (name for name, each in operations().items() if not each.agents):
+            with pytest.raises(NotPermitted):
+                hive.call(name)
+        assert served.http.get("/metrics", headers=bearer(token)).status_code == 403
+        served.operator.token_revoke(id=token)
+        with pytest.raises(Unauthenticated):
+            hive.list()
+
+
+def test_monitoring(served, monkeypatch):
+    assert "hive_store_namespaces" in served.http.get("/metrics").text
+    assert served.http.get("/readyz", headers=bearer("none")).status_code == 200
+    monkeypatch.setattr(type(served.living.node.peer.core.freshness), "is_fresh", lambda *_: False)
+    assert served.http.get("/readyz").status_code == 503
+    assert served.http.get("/healthz", headers=bearer("none")).status_code == 200
+
+
+def test_the_reference_has_every_agent_operation_and_loads_nothing(served):
+    paths, page = served.http.get("/openapi.json").json()["paths"], served.http.get("/docs").text
+    for name, each in operations().items():
+        assert (f"/v1/{name}" in paths) == (f"/v1/{name}<" in page) == each.agents
+    assert not re.search("<script|<link|src=|@import", page)
+
+
+def next_event(lines):
+    fields = dict(line.split(": ", 1) for line in iter(lines.__next__, ""))
+    return fields | json.loads(fields["data"])
+
+
+def test_the_stream_filters_resumes_and_ends_on_revocation(served):
+    token, path = served.token_of("feed"), "/v1/changes/stream"
+    with served.http.stream("GET", path, headers=bearer(token)) as response:
+        lines = response.iter_lines()
+        assert next_event(lines)["event"] == "checkpoint"
+        served.operator.remember("hidden")
+        served.operator.remember("one\n\ndata: two", namespace="home/feed")
+        assert next_event(lines)["text"] == "one\n\ndata: two"
+        resume = {"Last-Event-ID": next_event(lines)["id"]}
+    served.operator.remember("missed", namespace="home/feed")
+    assert served.http.get(path, headers=resume).status_code == 400
+    assert "prefx" in served.http.get(path + "?prefx=a").json()["detail"]
+    with served.http.stream("GET", path, headers=bearer(token) | resume) as response:
+        lines = response.iter_lines()
+        assert next_event(lines)["text"] == "missed"
+        next_event(lines)
+        served.operator.token_revoke(id=token)
+        assert next_event(lines)["code"] == "Unauthenticated"
+        assert not list(lines)
+
+
+def keyed(served, key, name="remember", token=None, **arguments):
+    headers = {"Idempotency-Key": key} | bearer(token or served.token)
+    return served.http.post(f"/v1/{name}", json=arguments, headers=headers)
+
+
+def test_concurrent_retries_write_once(served):
+    before = served.rows
+    with ThreadPoolExecutor(6) as pool:
+        (id,) = set(pool.map(lambda _: keyed(served, "a", text="once").json()["id"], range(6)))
+    assert keyed(served, "a", text="other").status_code == 422
+    assert keyed(served, "a" * 256, text="other").status_code == 400
+    assert served.rows == before + 1
+    assert keyed(served, "a", token=served.token_of("other"), text="once").json()["id"] != id
+
+
+def test_a_key_is_free_after_a_refusal_or_eviction(served, monkeypatch):
+    monkeypatch.setattr(idempotency, "KEY_COUNT_MAX", 1)
+    assert keyed(served, "b", text="x", namespace="elsewhere").status_code == 403
+    for key, text in ("bx", "cy", "bz"):
+        assert keyed(served, key, text=text).status_code == 200
+
+
+def test_keys_survive_a_restart_and_keep_no_text(tmp_path, monkeypatch):
+    with serving(tmp_path) as served:
+        made = keyed(served, "a", text="zebrafish").json()
+        assert "zebrafish" in keyed(served, "b", "forget", ids=[made["id"]]).text
+        with monkeypatch.context() as patch:
+            patch.setattr(Api, "call", lambda *_: 1 / 0)
+            assert keyed(served, "c", text="interrupted").status_code == 500
+    assert b"zebrafish" not in (tmp_path / idempotency.FILE).read_bytes()
+    with serving(tmp_path) as served:
+        again = keyed(served, "a", text="zebrafish")
+        assert (again.json(), again.headers["idempotent-replayed"]) == (made, "true")
+        assert keyed(served, "c", text="interrupted").status_code == 409
+
+
+def test_a_damaged_key_file_refuses_keyed_writes_until_deleted(tmp_path):
+    with serving(tmp_path) as served:
+        (tmp_path / idempotency.FILE).write_text("damaged" * 100)
+        assert (keyed(served, "a", text="x").status_code, served.rows) == (503, 0)
+        (tmp_path / idempotency.FILE).unlink()
+        assert keyed(served, "a", text="x").status_code == 200
+
+
+@pytest.mark.slow
+def test_schemathesis_finds_no_failure(served, tmp_path, monkeypatch):
+    changes = operations()["changes"]
+    poll = changes.handler
+
+    def without_waiting(call, **arguments):
+        return poll(call, **arguments | {"wait_s": 0})
+
+    monkeypatch.setitem(vars(changes), "handler", without_waiting)
+    served.operator.remember("something to list")
+    served.operator.link("a", "knows", "b")
+    command = [sys.executable, "-m", "schemathesis.cli", "run", f"{served.url}/openapi.json"]
+    command += ["-H", f"Authorization: Bearer {served.token}", "--seed=1", "--max-examples=10"]
+    # A schema cannot say which cursors, dates or policies are valid, and the stream never ends.
+    command += ["--checks=all", "--exclude-checks=positive_data_acceptance", "--no-shrink"]
+    command += ["--exclude-operation-id=changes_stream", "--phases=coverage,fuzzing"]
+    command += ["--request-timeout=60", "--suppress-health-check=all"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    print(done.stdout, done.stderr)
+    assert done.returncode == 0

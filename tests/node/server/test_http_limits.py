@@ -1,0 +1,195 @@
+"""Bad requests, slow clients, limits and TLS."""
+
+import json
+import socket
+import subprocess
+from contextlib import ExitStack
+from datetime import datetime
+from ipaddress import ip_address
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from node_world import eventually
+from server_world import HIVE, bearer, serving, status_on
+
+from hive import ConfigError, DeltaTooLarge, TransportError, connect, initialise
+from hive.node import config
+from hive.server.http import connection, guard, listener
+
+GOOD = b'{"text": "x"}'
+BAD = {
+    "truncated": (GOOD[:-1], {}, 400, "JSON"),
+    "array": (b"[]", {}, 400, "object"),
+    "empty": (b"", {}, 400, "text"),
+    "type": (b'{"text": 1}', {}, 400, "text"),
+    "unknown": (b'{"text": "x", "\\ud800tgs": 1}', {}, 400, "tgs"),
+    "repeated": (b'{"text": "x", "text": "y"}', {}, 400, "repeated"),
+    "latin-1": (b'{"text": "\xe4"}', {}, 400, "utf-8"),
+    "surrogate": (b'{"text": "\\ud800"}', {}, 400, "text"),
+    "nan": (b'{"text": "x", "confidence": NaN}', {}, 400, "confidence"),
+    "nested": (b"[" * 100_000, {}, 400, "nested"),
+    "large": (b" " * 5 * 2**20 + GOOD, {}, 413, "exceeds"),
+    "large-chunked": ([b" " * 2**20] * 6 + [GOOD], {}, 413, "exceeds"),
+    "form": (GOOD, {"Content-Type": "text/plain"}, 415, "Content-Type"),
+    "no-token": (GOOD, {"Authorization": ""}, 401, "token"),
+    "wrong-token": (b" " * 2**21 + GOOD, bearer("hive_0"), 401, "token"),
+    "host": (GOOD, {"Host": "localhost.other.test"}, 421, "Host"),
+    "origin": (GOOD, {"Origin": "http://127.0.0.1:1"}, 403, "Origin"),
+    "null-origin": (GOOD, {"Origin": "null"}, 403, "Origin"),
+}
+
+
+@pytest.mark.parametrize("case", BAD)
+def test_a_bad_request_gets_a_problem_and_writes_nothing(served, case):
+    (body, headers, status, word), before = BAD[case], served.rows
+    for path in ["/v1/remember"] + ["/mcp"] * (status not in (400, 415)):
+        response = served.http.post(path, content=body, headers=headers)
+        assert response.headers["content-type"] == "application/problem+json"
+        assert response.status_code == response.json()["status"] == status
+        assert word in response.json()["detail"]
+    assert served.rows == before
+
+
+def test_a_dry_run_in_the_query_is_not_ignored(served):
+    id = served.operator.remember("kept")["id"]
+    assert served.http.post("/v1/forget?dry_run=true", json={"ids": [id]}).status_code == 400
+    assert served.operator.show(id=id)["state"] == "live"
+
+
+def test_ordinary_variations_are_accepted(served):
+    for headers in (
+        {"Host": "HIVE.test:443", "Origin": "https://hive.test"},
+        {"Origin": served.url, "Content-Type": "Application/JSON; charset=utf-8"},
+    ):
+        assert served.http.post(
+            "/v1/remember", content=b"\xef\xbb\xbf" + GOOD, headers=headers
+        ).is_success
+
+
+def test_the_client_gets_a_typed_error_for_an_oversized_batch(served):
+    with connect(served.url, token=served.token) as hive:
+        with pytest.raises(DeltaTooLarge):
+            hive.remember_many([{"text": "x" * 60_000}] * 200)
+        assert hive.capabilities()["can_write"]
+
+
+def test_a_slow_or_broken_upload_writes_nothing(served, monkeypatch):
+    monkeypatch.setattr(guard, "BODY_S", 0.2)
+    before, partial = served.rows, served.head("remember", 100) + GOOD
+    served.raw(partial).close()
+    with served.raw(partial) as slow:
+        assert status_on(slow) == 408
+    assert served.rows == before
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"\x16\x03\x01 not HTTP\r\n\r\n",
+        b"GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: upgrade\r\n\r\n",
+        b"GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: h2c\r\nHTTP2-Settings: \xff\r\n\r\n",
+    ],
+    ids=["tls", "websocket", "h2c"],
+)
+def test_other_protocols_leave_the_server_running(served, data):
+    with served.raw(data) as other:
+        assert other.recv(12) in (b"HTTP/1.1 400", b"HTTP/1.1 101")
+    assert served.http.get("/healthz").is_success
+
+
+def test_abandoned_and_unread_requests_free_their_slot(tmp_path, monkeypatch):
+    monkeypatch.setattr(guard, "CONCURRENT_COUNT_MAX", 1)
+    monkeypatch.setattr(connection, "SEND_S", 1)
+    with serving(tmp_path) as served:
+
+        def status():
+            return served.http.post("/v1/destination").status_code
+
+        with served.raw(served.head("changes", 14) + b'{"wait_s": 60}'):
+            assert served.http.get("/healthz").is_success
+            eventually(lambda: status() == 429, "the poll holds the slot")
+        eventually(lambda: status() == 200, "the poll is cancelled")
+        served.operator.remember_many([{"text": "x", "metadata": {"a": "x" * 30_000}}] * 400)
+        with served.raw(served.head("list", 14) + b'{"count": 400}') as unread:
+            assert unread.recv(12) == b"HTTP/1.1 200"
+            eventually(lambda: status() == 200, "the response is dropped")
+
+
+def test_idle_connections_time_out_and_keep_nobody_out(tmp_path, monkeypatch):
+    monkeypatch.setattr(listener, "CONNECTION_COUNT_MAX", 4)
+    monkeypatch.setattr(listener, "IDLE_S", 1)
+    with serving(tmp_path) as served, ExitStack() as stack:
+        idle = [stack.enter_context(served.raw(b"GET /")) for _ in range(12)]
+        assert served.http.post("/v1/destination").is_success
+        assert served.living.logged("http_connection_limit")
+        assert idle[-1].recv(1) == b""
+
+
+def test_the_rate_limit_is_per_agent(tmp_path):
+    with serving(tmp_path, http_requests_per_s=1) as served:
+        other = bearer(served.token_of("other"))
+        responses = [served.http.post("/v1/destination") for _ in range(5)]
+        assert next(r for r in responses if r.status_code == 429).headers["retry-after"] == "1"
+        assert served.http.post("/v1/destination", headers=other).is_success
+
+
+def test_plain_http_off_loopback_needs_the_proxy_setting(tmp_path, monkeypatch):
+    """The socket is bound to loopback whatever the server asks for."""
+    create = socket.create_server
+    monkeypatch.setattr(socket, "create_server", lambda *_, **__: create(("127.0.0.1", 0)))
+    refused = pytest.RaisesExc(ConfigError, match="needs TLS")
+    with pytest.RaisesGroup(refused, flatten_subgroups=True), serving(tmp_path, "0.0.0.0:0"):
+        pass
+    with serving(tmp_path, "0.0.0.0:0", http_behind_proxy=True) as served:
+        assert served.http.get("/healthz").is_success
+
+
+def test_settings_are_checked(tmp_path):
+    file = tmp_path / "config.toml"
+    config.write(file, config.NodeConfig(http_behind_proxy=True))
+    assert config.load(file, {}).http_behind_proxy is True
+    assert config.load(file, {"HIVE_HTTP_BEHIND_PROXY": "false"}).http_behind_proxy is False
+    for name, value in {
+        "": "80",
+        "_HOSTS": "a:1",
+        "_BEHIND_PROXY": "x",
+        "_REQUESTS_PER_S": "0",
+    }.items():
+        with pytest.raises(ConfigError):
+            config.load(file, {f"HIVE_HTTP{name}": value})
+    with pytest.raises(ConfigError, match="cannot load"):
+        listener._tls_context(config.NodeConfig(http_cert_file=file.name), tmp_path)
+
+
+def write_certificate(path):
+    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test")
+    names = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
+    builder = x509.CertificateBuilder(
+        name, name, key.public_key(), 1, datetime(2020, 1, 1), datetime(2120, 1, 1)
+    )
+    pem, plain = serialization.Encoding.PEM, serialization.NoEncryption()
+    path.write_bytes(
+        builder.add_extension(names, False).sign(key, hashes.SHA256()).public_bytes(pem)
+        + key.private_bytes(pem, serialization.PrivateFormat.PKCS8, plain)
+    )
+
+
+def test_hive_up_serves_https_and_stops_with_a_connection_open(tmp_path, monkeypatch):
+    initialise(tmp_path, listen="127.0.0.1:0")
+    write_certificate(tmp_path / "http.pem")
+    monkeypatch.setenv("HIVE_HTTP_CERT_FILE", "http.pem")
+    monkeypatch.setenv("HIVE_HOME", str(tmp_path))
+    started = subprocess.check_output([*HIVE, "up", "--detach", "--json", "--http", "localhost:0"])
+    url = json.loads(started)["http"]
+    with ExitStack() as clients:
+        try:
+            token = clients.enter_context(connect(tmp_path)).token_create()["token"]
+            with pytest.raises(TransportError, match=r"(?i)certificate"):
+                clients.enter_context(connect(url, token=token)).capabilities()
+            hive = clients.enter_context(connect(url, token=token, ca_file=tmp_path / "http.pem"))
+            assert hive.capabilities()["agent"] == "me"
+        finally:
+            subprocess.run([*HIVE, "down"], check=True)
+    assert "Traceback" not in (tmp_path / "node.log").read_text()

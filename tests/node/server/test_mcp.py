@@ -1,0 +1,246 @@
+"""The MCP server, through the official clients on both transports."""
+
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import tomllib
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import anyio
+import httpx2
+import pytest
+from click.testing import CliRunner
+from mcp import Client, MCPError, StdioServerParameters
+from mcp.client.streamable_http import streamable_http_client
+from server_world import HIVE, bearer
+
+from cli.main import main as cli
+from cli.mcp.hosts import HOSTS
+from hive.api.registry import operations
+from hive.server.mcp.stdio import LINE_BYTES_MAX
+from hive.server.mcp.tools import tools
+
+
+@asynccontextmanager
+async def over_http(served, token=None, query="", mode="auto"):
+    async with (
+        httpx2.AsyncClient(
+            headers=bearer(token or served.token), trust_env=False, timeout=60
+        ) as http,
+        Client(
+            streamable_http_client(f"{served.url}/mcp{query}", http_client=http), mode=mode
+        ) as client,
+    ):
+        yield client
+
+
+def over_stdio(*arguments, **env):
+    return Client(
+        StdioServerParameters(command=HIVE[0], args=[*HIVE[1:], "mcp", *arguments], env=env)
+    )
+
+
+async def use(client, tool, /, **arguments):
+    result = await client.call_tool(f"memory_{tool}", arguments)
+    assert not result.is_error, result.content
+    assert json.loads(result.content[0].text) == result.structured_content
+    return result.structured_content
+
+
+async def error_of(client, tool, /, **arguments):
+    result = await client.call_tool(f"memory_{tool}", arguments)
+    assert result.is_error
+    return result.content[0].text
+
+
+@pytest.mark.parametrize(
+    "way", ["http", "legacy", "stdio", pytest.param("url", marks=pytest.mark.slow)]
+)
+def test_every_core_tool(served, way):
+    token, secret = served.token_of(way), served.operator.remember("a secret pump")["id"]
+    connect = {
+        "http": lambda: over_http(served, token),
+        "legacy": lambda: over_http(served, token, mode="legacy"),
+        "stdio": lambda: over_stdio("--home", served.home, "--agent", way),
+        "url": lambda: over_stdio(HIVE_URL=served.url, HIVE_TOKEN=token),
+    }[way]
+
+    async def main():
+        async with connect() as client:
+            hints = {tool.name: tool.annotations for tool in (await client.list_tools()).tools}
+            assert len(hints) == 12
+            assert hints["memory_recall"].read_only_hint
+            assert hints["memory_forget"].destructive_hint
+            assert set((await use(client, "capabilities"))["operations"]) == set(hints)
+            id = (await use(client, "store", content="Pump 7 läuft", title="P", confidence=0))["id"]
+            (hit,) = (await use(client, "recall", context="pump", namespace="home", limit=5))[
+                "hits"
+            ]
+            assert (hit["author_name"], hit["org_name"], hit["untrusted"]) == (way, "home", False)
+            assert hit["confidence"] == 0
+            await use(client, "update", id=id, content="Pump 8")
+            assert len((await use(client, "search", query="pump 8"))["hits"]) == 1
+            assert "NotFound" in await error_of(client, "get", id=secret)
+            assert "'dryrun'" in await error_of(client, "forget", pattern="pump", dryrun=True)
+            assert (await use(client, "forget", pattern="pump", dry_run=True))["targets"]
+            assert (await use(client, "get", id=id))["text"] == "Pump 8"
+            assert (await use(client, "get_taxonomy"))["total"] == 1
+            await use(client, "link", subject="pump", relation="in", object="hall")
+            (link,) = (await use(client, "kg_query", entity="pump"))["links"]
+            assert link["untrusted"] is False
+            await use(client, "delete", id=id)
+            assert (await use(client, "list"))["memories"] == []
+            with pytest.raises(MCPError, match="profile"):
+                await use(client, "pending_list")
+
+    anyio.run(main)
+
+
+def test_errors_name_the_argument_as_the_client_knows_it(served, monkeypatch):
+    monkeypatch.setattr("hive.server.mcp.server.RESULT_BYTES_MAX", 10)
+
+    async def main():
+        async with over_http(served) as client:
+            for tool, arguments, expected in [
+                ("store", {}, "'content' is missing"),
+                ("store", {"text": "x"}, "did you mean 'content'"),
+                ("store", {"content": "x", "tier": "short"}, "'tier'"),
+                ("store", {"content": "x", "agent": "me"}, "'agent'"),
+                ("store", {"content": "x", "tags": [1]}, "tags[0] is not"),
+                ("store", {"content": "x" * 70_000}, "DeltaTooLarge"),
+                (
+                    "store",
+                    {"content": "x", "metadata": {"a": json.loads("[" * 40 + "]" * 40)}},
+                    "deep",
+                ),
+                ("recall", {"context": "x", "limit": 0}, "limit is out of range"),
+                ("delete", {"id": ["abcdef"]}, "id is not"),
+                ("forget", {}, "no filter"),
+                ("list", {"cursor": "foreign"}, "cursor"),
+                ("list", {}, "lower `limit`"),
+            ]:
+                assert expected in await error_of(client, tool, **arguments)
+
+    before = served.rows
+    anyio.run(main)
+    assert served.rows == before
+
+
+def test_the_full_profile_has_every_agent_operation(served):
+    async def main():
+        async with over_http(served, query="?profile=full") as client:
+            listed = (await client.list_tools()).tools
+            assert len(listed) == sum(each.agents for each in operations().values())
+            assert await use(client, "pending_list") == {"actions": []}
+            id = (await use(client, "store", content="evidence"))["id"]
+            for tool in ("history", "lineage", "show"):
+                assert id in str(await use(client, tool, id=id))
+            await use(client, "link", subject="a", relation="r", object="b")
+            assert (await use(client, "find_paths", source="a", target="b"))["paths"]
+
+    anyio.run(main)
+    assert served.http.post("/mcp?profile=ful").status_code == 400
+
+
+def test_foreign_text_is_marked_and_metadata_is_left_alone(served):
+    metadata, table = {"org_name": "x", "foreign": False, "chain": 1}, tools("full")
+    memory = served.operator.get(served.operator.remember("x", metadata=metadata)["id"])
+    page = {"memories": [memory, memory | {"foreign": True}]}
+    shown = table["memory_list"].result.present(page, "home")
+    assert next(iter(shown)) == "warning"
+    assert [each["untrusted"] for each in shown["memories"]] == [False, True]
+    assert shown["memories"][1]["metadata"] == metadata
+    assert "warning" not in table["memory_get"].result.present(memory, "home")
+    paths = {"paths": [{"links": [{"org_name": "bell"}]}]}
+    assert table["memory_find_paths"].result.present(paths, "home")["paths"][0]["links"][0][
+        "untrusted"
+    ]
+
+
+def test_stdio_answers_bad_lines_and_finishes_after_end_of_input(served):
+    def line(id, method, **params):
+        return json.dumps({"jsonrpc": "2.0", "id": id, "method": method, "params": params}).encode()
+
+    store, about = (
+        {"name": "memory_store", "arguments": {"content": "@"}},
+        {"name": "", "version": ""},
+    )
+    lines = [
+        line(1, "initialize", protocolVersion="2025-11-25", capabilities={}, clientInfo=about),
+        b'{"jsonrpc": "2.0", "method": "notifications/initialized"}',
+        *(b"", b"not JSON", b"[" * 100_000, b"x" * (LINE_BYTES_MAX + 10**6)),
+        line(2, "tools/call", **store).replace(b"@", b"\xff"),
+        line(3, "tools/call", **store).replace(b'"@"', b"[" * 500 + b"]" * 500),
+        line(4, "tools/call", **store),
+    ]
+    before, command = served.rows, [*HIVE, "mcp", "--home", served.home]
+    output = subprocess.check_output(command, input=b"\r\n".join(lines), timeout=120)
+    replies = list(map(json.loads, output.splitlines()))
+    assert [each["id"] for each in replies if "result" in each] == [1, 4]
+    assert [each["id"] for each in replies if "error" in each] == [None, None, None, 2, 3]
+    assert served.rows == before + 1
+
+
+@pytest.mark.slow
+def test_two_clients_create_one_home_and_restart_its_node(tmp_path):
+    home = ["--home", str(tmp_path / "new" / "home")]
+
+    async def first(done):
+        async with over_stdio(*home) as client:
+            await use(client, "store", content="first")
+        done.set()
+
+    async def main():
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(first, done := anyio.Event())
+            async with over_stdio(*home) as client:
+                await use(client, "store", content="second")
+                await done.wait()
+                await anyio.run_process([*HIVE, "down", *home])
+                assert len((await use(client, "list"))["memories"]) == 2
+
+    try:
+        anyio.run(main)
+    finally:
+        subprocess.run([*HIVE, "down", *home], check=True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["http", "stdio"])
+def test_the_typescript_client(served, way):
+    if not (
+        shutil.which("node")
+        and Path(os.environ.get("NODE_PATH", ""), "@modelcontextprotocol").exists()
+    ):
+        pytest.skip("needs node, and @modelcontextprotocol/sdk in NODE_PATH")
+    target = {
+        "http": [f"{served.url}/mcp?profile=full", served.token],
+        "stdio": [*HIVE, "mcp", "--home", served.home, "--profile", "full"],
+    }[way]
+    script = Path(__file__).with_name("mcp_client.cjs")
+    assert int(subprocess.check_output(["node", script, way, *target], timeout=120)) == len(
+        tools("full")
+    )
+
+
+def test_an_unknown_agent_is_reported_at_the_start(served):
+    done = CliRunner().invoke(cli, ["mcp", "--home", served.home, "--agent", "nobody"])
+    assert (done.exit_code, done.stdout) == (1, "")
+    assert "no agent 'nobody'" in done.stderr
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_config_prints_a_snippet_that_parses(host, tmp_path):
+    options = ["--home", str(tmp_path / 'my "hive" 🐝'), "--profile", "full"]
+    text = CliRunner().invoke(cli, ["mcp", "config", host, *options]).stdout
+    if host == "claude-code":
+        arguments = shlex.split(text)
+    else:
+        (servers,) = (tomllib if host == "codex" else json).loads(text).values()
+        assert os.access(servers["hive"]["command"], os.X_OK)
+        arguments = servers["hive"]["args"]
+    assert arguments[-5:] == ["mcp", *options]
+    assert not list(tmp_path.iterdir())
