@@ -17,6 +17,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Knowledge graph": ("kg", "lineage"),
     "Operate": (
         "status",
+        "dashboard",
         "peers",
         "doctor",
         "metrics",

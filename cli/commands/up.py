@@ -60,6 +60,7 @@ def run(
     from hive.node.home import Home
     from hive.node.node import up as node_up
     from hive.server.control import serve
+    from hive.server.dashboard import server as dashboard
 
     home = Home(session.home)
     settings = home.settings(bootstrap=bootstrap or None, http=http)
@@ -74,6 +75,7 @@ def run(
         async with trio.open_nursery() as nursery:
             if settings.http:
                 url = await nursery.start(listener.serve, node)
+            await nursery.start(dashboard.serve, node)
             await nursery.start(serve, node)
             task_status.started()
 

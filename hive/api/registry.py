@@ -27,6 +27,7 @@ TOPICS: Final = (
     "admin.governance",
     "policy.actions",
     "policy.policies",
+    "admin.dashboard",
 )
 """Modules below `hive.api`, most used first: a command imports only as many as it needs."""
 

@@ -10,6 +10,7 @@ import ipaddress
 import resource
 import socket
 import ssl
+from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import Any, Final, cast
 
@@ -36,17 +37,30 @@ IDLE_S: Final = 5
 """For the TLS handshake, and from a response to the end of the next request's headers."""
 ACCEPT_RETRY_S: Final = 0.1
 
+AppContext = AbstractAsyncContextManager[ASGIApp]
+
 
 async def serve(node: Node, address: str = "", *, task_status: trio.TaskStatus[str]) -> None:
     """Serves at `address`, by default the `http` setting, until cancelled. Reports its URL."""
     tls = _tls_context(node.settings, node.home.path)
-    listener = _listen(address or node.settings.http, bool(tls or node.settings.http_behind_proxy))
+    await serve_app(node, address or node.settings.http, open_app(Api(node)), tls, task_status)
+
+
+async def serve_app(
+    node: Node,
+    address: str,
+    app: AppContext,
+    tls: ssl.SSLContext | None,
+    task_status: trio.TaskStatus[str],
+) -> None:
+    """Like `serve`, for any application."""
+    listener = _listen(address, bool(tls or node.settings.http_behind_proxy))
     url = f"{'https' if tls else 'http'}://{format_address(listener.socket.getsockname()[:2])}"
     async with trio.open_nursery() as nursery:
         with listener.socket:
             server = _Server(node.log, tls)
             with trio.CancelScope(shield=True):  # `run` ends only by `stopping`
-                await nursery.start(server.run, Api(node))
+                await nursery.start(server.run, app)
             try:
                 node.log.write("info", "http_listening", url=url)
                 task_status.started(url)
@@ -72,10 +86,10 @@ class _Server:
         if descriptors != resource.RLIM_INFINITY:
             self._count_max = min(self._count_max, descriptors // DESCRIPTOR_SHARE)
 
-    async def run(self, api: Api, *, task_status: trio.TaskStatus[None]) -> None:
+    async def run(self, opened: AppContext, *, task_status: trio.TaskStatus[None]) -> None:
         """Owns the connections. After `stopping`, running requests get a moment to finish."""
         with trio.CancelScope(shield=True):
-            async with open_app(api) as app, trio.open_nursery() as self._nursery:
+            async with opened as app, trio.open_nursery() as self._nursery:
                 self._app: ASGIApp = app
                 task_status.started()
                 await self.stopping.wait()

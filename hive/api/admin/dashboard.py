@@ -1,0 +1,140 @@
+"""Operator operations that open and close the dashboard, and the views that only it needs."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Protocol, TypedDict
+
+from hive.api.arguments import Prefix
+from hive.api.call import Call
+from hive.api.charters import org_names
+from hive.api.drafts import question
+from hive.api.operation import operation
+from hive.api.pacing import paced_map
+from hive.api.reading import Count, taxonomy
+from hive.api.results import Memory, NamespaceCount
+from hive.api.schema import Range
+from hive.api.versions import live_memories
+from hive.errors import StateError
+from hive.node.monitoring import status
+from hive.node.node import Node
+from hive.node.views import View
+from hive.protocol.refusals import REASONS
+from hive.trust.records import DAY_MS
+from hive.wire.ids import Digest
+
+NAMESPACE_COUNT_MAX: Final = 1_000
+
+
+class DashboardLink(TypedDict):
+    """`url` contains `token`. `launch_url` works once, and is for a browser's command line."""
+
+    url: str
+    launch_url: str
+    token: str
+    expires_at_ms: int
+
+
+class DashboardHost(Protocol):
+    """What `hive.server.dashboard` provides."""
+
+    async def open(self, port: int, lifetime_s: int) -> DashboardLink: ...
+
+    async def close(self) -> bool: ...
+
+
+HOSTS: Final[dict[Node, DashboardHost]] = {}
+"""A daemon registers here while it runs. An embedded node has no entry."""
+
+
+class Found(TypedDict):
+    """Memories, best first."""
+
+    memories: list[Memory]
+
+
+class NamespaceView(NamespaceCount):
+    """Empty `regions` means everywhere; `policy` is the namespace of the innermost policy."""
+
+    holders: list[str]
+    regions: list[str]
+    retention_days: int | None
+    policy: str | None
+
+
+class Namespaces(TypedDict):
+    """The namespace tree, each parent before its children."""
+
+    namespaces: list[NamespaceView]
+    total: int
+    truncated: bool
+
+
+@operation()
+async def dashboard_open(
+    call: Call,
+    port: Annotated[int, Range(0, 65_535), "0 keeps the current port or picks a free one."] = 0,
+    expires_in_s: Annotated[int, Range(1, 7 * 86_400)] = 12 * 3_600,
+) -> DashboardLink:
+    """Serve the dashboard on loopback, and create a token that reads everything on this node."""
+    if call.node not in HOSTS:
+        raise StateError("the dashboard needs a running node", hint="run `hive dashboard`")
+    return await HOSTS[call.node].open(port, expires_in_s)
+
+
+@operation()
+async def dashboard_close(call: Call) -> View:
+    """Stop serving the dashboard and revoke all of its tokens."""
+    return {"closed": call.node in HOSTS and await HOSTS[call.node].close()}
+
+
+@operation(read_only=True)
+async def dashboard_summary(call: Call) -> View:
+    """Report the node's state and its refusals. Unlike `status`, it is cheap enough to poll."""
+    report, refused = status.status(call.node, Digest(b"")), call.node.metrics.refused
+    return {
+        **{key: report[key] for key in ("node", "freshness", "policy", "forks")},
+        "refusals": [
+            {
+                "code": code,
+                "step": reason.step,
+                "count": refused[code],
+                "cause": reason.cause,
+                "remedy": reason.remedy,
+            }
+            for code, reason in REASONS.items()
+            if refused[code]
+        ],
+    }
+
+
+@operation(read_only=True)
+async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Count = 20) -> Found:
+    """Search everything that this node stores. Unlike `recall`, it needs no agent."""
+    text, namespaces = question(text), call.namespaces(prefix)
+    if not (namespaces and text.strip()):
+        return {"memories": []}
+    hits, _ = await call.node.indexer.search(text, namespaces, count, is_exact=False)
+    return {"memories": await live_memories(call, (id for id, _ in hits))}
+
+
+@operation(read_only=True)
+async def dashboard_namespaces(call: Call, prefix: Prefix = "") -> Namespaces:
+    """List up to 1,000 namespaces with their counts, holders, regions and retention."""
+    core, names, tree = call.core, org_names(call.node), await taxonomy(call, prefix)
+
+    def view(counted: NamespaceCount) -> NamespaceView:
+        name = counted["namespace"]
+        policies = core.policies.of(name).active.policies
+        return {
+            **counted,
+            "holders": sorted(names.get(org, org.hex()) for org in core.holders.of(name)),
+            "regions": list(core.admissible_set(name)),
+            "retention_days": core.law.life_ms(name) // DAY_MS or None,
+            "policy": policies[-1].namespace if policies else None,
+        }
+
+    return {
+        "namespaces": await paced_map(view, tree["namespaces"][:NAMESPACE_COUNT_MAX]),
+        "total": tree["total"],
+        "truncated": len(tree["namespaces"]) > NAMESPACE_COUNT_MAX,
+    }

@@ -1,0 +1,73 @@
+// Element builders. Strings always become text nodes; nothing in the dashboard parses HTML.
+
+const present = (children) => children.flat(Infinity).filter((child) => child || child === 0);
+
+/** `el("p.muted", {title: "…"}, child, …)`. The properties are optional. */
+export function el(selector, ...children) {
+  const [tag, ...classes] = selector.split(".");
+  const element = document.createElement(tag);
+  element.classList.add(...classes);
+  if (children[0]?.constructor === Object) Object.assign(element, children.shift());
+  return fill(element, children);
+}
+
+export function fill(element, ...children) {
+  element.replaceChildren(...present(children));
+  return element;
+}
+
+export function href(view, params = {}) {
+  const query = String(new URLSearchParams(Object.entries(params).filter(([, value]) => value)));
+  return `#/${view}${query && "?"}${query}`;
+}
+
+export const link = (text, view, params) => el("a", { href: href(view, params) }, text);
+export const badge = (text, tone = "plain") => el(`span.badge.${tone}`, text);
+export const muted = (...text) => el("span.muted", text);
+export const code = (text) => el("code", text);
+export const empty = (...text) => el("p.empty", text);
+export const notice = (...text) => el("p.notice", text);
+export const card = (title, ...body) => el("section.card", el("h2", title), body);
+export const number = (value) => value.toLocaleString("en");
+export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
+export const shortId = (id) => id.slice(0, 12);
+
+export function clip(text, length) {
+  const characters = [...text];
+  return characters.length > length ? `${characters.slice(0, length).join("")}…` : text;
+}
+
+/** An author may sign a time that `Date` cannot represent. */
+export function time(value) {
+  const date = new Date(value);
+  return isNaN(date) ? String(value) : `${date.toISOString().slice(0, -5).replace("T", " ")} UTC`;
+}
+
+export function table(headings, rows) {
+  const row = (tag, cells) => el("tr", cells.map((cell) => el(tag, cell)));
+  const body = el("tbody", rows.map((cells) => row("td", cells)));
+  return el("div.scroll", el("table", el("thead", row("th", headings)), body));
+}
+
+/** A definition list without the empty values. */
+export function facts(values) {
+  const given = Object.entries(values).filter(([, value]) => present([value]).length);
+  return el("dl", given.map(([name, value]) => [el("dt", name), el("dd", value)]));
+}
+
+export function stats(values) {
+  const stat = ([name, value]) => el("div.card", muted(name), el("strong", value));
+  return el("div.stats", Object.entries(values).map(stat));
+}
+
+/** A form that puts its fields, given as `[name, label, input properties]`, in the address. */
+export function filters(page, action, fields) {
+  function onsubmit(event) {
+    event.preventDefault();
+    const values = [...new FormData(event.target)].map(([name, value]) => [name, value.trim()]);
+    page.go({ ...page.params, ...Object.fromEntries(values) });
+  }
+  const field = ([name, label, properties]) =>
+    el("label", label, el("input", { name, value: page.params[name] ?? "", ...properties }));
+  return el("form", { onsubmit }, fields.map(field), el("button.primary", action));
+}

@@ -1,0 +1,113 @@
+// Pending approvals, policies and voters.
+
+import {
+  badge, card, code, el, empty, facts, link, muted, notice, number, shortId, stats, table, time,
+} from "./dom.js";
+
+export async function governance(page) {
+  if (page.params.action) return review(page, page.params.action);
+  await page.live(async () => {
+    const names = ["governance_status", "policy_pending", "policy_show", "dashboard_summary"];
+    const answers = await Promise.all(names.map((name) => page.call(name)));
+    const [log, { actions }, { policies }, { policy }] = answers;
+    if (!log.enabled) {
+      const text = "The governance log is not enabled, so there are no policies or voters. See ";
+      return empty(text, code("hive governance enable --help"));
+    }
+    return [
+      !log.available && notice("No quorum answers. This page may be out of date."),
+      log.warnings.map((warning) => notice(warning)),
+      policy.handover.map(handover),
+      stats({
+        "Governance log": log.available ? "available" : "no quorum",
+        "Voters needed": log.quorum,
+        "Active policies": policies.filter((each) => each.state === "active").length,
+        "Open actions": actions.length,
+      }),
+      card("Pending approvals", actions.length ? actionTable(actions) : muted("None.")),
+      card("Policies", policies.length ? policyTable(policies) : muted("None.")),
+      card("Voters", voterTable(log.voters)),
+    ];
+  });
+}
+
+function handover({ namespace, state, deltas_confirmed: done, deltas_here: total }) {
+  return notice(`${namespace} must leave this node: ${state}, ${number(done)} of ${number(total)}.`);
+}
+
+const stateBadge = (state) => badge(state, state === "active" ? "good" : "warn");
+
+function approvals({ needs, waiting_for: nodes }) {
+  const quorum = ({ approved, threshold, approvers }) => {
+    const bar = el("progress", { max: threshold, value: approved });
+    return el("div", bar, `${approved} of ${threshold} `, muted(`from ${approvers.join(", ")}`));
+  };
+  return [needs.map(quorum), nodes.length > 0 && muted(`Waiting for ${nodes.join(", ")}`)];
+}
+
+function actionTable(actions) {
+  const row = (action) => [
+    link(code(shortId(action.id)), "governance", { action: action.id }),
+    action.kind,
+    action.namespace,
+    stateBadge(action.state),
+    approvals(action),
+    time(action.expires_at_ms),
+  ];
+  return table(["Action", "Kind", "Namespace", "State", "Approvals", "Expires"], actions.map(row));
+}
+
+/** A JSON value of any shape, as nested lists. */
+function describe(value) {
+  if (Array.isArray(value)) return value.map((each, at) => [at > 0 && ", ", describe(each)]);
+  if (value === null || typeof value !== "object") return String(value ?? "");
+  return facts(Object.fromEntries(Object.entries(value).map(([k, v]) => [k, describe(v)])));
+}
+
+function policyTable(policies) {
+  const row = ({ namespace, state, epoch, source, settings: { description, rules, ...rest } }) => [
+    [el("strong", namespace), el("div.muted", description)],
+    stateBadge(state),
+    epoch,
+    [
+      describe(rest),
+      rules && el("pre", rules),
+      el("details", el("summary", "Policy file"), el("pre", source)),
+    ],
+  ];
+  return table(["Namespace", "State", "Epoch", "Settings"], policies.map(row));
+}
+
+function voterTable(voters) {
+  const row = ({ name, org, region, role, connected }) => [
+    name,
+    org,
+    region,
+    badge(role, role === "leader" ? "good" : "plain"),
+    connected ? "connected" : muted("none"),
+  ];
+  return table(["Node", "Organisation", "Region", "Role", "Stream"], voters.map(row));
+}
+
+async function review(page, id) {
+  const action = await page.call("policy_action", { id });
+  const vote = ({ by, approves, comment }) =>
+    el("div", approves ? badge("approved", "good") : badge("rejected", "bad"), ` ${by} `, muted(comment));
+  const command = (verb) => el("div", code(`hive policy ${verb} ${action.id.slice(0, 16)}`));
+  const details = facts({
+    Proposer: action.proposer,
+    Proposed: time(action.proposed_at_ms),
+    Approvals: approvals(action),
+    Votes: action.votes.map(vote),
+    "To decide": action.state === "pending" && ["approve", "reject"].map(command),
+  });
+  const content = action.source
+    ? el("pre", action.changes?.diff || action.source)
+    : (action.content?.map(describe) ?? muted("The content is not available on this node."));
+  page.add(
+    link("← Governance", "governance"),
+    action.changes?.warnings.map((warning) => notice(warning)),
+    card([`${action.kind} in ${action.namespace} `, stateBadge(action.state)], details),
+    card("Proposed change", content),
+  );
+}

@@ -1,0 +1,102 @@
+// Namespaces, peers by region, and refusals by ingress step.
+
+import {
+  badge, card, code, el, empty, filters, link, muted, notice, number, plural, stats, table,
+} from "./dom.js";
+
+const PEER_TONES = { alive: "good", suspect: "warn", dead: "bad" };
+const STEPS = [
+  "Session and rate limits",
+  "Decoding",
+  "Canonical encoding",
+  "Version and federation",
+  "Duplicates",
+  "Namespace and capability",
+  "Receipt and time",
+  "Policy epoch and lease",
+  "Revocation and freshness",
+  "Trust chains",
+  "Signatures",
+  "Log continuity",
+  "Policy",
+  "Quota and durability",
+];
+
+export async function namespaces(page) {
+  page.add(filters(page, "Show", [["prefix", "Namespace", { placeholder: "all" }]]));
+  const found = await page.call("dashboard_namespaces", { prefix: page.params.prefix });
+  if (!found.namespaces.length) return page.add(empty("This node stores nothing here."));
+  const row = (each) => [
+    [
+      "\u2003".repeat(each.namespace.split("/").length - 1),
+      link(each.namespace, "search", { prefix: each.namespace }),
+    ],
+    number(each.count),
+    [el("progress", { max: found.total, value: each.subtree_count }), number(each.subtree_count)],
+    each.holders.join(", "),
+    each.regions.join(", ") || muted("anywhere"),
+    each.retention_days ? plural(each.retention_days, "day") : muted("unlimited"),
+    each.policy ? link(each.policy, "governance") : muted("none"),
+  ];
+  const headings = ["Namespace", "Memories", "Subtree", "Holders", "Regions", "Retention", "Policy"];
+  const title = `${plural(found.total, "memory", "memories")} on this node`;
+  page.add(
+    found.truncated && notice("The list is cut short. Enter a namespace to narrow it."),
+    card(title, table(headings, found.namespaces.map(row))),
+  );
+}
+
+export function peers(page) {
+  return page.live(async () => {
+    const { node, freshness, forks } = await page.call("dashboard_summary");
+    const known = (await page.call("peers")).peers.sort((a, b) => a.name.localeCompare(b.name));
+    const regions = [...new Set([node.region, ...known.map((peer) => peer.region).sort()])];
+    const headings = ["Node", "Organisation", "State", "Stream", "Health", "Address"];
+    const own = [node.name, node.org, badge("this node"), "", "", code(node.address)];
+    function regionCard(region) {
+      const rows = known.filter((peer) => peer.region === region).map(peerRow);
+      return card(region, table(headings, region === node.region ? [own, ...rows] : rows));
+    }
+    return [
+      !freshness.is_fresh && notice("This node is not fresh and refuses writes: run `hive doctor`."),
+      stats({
+        "Known peers": known.length,
+        Connected: known.filter((peer) => peer.stream).length,
+        "Suspect or dead": known.filter((peer) => ["suspect", "dead"].includes(peer.state)).length,
+        "Proven forks": forks,
+      }),
+      el("div.stack.aligned", regions.map(regionCard)),
+      known.length
+        ? muted("Health is the share of its rate limit that a peer keeps. Invalid data lowers it.")
+        : empty("No peers are known. Add a machine with ", code("hive invite")),
+    ];
+  });
+}
+
+function peerRow(peer) {
+  const health = Math.floor(peer.health_permille / 10);
+  return [
+    peer.name,
+    peer.org_name,
+    [badge(peer.state, PEER_TONES[peer.state]), peer.is_shunned && badge("shunned", "bad")],
+    peer.stream ? "connected" : muted("none"),
+    [el("progress", { max: 100, value: health }), `${health}%`],
+    code(peer.address),
+  ];
+}
+
+export function refusals(page) {
+  return page.live(async () => {
+    const all = (await page.call("dashboard_summary")).refusals;
+    const sum = (reasons) => reasons.reduce((total, each) => total + each.count, 0);
+    const reason = ({ code: name, count, cause, remedy }) =>
+      el("p.reason", code(name), ` × ${number(count)}: ${cause} `, muted(remedy));
+    const rows = STEPS.map((name, step) => {
+      const reasons = all.filter((each) => each.step === step);
+      const bar = el("progress", { max: sum(all), value: sum(reasons) });
+      return [muted(step), name, [bar, number(sum(reasons))], reasons.map(reason)];
+    });
+    const title = `${plural(sum(all), "refusal")} since the node started`;
+    return card(title, table(["Step", "Ingress check", "Refused", "Reasons"], rows));
+  });
+}
