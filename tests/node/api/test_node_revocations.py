@@ -30,7 +30,7 @@ REVOCATIONS = 40
 def heads(count: int) -> list[Head]:
     author, writer = Inception(b"a" * 32), Inception(b"w" * 32)
     return [
-        Head(Digest(bytes(32)), f"commons/{n}", author, writer, n + 1, DeltaId(bytes(32)), Hlc(1))
+        Head(Digest(bytes(32)), f"commons/{n}", author, writer, n + 1, DeltaId(b"d" * 32), Hlc(1))
         for n in range(count)
     ]
 
