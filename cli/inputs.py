@@ -211,7 +211,7 @@ def too_large(what: str, size: int = 0) -> DeltaTooLarge:
     found = f"{size:,} bytes" if size else f"more than {TEXT_BYTES_MAX:,} bytes"
     return DeltaTooLarge(
         f"{what} is {found}; the limit is {TEXT_BYTES_MAX:,}",
-        hint="split the text; `hive import` splits files only at headings and blank lines",
+        hint="split the text, or save it to a file and use `hive import`",
     )
 
 

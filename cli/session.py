@@ -6,6 +6,7 @@ import os
 import socket
 import sys
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
 VARIABLE: Final = "HIVE_PASSPHRASE_FD"
 PATIENCE_S: Final = 3.0
 """After which a person wants to know whether anything goes on."""
+STORE_WAIT_S: Final = 60.0
+"""How long a command waits for another process to close the store."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,10 +71,25 @@ class Session:
     @contextmanager
     def client(self, patience_s: float | None = None) -> Iterator[Client]:
         """The running node, else the store opened by this process."""
-        from hive.client.client import connect
-
-        with connect(self.home, self.passphrase(self.home / "keys"), patience_s) as client:
+        with self._connect(patience_s) as client:
             yield client
+
+    def _connect(self, patience_s: float | None) -> Client:
+        from hive.client.client import connect
+        from hive.store.lock import OWN_HINT, StoreInUse
+
+        passphrase, started, has_told = self.passphrase(self.home / "keys"), time.monotonic(), False
+        while True:
+            try:
+                return connect(self.home, passphrase, patience_s)
+            except StoreInUse as error:
+                waited_s = time.monotonic() - started
+                if error.hint == OWN_HINT or waited_s > (patience_s or STORE_WAIT_S):
+                    raise
+                if waited_s > PATIENCE_S and not has_told:
+                    self.say(f"Waiting: {error}.")
+                    has_told = True
+                time.sleep(min(0.05 + waited_s / 10, 1.0))
 
     def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
         """One verb."""

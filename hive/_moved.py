@@ -37,6 +37,14 @@ MOVED: Final[dict[str, tuple[str, dict[str, str]]]] = {
     "hive.cli.bench.street": ("hive.cli.bench.fixtures.socket_dht", {"Street": "SocketDht"}),
     "hive.cli.bench.village": ("hive.cli.bench.fixtures.virtual_dht", {"Village": "VirtualDht"}),
     "hive.cli.findings": ("hive.cli.simulation.failures", {}),
+    "hive.cli.importing": (
+        "hive.importers.files",
+        {
+            "batches": "hive.importers.writing:batches",
+            "destination": "hive.importers.model:destination",
+        },
+    ),
+    "hive.cli.marks": ("hive.importers.marks", {}),
     "hive.cli.moments": ("hive.cli.times", {}),
     "hive.cli.reports": ("hive.cli.simulation.reports", {}),
     "hive.cli.simulator": ("hive.cli.simulation.options", {}),

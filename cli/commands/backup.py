@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from ..command import command
-from ..marks import marks_file
+from hive.importers.marks import marks_file
 from ..output import outline
 from ..session import Session
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterator, Mapping
+import json
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -32,15 +33,28 @@ _BELOW_SHOWN = 5
     help="Export this namespace, excluding its child namespaces.",
 )
 @click.option("--lineage", type=DELTA_ID, help="Export this id and everything that informed it.")
-@click.option("-o", "--output", type=NEW_FILE, required=True, help="The bundle file to write.")
+@click.option("-o", "--output", type=NEW_FILE, required=True, help="The file to write.")
+@click.option(
+    "--format",
+    type=click.Choice(["bundle", "jsonl"]),
+    help="[default: jsonl for a .jsonl or .ndjson file, otherwise bundle]",
+)
 def export(
-    session: Session, ids: tuple[str, ...], namespace: str | None, lineage: str | None, output: Path
+    session: Session, ids: tuple[str, ...], namespace: str | None, lineage: str | None, output: Path, format: str | None = None
 ) -> None:
-    """Export memories and their proofs as a bundle for `hive verify`.
+    """Export memories as a signed bundle for `hive verify`, or as plain JSON Lines.
 
     Select memories by their IDS or by namespace. A large export is split into several bundles
     (`research-1.bundle` and so on). Each can be verified on its own; import them in order.
+
+    JSON Lines holds current versions without proofs, and any hive can import it. Without IDS or a
+    namespace, it holds every memory that the home's agent may read.
     """
+    if format == "jsonl" or (not format and output.suffix.lower() in (".jsonl", ".ndjson")):
+        if lineage or (ids and namespace):
+            raise click.UsageError("JSON Lines takes either ids or --namespace, and no --lineage")
+        _export_lines(session, ids, namespace, output)
+        return
     if bool(ids or namespace) == bool(lineage):
         raise click.UsageError("specify ids or --namespace, or else --lineage")
     with session.client() as client:
@@ -73,6 +87,38 @@ def export(
             f"The lineage is incomplete and will not verify: this node lacks the content of "
             f"{len(unavailable):,} of its items, starting with {unavailable[0][:12]}."
         )
+    _say_scope(session, namespace, below, bound)
+    if damaged := sum(part["damaged"] for part in made):
+        session.say(f"Skipped {damaged} memories that are corrupted on disk. See `hive doctor`.")
+
+
+def _export_lines(session: Session, ids: Sequence[str], namespace: str | None, output: Path) -> None:
+    from hive.importers.model import REMOVED
+    from hive.importers.records import record_of
+
+    lines, below, bound = [], set(), {}
+    with session.client() as client:
+        for memory in map(client.get, ids[::-1]) if ids else client.memories(prefix=namespace or ""):
+            if namespace not in (None, name := memory["namespace"]):
+                below.add(name)
+            elif not (memory["supersedes"] and memory["text"] == REMOVED):
+                lines.append(json.dumps(record_of(memory), ensure_ascii=False) + "\n")
+                if name not in bound:
+                    bound[name] = client.call("show", id=memory["id"])["residency"]
+    content = "".join(reversed(lines)).encode("utf-8")
+    write_once(output, content, 0o600)
+    bound = {name: regions for name, regions in bound.items() if regions}
+    made = {"file": str(output), "bytes": len(content), "count": len(lines)}
+    session.emit(
+        {**made, "below": sorted(below), "residency": bound},
+        f"{output}: {len(lines)} memories, {len(content):,} bytes",
+    )
+    _say_scope(session, namespace, sorted(below), bound)
+
+
+def _say_scope(
+    session: Session, namespace: str | None, below: Sequence[str], bound: Mapping[str, list[str]]
+) -> None:
     if below:
         shown = ", ".join(below[:_BELOW_SHOWN]) + ", …" * (len(below) > _BELOW_SHOWN)
         session.say(
@@ -82,8 +128,6 @@ def export(
         session.say(
             f"The exported memories from {name} may be stored only in {' and '.join(regions)}."
         )
-    if damaged := sum(part["damaged"] for part in made):
-        session.say(f"Skipped {damaged} memories that are corrupted on disk. See `hive doctor`.")
 
 
 def _parts(client: Client, ids: list[str], namespace: str | None) -> Iterator[dict[str, Any]]:

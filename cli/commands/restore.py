@@ -12,8 +12,7 @@ import click
 from hive.errors import HiveError, StateError
 
 from ..command import command
-from ..importing import Item, destination
-from ..marks import Marks, marks_file
+from hive.importers.marks import Marks, marks_file
 from ..output import outline
 from ..session import Session
 
@@ -99,14 +98,14 @@ def _doubt_what_is_lost(marks_file: Path, newer: LmdbStore | None, fresh: Path) 
 
 def _memories(reader: StoreReader) -> Iterator[str]:
     """Everything that is remembered in a store, as an import marks it."""
-    from hive.memory.bodies import MemoryBody
+    from hive.importers.model import destination
+    from hive.importers.writing import marks_of_body
     from hive.node.views import body_of, log_of
 
     for head in (head for name in reader.namespaces() for head in reader.heads(name)):
         where = destination(head.namespace, head.author.hex())
-        for body in (body_of(held.delta) for held in log_of(reader, head)):
-            if isinstance(body, MemoryBody):
-                yield Item(body.text, body.source, body.tags).digest(where)
+        for held in log_of(reader, head):
+            yield from marks_of_body(where, body_of(held.delta))
 
 
 def _newer(session: Session, store: Path, backup: Path) -> LmdbStore | None:

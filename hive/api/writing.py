@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, TypedDict
+from dataclasses import fields
+from typing import Annotated, Any, Final, TypedDict
 
 import trio
 
@@ -11,6 +12,7 @@ from hive.api.arguments import (
     ITEM_COUNT_MAX,
     Confidence,
     CreatedAt,
+    Cursor,
     Item,
     MemoryKind,
     Metadata,
@@ -25,6 +27,7 @@ from hive.api.arguments import (
     ValidUntil,
 )
 from hive.api.call import Call
+from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import checked_content, memory_draft, written
 from hive.api.idempotency import said_before
 from hive.api.operation import operation
@@ -32,9 +35,12 @@ from hive.api.pacing import paced_map
 from hive.api.results import Written
 from hive.errors import DeltaTooLarge, HiveError
 from hive.memory.authoring import Draft
+from hive.memory.log import Held, State
 from hive.node import views
 from hive.trust.capability import RECALL, REMEMBER
 from hive.trust.records import chain_digest
+
+AUTHORED_PAGE_COUNT: Final = 128
 
 
 class WrittenIds(TypedDict):
@@ -54,6 +60,13 @@ class Digests(TypedDict):
     """Values of `hive.node.views.content_digest`."""
 
     texts: list[str]
+
+
+class Authored(TypedDict):
+    """Versions as stored: `id` and the fields that are set, with `metadata` as JSON text."""
+
+    versions: list[dict[str, Any]]
+    cursor: Annotated[str, "Continues the listing; empty on the last page."]
 
 
 @operation(agents=True, tool="memory_store", needs=REMEMBER)
@@ -134,6 +147,42 @@ async def remembered(call: Call, namespace: Namespace = None) -> Digests:
     if not (call.caller.is_operator or call.may_read(where)):
         return {"texts": []}
     return {"texts": await trio.to_thread.run_sync(views.content_digests, store, author, where)}
+
+
+@operation(agents=True, read_only=True, needs=RECALL)
+async def authored(call: Call, namespace: Namespace = None, cursor: Cursor = "") -> Authored:
+    """List every version of the agent's own memories in log order, without the search index."""
+    where, store = call.namespace(namespace), call.node.store
+    if not (call.caller.is_operator or call.may_read(where)):
+        return {"versions": [], "cursor": ""}
+    key = await call.shared.cursors.key(call.node, "authored", call.agent, where)
+    position = open_cursor(key, cursor) if cursor else b""
+    chain, sequence = position[8:], int.from_bytes(position[:8])
+    for head in sorted(store.heads(where), key=lambda head: head.chain):
+        if head.author == call.agent and (head.chain, head.sequence) > (chain, sequence):
+            done = sequence if head.chain == chain else 0
+            page = await trio.to_thread.run_sync(
+                store.chain_slice, head.chain, done + 1, AUTHORED_PAGE_COUNT
+            )
+            done = page[-1].delta.header.sequence if page else done + AUTHORED_PAGE_COUNT
+            versions = await paced_map(lambda held: _version(call, held), page)
+            return {
+                "versions": list(filter(None, versions)),
+                "cursor": seal_cursor(key, done.to_bytes(8) + head.chain),
+            }
+    return {"versions": [], "cursor": ""}
+
+
+def _version(call: Call, held: Held) -> dict[str, Any] | None:
+    content = views.content_in(views.as_of_now(call.node.peer.stores.expiry, held).delta)
+    if content is None or held.state is not State.LIVE:
+        return None
+    values = {
+        field.name: value.hex() if isinstance(value, bytes) else value
+        for field in fields(content)
+        if (value := getattr(content, field.name)) != field.default
+    }
+    return values | {"id": held.delta.id.hex(), "tags": list(content.tags)}
 
 
 def _draft(call: Call, item: Item) -> Draft:

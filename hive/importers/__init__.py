@@ -1,1 +1,5 @@
-"""Readers for the file formats that hive imports."""
+"""Imports files as memories, entities and links.
+
+`files` picks a reader, one module a format, which fills a `model.Document`. `planning` compares
+documents with the store and with earlier imports, and `writing` carries out the plan.
+"""

@@ -16,6 +16,7 @@ from typing import Final, Literal
 
 from hive.errors import ConfigError, LocalError
 from hive.graph.model import OPEN_END, OPEN_START, Fact, checked_fact
+from hive.importers.values import MISSING, iso_date
 
 FILE_BYTES_MAX: Final = 512 * 1_024 * 1_024
 BATCH_COUNT: Final = 4_096
@@ -33,8 +34,6 @@ _FIELDS: Final = {
     "validto": "valid_until",
     "observedby": "observed_by",
 }
-_NO_TIME: Final = ("", "-", "null", "none", "n/a", "na", "nan", "nat", "\\n")
-_DATE_FORMATS: Final = ("%Y/%m/%d", "%d.%m.%Y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y")
 _FIELDS_HINT: Final = (
     "each link needs subject, relation and object, and may have valid_from, valid_until and "
     "observed_by; `hive import` reads ai-memory and MCP memory exports"
@@ -72,7 +71,7 @@ class LinkFile:
         """The links as arguments for the operation `link_many`."""
         facts = iter(self)
         while batch := list(islice(facts, BATCH_COUNT)):
-            yield [_as_item(fact) for fact in batch]
+            yield [link_argument(fact) for fact in batch]
 
     def _error(self, place: str, message: str, hint: str = _FIELDS_HINT) -> ConfigError:
         return ConfigError(f"{self._name}, {place}: {message}", hint=hint)
@@ -91,10 +90,10 @@ class LinkFile:
         if missing := [field for field in _REQUIRED if field not in fields]:
             raise ConfigError(f"{missing[0]} is missing", hint=_FIELDS_HINT)
         for field in ("valid_from", "valid_until"):
-            if fields.get(field, "").lower() in _NO_TIME:
+            if fields.get(field, "").lower() in MISSING:
                 fields.pop(field, None)
             else:
-                fields[field] = _iso_date(fields[field])
+                fields[field] = iso_date(fields[field])
         return checked_fact(**fields)
 
     def _json_rows(self) -> Iterator[_Row]:
@@ -149,7 +148,7 @@ class LinkFile:
         raise self._error("line 1", "no header with subject, relation and object was found")
 
 
-def _as_item(fact: Fact) -> dict[str, object]:
+def link_argument(fact: Fact) -> dict[str, object]:
     pairs = zip((*_REQUIRED, "valid_from", "valid_until", "observed_by"), fact, strict=True)
     return {field: value for field, value in pairs if value not in ("", OPEN_START, OPEN_END)}
 
@@ -157,14 +156,6 @@ def _as_item(fact: Fact) -> dict[str, object]:
 @lru_cache(maxsize=256)
 def _field(key: str) -> str | None:
     return _FIELDS.get(re.sub(r"[\s_-]", "", key).lower())
-
-
-def _iso_date(text: str) -> str:
-    """Converts the unambiguous date formats of spreadsheets, and leaves any other text as it is."""
-    for format in () if text.isdigit() or text[4:5] == "-" else _DATE_FORMATS:
-        with suppress(ValueError):
-            return datetime.strptime(text, format).isoformat()
-    return text
 
 
 def _unquoted(cell: str) -> str:

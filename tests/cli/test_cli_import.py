@@ -15,9 +15,11 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from cli.importing import Item, batches, destination, files_of, items_of, items_of_all
+from hive.importers.files import files_of, items_of, items_of_all
+from hive.importers.model import Item, destination
+from hive.importers.writing import batches
 from cli.main import main
-from cli.marks import Marks
+from hive.importers.marks import Marks
 from hive.errors import ConfigError, DeltaTooLarge, HiveError, StateError, StoreError
 
 NOTES = """# Pumps
@@ -115,13 +117,11 @@ def test_what_is_null_is_not_said(tmp_path: Path) -> None:
         ("a.jsonl", b'{"text": "x"}\n{"text": 5}\n', ConfigError, "a.jsonl:2 has no `text`"),
         ("a.jsonl", b"{\n", ConfigError, "a.jsonl:1 is not JSON"),
         ("a.jsonl", b'{"text": "x", "n": %s}' % (b"1" * 5_000), ConfigError, "a.jsonl:1"),
-        ("a.jsonl", b'{"text": "x", "tags": "y"}', ConfigError, "a.jsonl:1"),
-        ("a.jsonl", b'{"text": " "}', ConfigError, "a.jsonl:1 is empty"),
+        ("a.jsonl", b'{"text": "x", "tags": 5}', ConfigError, "a.jsonl:1"),
+        ("a.jsonl", b'{"text": " "}', ConfigError, "a.jsonl:1: the text is empty"),
         ("a.jsonl", b'{"text": "x", "source": "\\ud800"}', ConfigError, "a.jsonl:1"),
         ("a.jsonl", b'{"text": "x", "tags": ["\\udcff"]}', ConfigError, "a.jsonl:1"),
         ("a.txt", b"fine\n\n\xff\n", ConfigError, "a.txt:3 is not UTF-8"),
-        ("a.md", b"# T\n\n" + b"x" * 70_000, DeltaTooLarge, "a.md:3 is 70,003 bytes"),
-        ("a.txt", b"ok\n\n" + b"x" * 65_537, DeltaTooLarge, "a.txt:3 is 65,537 bytes"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
@@ -328,7 +328,7 @@ def test_all_files_with_a_fault_are_named_at_once(tmp_path: Path) -> None:
     told = str(caught.value).splitlines()
     assert ("1.txt:1 is not UTF-8" in told[0], len(told)) == (True, 51)
     assert told[-1] == "and 3 more files"
-    assert caught.value.hint == "convert the file to UTF-8, or exclude it"
+    assert caught.value.hint.count("--encoding") == 1
 
 
 def test_what_a_killed_import_kept_is_not_kept_twice(home: Path, tmp_path: Path) -> None:

@@ -1,24 +1,40 @@
-"""Which memories of imported files were taken: a file of digests, one line each, in the home.
+"""The home's record of what was imported: an append-only file that holds no memory text.
 
-`? digest` is written before a portion is handed over and `= digest` once it was acknowledged,
-both durably; the last line of a digest counts. After a crash between the two, and after another
-store took the place of the one that was imported to, the store itself is asked.
+`? digest` is written before a batch is sent and `= digest` after it is acknowledged, both durably.
+`@ json` is a file's manifest. The last line for a digest or a file counts.
 """
 
 from __future__ import annotations
 
 import fcntl
+import hashlib
+import json
 import os
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
-from typing import BinaryIO, Final, Self
+from typing import BinaryIO, Final, NamedTuple, Self
 
 from hive.errors import StateError, StoreError
 
 ASKED: Final = "?"
 TAKEN: Final = "="
+MANIFEST: Final = "@"
+
+
+class Manifest(NamedTuple):
+    """A file's last import to a destination: its names in sources, and its memories' keys."""
+
+    where: str
+    path: str
+    names: list[str]
+    keys: list[str]
+
+
+def mark_of(*values: object) -> str:
+    """A short digest of JSON values."""
+    return hashlib.sha256(json.dumps(values).encode("ascii")).hexdigest()[:32]
 
 
 def marks_file(home: Path) -> Path:
@@ -32,6 +48,7 @@ class Marks:
     def __init__(self, path: Path) -> None:
         self.taken: set[str] = set()
         self.in_doubt: set[str] = set()
+        self.manifests: dict[tuple[str, str], Manifest] = {}
         try:
             path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             self._file: BinaryIO = path.open("a+b")
@@ -75,20 +92,30 @@ class Marks:
             elif mark == ASKED:
                 self.in_doubt.add(digest)
                 self.taken.discard(digest)
+            elif mark == MANIFEST:
+                with suppress(ValueError, TypeError):  # without a manifest nothing is superseded
+                    manifest = Manifest(*json.loads(digest))
+                    self.manifests[manifest[:2]] = manifest
+
+    def record(self, manifests: Iterable[Manifest]) -> None:
+        """Saves the manifests that changed."""
+        changed = {each[:2]: each for each in manifests if self.manifests.get(each[:2]) != each}
+        self._append(MANIFEST, map(json.dumps, changed.values()))
+        self.manifests.update(changed)
 
     def ask(self, digests: Iterable[str]) -> None:
-        """These are about to be handed over."""
+        """Marks content that is about to be sent."""
         self._append(ASKED, digests)
 
     def doubt(self, digests: Iterable[str]) -> None:
-        """The store may hold these no more: the next import asks it."""
+        """Marks content that a restore lost, so that it does not count as forgotten."""
         listed = sorted(self.taken.intersection(digests))
         self.ask(listed)
         self.in_doubt.update(listed)
         self.taken.difference_update(listed)
 
     def take(self, digests: Iterable[str]) -> None:
-        """These were acknowledged."""
+        """Marks content as imported."""
         listed = list(digests)
         self._append(TAKEN, listed)
         self.taken.update(listed)

@@ -1,0 +1,31 @@
+"""What the chat formats share: one memory a message, numbered within its conversation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from hive.importers.model import IMPORT_ID, Document
+
+
+class Message(NamedTuple):
+    id: str
+    role: str
+    text: str
+    created_at_ms: int
+
+
+def add_conversation(
+    document: Document, name: str, place: str, title: str, messages: Iterable[Message]
+) -> None:
+    """`name` identifies the conversation across exports; it is empty if the export has no ids."""
+    for number, message in enumerate((each for each in messages if each.text.strip()), 1):
+        document.add(
+            message.text.strip(),
+            source=f"{name or place}#{number}",
+            title=title,
+            kind="message",
+            tags=[message.role] if message.role else [],
+            created_at_ms=message.created_at_ms,
+            metadata={IMPORT_ID: f"{name}/{message.id or number}"} if name else {},
+        )

@@ -1,0 +1,132 @@
+"""Finds the files to import and passes each to the reader of its format."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Final, NoReturn
+
+from hive.api.drafts import normalised
+from hive.errors import ConfigError, HiveError
+from hive.importers import json_files, markdown, tables
+from hive.importers.model import Document, Edits, Item, UnknownFormat, located
+from hive.importers.text import decode, paragraphs, pieces
+
+MARKDOWN: Final = (".md", ".markdown")
+TEXTS: Final = (".txt", ".text", ".rst", ".log")
+LINES: Final = (".jsonl", ".ndjson")
+TABLES: Final = (".csv", ".tsv")
+DATA: Final = (".json", *TABLES)
+"""Folders often hold unrelated files of these kinds, such as settings."""
+BUNDLE: Final = ".bundle"
+FILE_BYTES_MAX: Final = 256 * 1_024 * 1_024
+FAULTS_SHOWN: Final = 50
+
+
+def files_of(path: Path) -> tuple[list[Path], list[Path]]:
+    """The files to read, and those skipped: unknown kinds, links to folders and broken links.
+
+    Hidden files are in neither list. Raises `ConfigError` if a subfolder cannot be read.
+    """
+    if not path.is_dir():
+        return [path], []
+    known = (*MARKDOWN, *TEXTS, *LINES, *DATA)
+    found = sorted(_within(path))
+    taken = [each for each in found if each.suffix.lower() in known and each.is_file()]
+    return taken, sorted(set(found).difference(taken))
+
+
+def _within(folder: Path) -> Iterator[Path]:
+    """Everything but folders. Links to folders are not followed, because they may form a loop."""
+    for at, folders, names in os.walk(folder, onerror=_unreadable):
+        folders[:] = [name for name in folders if not name.startswith(".")]
+        links = [name for name in folders if Path(at, name).is_symlink()]
+        yield from (Path(at, name) for name in (*names, *links) if not name.startswith("."))
+
+
+def _unreadable(error: OSError) -> NoReturn:
+    raise ConfigError(
+        f"{error.filename} cannot be read: {error.strerror}",
+        hint="check the path and its permissions",
+    ) from None
+
+
+def read_all(
+    files: Mapping[Path, str], encoding: str | None = None, *, skips_unknown: bool = False
+) -> tuple[list[Document], list[UnknownFormat]]:
+    """Reads files, given with their names in sources. An error names the first fault of each.
+
+    With `skips_unknown`, `DATA` files in an unknown format are returned instead of raised.
+    """
+    documents, skipped = [], []
+    faults: list[HiveError] = []
+    for path, name in files.items():
+        try:
+            documents.append(read(path, name, encoding))
+        except HiveError as fault:
+            if skips_unknown and isinstance(fault, UnknownFormat) and path.suffix.lower() in DATA:
+                skipped.append(fault)
+            else:
+                faults.append(fault)
+    if len(faults) > 1:
+        told = [str(fault) for fault in faults[:FAULTS_SHOWN]]
+        told += [f"and {len(faults) - len(told):,} more files"] * (len(faults) > len(told))
+        hints = dict.fromkeys(fault.hint for fault in faults)
+        raise ConfigError("\n".join(told), hint="\n".join(hints))
+    if faults:
+        raise faults[0]
+    return documents, skipped
+
+
+def read(path: Path, name: str, encoding: str | None = None) -> Document:
+    """Reads and validates one file. An unknown suffix means plain text."""
+    document = Document(path, normalised(os.fsencode(name).decode("utf-8", "replace")))
+    content, suffix = read_bytes(path), path.suffix.lower()
+    if content.startswith((b"PK\3\4", b"\x1f\x8b", b"%PDF-")):
+        raise UnknownFormat(
+            f"{path} is an archive, Office document or PDF",
+            hint="unpack it, or save it as text, Markdown or CSV",
+        )
+    try:
+        text = decode(str(path), content, encoding)
+    except ConfigError as error:
+        raise UnknownFormat(str(error), hint=error.hint) from None
+    if suffix in TABLES:
+        tables.read(document, text)
+    elif suffix in (*LINES, ".json"):
+        json_files.read(document, text)
+    else:
+        document.edits = Edits.LOG if ".log" in map(str.lower, path.suffixes) else Edits.DOCUMENT
+        (markdown.read if suffix in MARKDOWN else _read_text)(document, text)
+    return document
+
+
+def _read_text(document: Document, text: str) -> None:
+    for number, paragraph in paragraphs(text):
+        for offset, piece in pieces(paragraph):
+            with located(source := f"{document.name}:{number + offset}"):
+                document.add(piece, source=source)
+
+
+def read_bytes(path: Path) -> bytes:
+    try:
+        with path.open("rb") as file:
+            content = file.read(FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise ConfigError(
+            f"{path} cannot be read: {error.strerror}", hint="check the path and its permissions"
+        ) from None
+    if len(content) > FILE_BYTES_MAX:
+        raise ConfigError(f"{path} exceeds {FILE_BYTES_MAX:,} bytes", hint="split the file")
+    return content
+
+
+def items_of(path: Path, name: str) -> Iterator[Item]:
+    """The memories of one file."""
+    yield from read(path, name).items
+
+
+def items_of_all(files: Mapping[Path, str]) -> list[Item]:
+    """The memories of several files."""
+    return [item for document in read_all(files, skips_unknown=True)[0] for item in document.items]

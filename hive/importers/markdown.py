@@ -1,0 +1,109 @@
+"""Markdown: one memory a paragraph, with its headings in front and its front matter as fields.
+
+The parser only classifies lines. Text is copied from the file, so unknown syntax is kept as it is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import groupby, pairwise
+from typing import Any, Final
+
+import yaml
+from markdown_it import MarkdownIt
+
+from hive.errors import ConfigError
+from hive.importers.model import Document, located
+from hive.importers.text import lines_of, pieces
+from hive.importers.values import tags_of, time_of
+
+FRONT_MATTER_CHARACTERS_MAX: Final = 16_384
+_PARSER: Final = MarkdownIt("commonmark").enable("table").disable("inline")
+_TIMES: Final = {
+    "created_at": "created_at_ms",
+    "created": "created_at_ms",
+    "date": "created_at_ms",
+    "valid_from": "valid_from_ms",
+    "valid_until": "valid_until_ms",
+}
+
+
+def read(document: Document, text: str) -> None:
+    lines = [line.rstrip() for line in lines_of(text)]
+    end, matter = _front_matter(lines)
+    values = _fields(document, matter or {})
+    parts = list(_parts([""] * end + lines[end:]))
+    if end and (matter is None or not parts):
+        parts.insert(0, (2, "", "\n".join(lines[1 : end - 1]).strip()))
+    for number, heading, body in parts:
+        for offset, piece in pieces(body, heading) if body else ():
+            with located(source := f"{document.name}:{number + offset}"):
+                document.add(piece, source=source, **values)
+
+
+def _front_matter(lines: list[str]) -> tuple[int, dict[str, Any] | None]:
+    """Its number of lines and its keys; None for invalid YAML, which is imported as text."""
+    start = next((at for at, line in enumerate(lines) if line), 0) + 1
+    if len(lines) <= start or lines[start - 1] != "---" or not lines[start]:
+        return 0, {}
+    end = next((at for at in range(start, len(lines)) if lines[at] in ("---", "...")), 0)
+    source = "\n".join(lines[start:end])
+    if len(source) > FRONT_MATTER_CHARACTERS_MAX:
+        return 0, {}
+    try:
+        matter = yaml.load(source, yaml.BaseLoader)  # builds only strings, lists and dicts
+    except (yaml.YAMLError, RecursionError, ValueError):
+        return end + 1, None
+    return (end + 1, matter) if isinstance(matter, dict) else (0, {})
+
+
+def _fields(document: Document, matter: dict[str, Any]) -> dict[str, Any]:
+    values: dict[str, Any] = {"metadata": {}}
+    for key, value in matter.items():
+        name, parts = key.lower(), value if isinstance(value, list) else [value]
+        if not all(isinstance(part, str) for part in parts):
+            document.left_out[f"nested front matter `{key}`"] += 1
+        elif name == "tags":
+            values["tags"] = [tag.removeprefix("#") for tag in tags_of(value) if tag]
+        elif name == "title" and isinstance(value, str):
+            values["title"] = value
+        elif value:
+            if name in _TIMES and _TIMES[name] not in values:
+                with suppress(ConfigError):  # a date such as "spring 2023" stays in the metadata
+                    values[_TIMES[name]] = time_of(value, key)
+                    continue
+            values["metadata"][key] = value
+    return values
+
+
+def _parts(lines: list[str]) -> Iterator[tuple[int, str, str]]:
+    """(line number, headings, text). A heading with nothing below it is a part of its own."""
+    trail: list[tuple[int, str]] = []
+    for (number, level, text), (_, following, _) in pairwise([*_blocks(lines), (0, 1, "")]):
+        if level:
+            trail = [*(each for each in trail if each[0] < level), (level, text)]
+        titles = " > ".join(title for _, title in trail if title)
+        if not level:
+            yield number, f"{titles}\n\n" if titles else "", text
+        elif text and 0 < following <= level:
+            yield number, "", titles
+
+
+def _blocks(lines: list[str]) -> list[tuple[int, int, str]]:
+    """(line number, heading level or 0, text), in order."""
+    blocks, is_text = [], [bool(line) for line in lines]
+    tokens = _PARSER.parse("\n".join(lines))
+    for at, token in enumerate(tokens):
+        start, end = token.map or (0, 0)
+        if token.type == "fence":
+            is_text[start:end] = [True] * (end - start)
+        elif token.level == 0 and token.type in ("heading_open", "hr"):
+            is_text[start:end] = [False] * (end - start)
+            if token.type == "heading_open":
+                blocks.append((start + 1, int(token.tag[1]), tokens[at + 1].content))
+    for has_text, group in groupby(range(len(lines)), is_text.__getitem__):
+        if has_text:
+            run = list(group)
+            blocks.append((run[0] + 1, 0, "\n".join(lines[at] for at in run)))
+    return sorted(blocks)

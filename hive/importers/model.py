@@ -1,0 +1,128 @@
+"""What the readers produce: validated memories, entities and links, grouped by file."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field, fields
+from enum import Enum, auto
+from pathlib import Path
+from typing import Any, Final, cast
+
+from hive.api import arguments
+from hive.api.drafts import checked_content
+from hive.errors import ConfigError, LocalError
+from hive.graph.model import Fact
+from hive.importers.text import pieces
+from hive.memory.bodies import Content
+from hive.memory.metadata import DEPTH_MAX, is_json_value, parse_metadata
+
+IMPORT_ID: Final = "import_id"
+"""The metadata key of a memory's id in the product that exported it."""
+REMOVED: Final = "[removed]"
+"""The text that supersedes a paragraph which its file no longer has."""
+FIELDS: Final = tuple(each.name for each in fields(Content) if each.name != "supersedes")
+
+
+class UnknownFormat(ConfigError):
+    """The file is in no format that hive reads."""
+
+
+class Edits(Enum):
+    """What it means that a file no longer has a memory that it had at the last import."""
+
+    DOCUMENT = auto()
+    """It was edited or deleted."""
+    RECORDS = auto()
+    """Possibly nothing: programs reuse a file name for the next batch."""
+    LOG = auto()
+    """The log was rotated, or its last piece grew."""
+
+
+@dataclass(frozen=True, slots=True)
+class Item(Content):
+    """One memory of a file."""
+
+    @classmethod
+    def of(cls, content: Content) -> Item:
+        return cls(**{name: getattr(content, name) for name in FIELDS})
+
+    def as_changes(self) -> dict[str, Any]:
+        """Every field, as the operation `update` takes them."""
+        values = {name: getattr(self, name) for name in FIELDS}
+        return values | {"tags": list(self.tags), "metadata": parse_metadata(self.metadata)}
+
+    def as_argument(self) -> dict[str, Any]:
+        """An item of the operation `remember_many`."""
+        return {
+            name: value
+            for name, value in self.as_changes().items()
+            if value or name in ("source", "tags") or (name == "confidence" and value == 0)
+        }
+
+    def digest(self, where: str) -> str:
+        """Identifies the text and tags at a `destination`, whatever their source."""
+        content = (self.text, *self.tags)
+        is_plain = not any("\0" in part for part in content)
+        marked = "\0".join((where, *content)) if is_plain else json.dumps((where, *content))
+        return hashlib.sha256(marked.encode("utf-8")).hexdigest()
+
+    @property
+    def source_name(self) -> str:
+        """The source without its line number, which changes when text is inserted above."""
+        name, colon, line = self.source.rpartition(":")
+        return name if colon and line.isdecimal() else self.source
+
+    @property
+    def import_id(self) -> str:
+        return str(parse_metadata(self.metadata).get(IMPORT_ID, ""))
+
+
+def destination(namespace: str, author: str) -> str:
+    """The scope within which a memory is imported once."""
+    return f"{namespace}\0{author}"
+
+
+@dataclass(slots=True)
+class Document:
+    """The content of one file. `name` is what sources call it."""
+
+    path: Path
+    name: str
+    edits: Edits = Edits.RECORDS
+    items: list[Item] = field(default_factory=list)
+    ids: dict[str, Item] = field(default_factory=dict)
+    """Items by the id that the file gives them."""
+    entities: list[str] = field(default_factory=list)
+    links: list[Fact] = field(default_factory=list)
+    memory_links: list[Fact] = field(default_factory=list)
+    """Links whose ends are keys of `ids`."""
+    left_out: Counter[str] = field(default_factory=Counter)
+
+    def add(self, text: str, id: str = "", **values: Any) -> None:
+        """Validates and appends a memory, in several pieces if its text is too long."""
+        if not all(map(is_json_value, (text, *values.values()))):
+            raise ConfigError(
+                "a value cannot be stored",
+                hint=f"use valid Unicode, finite numbers and at most {DEPTH_MAX} levels of nesting",
+            )
+        metadata = values.get("metadata", {})
+        for number, (_, piece) in enumerate(pieces(text)):
+            if number and IMPORT_ID in metadata:
+                values["metadata"] = metadata | {IMPORT_ID: f"{metadata[IMPORT_ID]}/{number}"}
+            item = Item.of(checked_content(cast("arguments.Item", {"text": piece, **values})))
+            self.items.append(item)
+            if id:
+                self.ids.setdefault(id, item)
+
+
+@contextmanager
+def located(place: str) -> Iterator[None]:
+    """Puts the file and line in front of an error's message."""
+    try:
+        yield
+    except LocalError as error:
+        raise type(error)(f"{place}: {error}", hint=error.hint) from None

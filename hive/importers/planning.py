@@ -1,0 +1,212 @@
+"""Decides what an import writes.
+
+The store says which memories exist, so an interrupted import resumes without duplicates. The marks
+say what was imported before: content with a mark that is no longer stored was forgotten. A file's
+manifest lists what it held last time, so an edit can supersede only that file's own memories.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from bisect import bisect_right
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from hive.importers.legacy import released_items
+from hive.importers.marks import Manifest, Marks, mark_of
+from hive.importers.model import FIELDS, Document, Edits, Item
+
+SIMILARITY_MIN: Final = 0.4
+COMPARISON_COUNT_MAX: Final = 250_000
+
+
+class Stored(NamedTuple):
+    """One version of a memory of the importing agent."""
+
+    id: str
+    item: Item
+    supersedes: str | None
+
+
+@dataclass(slots=True)
+class Plan:
+    """The changes for one file."""
+
+    document: Document
+    manifest: Manifest
+    added: list[Item] = field(default_factory=list)
+    updated: list[tuple[Stored, Item]] = field(default_factory=list)
+    removed: list[Stored] = field(default_factory=list)
+    known: dict[Item, Stored] = field(default_factory=dict)
+    forgotten: list[Item] = field(default_factory=list)
+
+
+def key_of(where: str, item: Item, name: str | None = None) -> str:
+    """Identifies a memory by all its fields except the line number; `name` replaces the file's."""
+    values = (getattr(item, each) for each in FIELDS if each != "source")
+    return mark_of(where, "memory", name or item.source_name, *values)
+
+
+def marks_of(where: str, item: Item) -> tuple[str, ...]:
+    """Three marks, so that forgotten text returns neither with new tags nor in a copied file."""
+    text = mark_of(where, "text", item.source_name, item.text)
+    return key_of(where, item), text, item.digest(where)
+
+
+class Planner:
+    """Plans the files of one import against one snapshot of the store."""
+
+    def __init__(
+        self, where: str, marks: Marks, stored: Sequence[Stored], documents: Sequence[Document]
+    ) -> None:
+        self._where, self._marks = where, marks
+        self._superseded = {each.supersedes for each in stored}
+        self._by_id = {each.id: each for each in stored}
+        self._by_key: dict[str, Stored] = {}
+        self._by_import_id: dict[str, Stored] = {}
+        self._gone = set(marks.taken)
+        self._texts: dict[str, set[str]] = defaultdict(set)
+        for each in sorted(stored, key=self._is_current):
+            found = marks_of(where, each.item)
+            self._gone.difference_update(found)
+            self._by_key[found[0]] = each
+            if self._is_current(each):
+                self._texts[each.item.source_name].add(each.item.text)
+                if each.item.import_id:
+                    self._by_import_id[each.item.import_id] = each
+        manifests = [each for each in marks.manifests.values() if each.where == where]
+        present = [each for each in manifests if os.path.exists(each.path)]
+        self._listed = {key for each in manifests for key in each.keys}
+        self._holders = Counter(key for each in present for key in each.keys)
+        claimed = {name for each in present for name in each.names}
+        self._unclaimed = self._texts.keys() - claimed - {each.name for each in documents}
+        self._renamed = {frozenset(self._texts[name]): name for name in sorted(self._unclaimed)}
+        self._planned: set[str] = set()
+
+    def plan(self, document: Document, *, again: bool, keep_old: bool) -> Plan:
+        path = str(document.path.parent.resolve() / document.path.name)
+        before = self._marks.manifests.get((self._where, path))
+        names = before.names if before else self._earlier_names(document, path)
+        names = list(dict.fromkeys([*names, document.name]))
+        keyed: dict[str, Item] = {}
+        for item in document.items:
+            keyed.setdefault(self._key(document, names, item), item)
+        plan = Plan(document, Manifest(self._where, path, names, list(keyed)))
+        released = released_items(document) if self._marks.taken and not before else []
+        self._classify(plan, keyed, set() if again else self._erased(document, released), again)
+        if before:
+            earlier = before.keys
+            self._holders.subtract(earlier)
+        else:
+            imported = (each for each in released if each.digest(self._where) in self._marks.taken)
+            earlier = [self._key(document, names, each) for each in imported]
+            earlier = [key for key in dict.fromkeys(earlier) if key not in self._marks.taken]
+        self._holders.update(plan.manifest.keys)
+        if not keep_old:
+            self._replace(plan, earlier, document.edits if before else Edits.DOCUMENT)
+        return plan
+
+    def _is_current(self, stored: Stored) -> bool:
+        return stored.id not in self._superseded
+
+    def _earlier_names(self, document: Document, path: str) -> list[str]:
+        """The file's names in sources, if it was renamed or imported from another folder level."""
+        parts = path.split("/")
+        names = ["/".join(parts[at:]) for at in range(1, len(parts))]
+        if renamed := self._renamed.pop(frozenset(each.text for each in document.items), None):
+            names.append(renamed)
+        return [name for name in names if name in self._unclaimed]
+
+    def _key(self, document: Document, names: Sequence[str], item: Item) -> str:
+        if len(names) > 1 and item.source_name == document.name:
+            keys = [key_of(self._where, item, name) for name in names]
+            for known in (self._listed, self._by_key):
+                if key := next((each for each in keys if each in known), None):
+                    return key
+        return key_of(self._where, item)
+
+    def _erased(self, document: Document, released: Sequence[Item]) -> set[Item]:
+        """The items on lines that release 0.1 imported, differently split, and are forgotten."""
+        released = [each for each in released if _line(document, each)]
+        is_gone = [each.digest(self._where) in self._gone for each in released]
+        if not any(is_gone):
+            return set()
+        starts = [_line(document, each) for each in released]
+        return {
+            item
+            for item in document.items
+            if (line := _line(document, item)) or all(is_gone)
+            if is_gone[max(0, bisect_right(starts, line) - 1)]
+        }
+
+    def _classify(self, plan: Plan, keyed: dict[str, Item], erased: set[Item], again: bool) -> None:
+        exported = {item: self._by_id.get(id) for id, item in plan.document.ids.items()}
+        for key, item in keyed.items():
+            stored, original = self._by_key.get(key), exported.get(item)
+            # Superseded text is written again if an edit of the file brings it back, but not if
+            # the file kept it and the memory was updated in hive.
+            was_dropped = key in self._marks.taken and key not in self._listed
+            if stored and (self._is_current(stored) or not was_dropped):
+                plan.known[item] = stored
+            elif original and original.item.text == item.text:
+                plan.known[item] = original
+            elif item in erased or (not again and self._gone & {key, *marks_of(self._where, item)}):
+                plan.forgotten.append(item)
+            elif key not in self._planned:
+                self._planned.add(key)
+                plan.added.append(item)
+
+    def _replace(self, plan: Plan, earlier: Sequence[str], edits: Edits) -> None:
+        """Turns additions into updates of the memories that the file no longer has."""
+        dropped = [key for key in earlier if self._holders[key] <= 0]
+        stale = [each for each in map(self._by_key.get, dropped) if each and self._is_current(each)]
+        if not plan.document.path.is_file():
+            stale = []  # /dev/stdin is a different file each time
+        pairs = [(old, new) for new in plan.added if (old := self._by_import_id.pop(new.import_id, None))]
+        by_source = {each.item.source: each for each in stale if _line(plan.document, each.item)}
+        same_line = [(by_source[new.source], new) for new in plan.added if new.source in by_source]
+        if edits is Edits.DOCUMENT:
+            by_text = {each.item.text: each for each in stale}
+            pairs += [(by_text[new.text], new) for new in plan.added if new.text in by_text]
+            pairs += [*_similar(stale, plan.added), *same_line]
+        elif edits is Edits.LOG:
+            whole = "\n".join(each.text for each in plan.document.items)
+            pairs += [(old, new) for old, new in same_line[:1] if old.item.text in whole]
+        elif 2 * len(dropped) <= len(earlier):
+            pairs += same_line
+        unpaired = dict.fromkeys(plan.added)
+        for old, new in pairs:
+            if self._is_current(old) and new in unpaired:
+                self._superseded.add(old.id)
+                del unpaired[new]
+                plan.updated.append((old, new))
+        plan.added = list(unpaired)
+        if edits is Edits.DOCUMENT:
+            plan.removed = list(filter(self._is_current, stale))
+
+
+def _line(document: Document, item: Item) -> int:
+    """The line in the item's source; 0 if the file gave it a source of its own."""
+    name, _, line = item.source.rpartition(":")
+    return int(line) if name == document.name and line.isdecimal() else 0
+
+
+def _similar(stale: Sequence[Stored], added: Sequence[Item]) -> Iterable[tuple[Stored, Item]]:
+    """Pairs that share many words (Jaccard index), the most similar first."""
+    if not 0 < len(stale) * len(added) <= COMPARISON_COUNT_MAX:
+        return ()
+    olds = [(each, _words(each.item)) for each in stale]
+    scored = [
+        (score, old, new)
+        for new, ours in zip(added, map(_words, added), strict=True)
+        for old, theirs in olds
+        if (score := len(ours & theirs) / (len(ours | theirs) or 1)) >= SIMILARITY_MIN
+    ]
+    return (each[1:] for each in sorted(scored, key=lambda each: -each[0]))
+
+
+def _words(item: Item) -> set[str]:
+    return set(re.findall(r"\w+", item.text.casefold()))

@@ -1,0 +1,100 @@
+"""Plain records: objects with `text` and optional fields, as `hive export` writes them to JSONL."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Any, Final
+
+from hive.errors import ConfigError
+from hive.graph.model import format_time
+from hive.importers.model import Document
+from hive.importers.values import is_missing, nested, number_of, tags_of, time_of, typed
+from hive.memory.bodies import PRIORITY_MAX
+from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata, is_json_value
+
+_PLAIN: Final = ("tags", "title", "kind", "priority", "metadata")
+_FIELDS: Final = {
+    **{name: name for name in ("id", "text", "source", "confidence", *_PLAIN)},
+    **dict.fromkeys(("content", "memory", "body"), "text"),
+    **dict.fromkeys(("createdat", "createdatms", "created", "date", "timestamp"), "created_at_ms"),
+    **dict.fromkeys(("validfrom", "validfromms"), "valid_from_ms"),
+    **dict.fromkeys(("validuntil", "validuntilms", "validto"), "valid_until_ms"),
+}
+
+
+@lru_cache(maxsize=256)
+def field_of(key: str) -> str | None:
+    """The field that a key or column stands for."""
+    return _FIELDS.get(re.sub(r"[\s_-]", "", key).lower())
+
+
+def matches(record: Mapping[str, Any]) -> bool:
+    return any(field_of(key) == "text" and isinstance(value, str) for key, value in record.items())
+
+
+def read(document: Document, record: Mapping[str, Any], place: str) -> None:
+    values, others = split(document, record)
+    document.left_out.update(f"field `{key}`" for key in others)
+    document.add(**{"text": "", "source": place, **values})
+
+
+def split(document: Document, record: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """A record's memory fields, and its other members.
+
+    Other programs use names such as `priority` and `date` in their own ways, so such a value that
+    hive cannot read is reported and counts among the others. Bad validity is an error, because
+    without it the memory would claim to be always true.
+    """
+    values: dict[str, Any] = {}
+    others: dict[str, Any] = {}
+    for key in sorted(record, key=lambda key: field_of(key) not in (key, f"{key}_ms")):
+        field, value = field_of(key), record[key]
+        if value is None:
+            continue
+        if field is None or field in values:
+            others[key] = value
+            continue
+        try:
+            values[field] = _converted(field, key, value)
+        except ConfigError:
+            if field in ("text", "source", "tags", "valid_from_ms", "valid_until_ms"):
+                raise
+            document.left_out[f"unreadable or ambiguous `{key}`"] += 1
+            others[key] = value
+        if field == "id":
+            others[key] = value
+    return values, others
+
+
+def _converted(field: str, key: str, value: object) -> object:
+    if field.endswith("_ms"):
+        return time_of(value, key)
+    match field:
+        case "id":
+            return str(value)
+        case "tags":
+            return tags_of(value)
+        case "priority":
+            return 0 if is_missing(value) else round(number_of(value, key, PRIORITY_MAX))
+        case "confidence":
+            return None if is_missing(value) else number_of(value, key, 1)
+        case "metadata":
+            found = typed(nested(value), dict, key)
+            if not is_json_value(found) or len(encode_metadata(found)) > METADATA_BYTES_MAX:
+                raise ConfigError(f"`{key}` is too large", hint="shorten it")
+            return found
+    return typed(value, str, key)
+
+
+def record_of(memory: Mapping[str, Any]) -> dict[str, Any]:
+    """A listed memory as a record that `read` accepts."""
+    record = {name: memory[name] for name in ("text", "source")}
+    record |= {name: memory[name] for name in _PLAIN if memory[name]}
+    if memory["confidence"] is not None:
+        record["confidence"] = memory["confidence"]
+    for name in ("created_at", "valid_from", "valid_until"):
+        if time_ms := memory[f"{name}_ms"]:
+            record[name] = format_time(time_ms)
+    return record | {name: memory[name] for name in ("id", "namespace", "author_name", "org_name")}

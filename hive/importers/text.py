@@ -1,0 +1,77 @@
+"""Plain text: decoding, and splitting into paragraphs that fit a memory."""
+
+from __future__ import annotations
+
+import codecs
+import re
+import unicodedata
+from collections.abc import Iterator
+from itertools import groupby
+from typing import Final
+
+from hive.errors import ConfigError
+from hive.memory.bodies import TEXT_BYTES_MAX
+
+PIECE_CHARACTERS: Final = 2_000
+"""Text that has to be cut is cut small, so that a hit fits in a prompt."""
+ENCODING_HINT: Final = "name the file's encoding, for example `--encoding cp1252`"
+_LINE_END: Final = re.compile(r"\r\n?|\n")
+_BYTE_ORDER_MARKS: Final = {
+    "UTF-8": (codecs.BOM_UTF8,),
+    "UTF-32": (codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE),  # first: it starts like UTF-16's
+    "UTF-16": (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE),
+}
+
+
+def decode(name: str, content: bytes, encoding: str | None = None) -> str:
+    """Decodes by the byte order mark, else by `encoding`, else as UTF-8."""
+    marked = (each for each, marks in _BYTE_ORDER_MARKS.items() if content.startswith(marks))
+    encoding = next(marked, encoding or "UTF-8")
+    try:
+        text = content.decode(encoding).removeprefix("\ufeff")
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise ConfigError(f"{name}:{line} is not {encoding}", hint=ENCODING_HINT) from None
+    except (LookupError, UnicodeError):
+        raise ConfigError(f"unknown encoding {encoding!r}", hint=ENCODING_HINT) from None
+    if text.count("\0") > max(1, len(text) // 4):
+        raise ConfigError(
+            f"{name} is binary, or UTF-16 without a byte order mark",
+            hint="if it is text, try `--encoding utf-16-le`",
+        )
+    return text
+
+
+def lines_of(text: str) -> list[str]:
+    """Lines as editors count them; `str.splitlines` also breaks at form feeds and U+2028."""
+    lines = _LINE_END.split(text)
+    return lines if lines[-1] else lines[:-1]
+
+
+def paragraphs(text: str) -> Iterator[tuple[int, str]]:
+    """Runs of non-blank lines, each with the number of its first line."""
+    number = 1
+    for has_text, group in groupby(map(str.rstrip, lines_of(text)), bool):
+        lines = list(group)
+        if has_text:
+            yield number, "\n".join(lines)
+        number += len(lines)
+
+
+def pieces(text: str, heading: str = "") -> Iterator[tuple[int, str]]:
+    """The text under its heading, cut at line ends or spaces if too long; with line offsets."""
+    whole = unicodedata.normalize("NFC", heading + text)
+    if len(whole.encode("utf-8", "replace")) <= TEXT_BYTES_MAX:
+        yield 0, whole
+        return
+    if len(heading) > PIECE_CHARACTERS:
+        text, heading = whole, ""
+    start = offset = 0
+    while start < len(text):
+        end = start + PIECE_CHARACTERS
+        if end < len(text):
+            end = text.rfind("\n", start, end) + 1 or text.rfind(" ", start, end) + 1 or end
+        if piece := text[start:end].rstrip():
+            yield offset, heading + piece
+        offset += text.count("\n", start, end)
+        start = end

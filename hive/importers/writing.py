@@ -1,0 +1,189 @@
+"""Writes documents through a client, marking each batch before and after it is sent."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+from hive.errors import NotFound, NotPermitted, Refused, StateError
+from hive.graph.model import Fact, fact_of
+from hive.importers.links import BATCH_COUNT, link_argument
+from hive.importers.marks import Marks, mark_of
+from hive.importers.model import REMOVED, Document, Item, destination
+from hive.importers.planning import Plan, Planner, Stored, marks_of
+from hive.memory.bodies import TEXT_BYTES_MAX, Body, EntityBody, LinkBody, LinkBodyV2, content_of
+
+if TYPE_CHECKING:
+    from hive.client.client import Client
+
+BATCH_BYTES_MAX: Final = 16 * TEXT_BYTES_MAX
+
+
+@dataclass(slots=True)
+class Report:
+    """What an import did. `imported` includes `updated`, and `known` includes `forgotten`."""
+
+    imported: int = 0
+    known: int = 0
+    updated: int = 0
+    removed: int = 0
+    forgotten: int = 0
+    entities: int = 0
+    links: int = 0
+    left_out: dict[str, int] = field(default_factory=dict)
+
+
+class Importer:
+    """One import into one namespace. The constructor plans it, and `run` writes."""
+
+    def __init__(
+        self,
+        client: Client,
+        marks: Marks,
+        documents: Sequence[Document],
+        *,
+        namespace: str | None = None,
+        agent: str | None = None,
+        again: bool = False,
+        keep_old: bool = False,
+    ) -> None:
+        found = client.call("destination", namespace=namespace, agent=agent)
+        self._client, self._marks, self._again = client, marks, again
+        self._place = {"namespace": found["namespace"], "agent": found["author"]}
+        self._where = destination(found["namespace"], found["author"])
+        planner = Planner(self._where, marks, list(self._stored()), documents)
+        self._plans = [planner.plan(each, again=again, keep_old=keep_old) for each in documents]
+        self._ids = {item: old.id for plan in self._plans for item, old in plan.known.items()}
+        self._report = Report()
+        self._left_out: Counter[str] = Counter()
+
+    @property
+    def write_count(self) -> int:
+        return sum(len(each.added) + len(each.updated) + len(each.removed) for each in self._plans)
+
+    def run(self, advance: Callable[[int], object] = lambda count: None) -> Report:
+        """Writes everything; `advance` is told how many of `write_count` each step did."""
+        plans, report = self._plans, self._report
+        settled = [old.item for plan in plans for old in plan.known.values()]
+        settled += [item for plan in plans for item in plan.forgotten]
+        self._marks.take(self._new_marks(settled))
+        for batch in batches(item for plan in plans for item in plan.added):
+            self._add(batch)
+            advance(len(batch))
+        for plan in plans:
+            for old, new in plan.updated:
+                self._update(old, new)
+                advance(1)
+            for old in plan.removed:
+                report.removed += bool(self._supersede(old, Item(REMOVED, old.item.source)))
+                advance(1)
+            self._left_out.update(plan.document.left_out)
+        self._marks.record(plan.manifest for plan in plans)
+        self._write_graph()
+        report.known = sum(len(plan.document.items) for plan in plans) - report.imported
+        report.forgotten = sum(len(plan.forgotten) for plan in plans)
+        report.left_out = dict(self._left_out)
+        return report
+
+    def _stored(self) -> Iterator[Stored]:
+        cursor = ""
+        while True:
+            page = self._client.call("authored", cursor=cursor, **self._place)
+            for each in page["versions"]:
+                id, supersedes = each.pop("id"), each.pop("supersedes", None)
+                yield Stored(id, Item(**each | {"tags": tuple(each.get("tags", ()))}), supersedes)
+            if not (cursor := page["cursor"]):
+                return
+
+    def _new_marks(self, items: Iterable[Item]) -> list[str]:
+        marks = (mark for item in items for mark in marks_of(self._where, item))
+        return [mark for mark in marks if mark not in self._marks.taken]
+
+    def _add(self, items: Sequence[Item]) -> None:
+        marks = self._new_marks(items)
+        self._marks.ask(marks)
+        arguments = [item.as_argument() for item in items]
+        done = self._client.call("remember_many", items=arguments, **self._place)
+        self._marks.take(marks)
+        self._ids.update(zip(items, done["ids"], strict=True))
+        self._report.imported += len(items)
+
+    def _update(self, old: Stored, new: Item) -> None:
+        if id := self._supersede(old, new):
+            self._marks.take(self._new_marks([new]))
+            self._ids[new] = id
+            self._report.imported += 1
+            self._report.updated += 1
+        else:
+            self._add([new])
+
+    def _supersede(self, old: Stored, new: Item) -> str | None:
+        """The new version's id; None if the agent may not update, or another agent already has."""
+        try:
+            return self._client.update(
+                old.id, if_current=True, agent=self._place["agent"], **new.as_changes()
+            )["id"]
+        except (NotFound, NotPermitted, Refused, StateError) as error:
+            self._left_out[f"superseding {old.item.source}: {error}"] += 1
+            return None
+
+    def _write_graph(self) -> None:
+        names = [name for plan in self._plans for name in plan.document.entities]
+        entities = {_entity_mark(self._where, name): {"name": name} for name in names}
+        self._report.entities = self._write_once("entity_register_many", "entities", entities)
+        facts = [fact for plan in self._plans for fact in self._facts(plan)]
+        links = {_link_mark(self._where, fact): link_argument(fact) for fact in facts}
+        self._report.links = self._write_once("link_many", "links", links)
+
+    def _facts(self, plan: Plan) -> Iterator[Fact]:
+        yield from plan.document.links
+        ids = {name: self._ids.get(item) for name, item in plan.document.ids.items()}
+        for fact in plan.document.memory_links:
+            if (subject := ids.get(fact.subject)) and (target := ids.get(fact.object)):
+                yield fact._replace(subject=subject, object=target)
+            else:
+                self._left_out["link to a missing or forgotten memory"] += 1
+
+    def _write_once(self, operation: str, argument: str, by_mark: Mapping[str, Any]) -> int:
+        marks = [mark for mark in by_mark if self._again or mark not in self._marks.taken]
+        written = 0
+        for first in range(0, len(marks), BATCH_COUNT):
+            batch = marks[first : first + BATCH_COUNT]
+            values = {argument: [by_mark[mark] for mark in batch]}
+            written += self._client.call(operation, **values, **self._place)["written"]
+            self._marks.take(batch)
+        return written
+
+
+def batches(items: Iterable[Item], count_max: int = 256) -> Iterator[list[Item]]:
+    """Batches for one call each, bounded in number and in bytes."""
+    batch: list[Item] = []
+    size = 0
+    for item in items:
+        item_size = len(item.text.encode("utf-8")) + len(item.metadata)
+        if batch and (len(batch) >= count_max or size + item_size > BATCH_BYTES_MAX):
+            yield batch
+            batch, size = [], 0
+        batch.append(item)
+        size += item_size
+    if batch:
+        yield batch
+
+
+def marks_of_body(where: str, body: Body | None) -> tuple[str, ...]:
+    """The marks that importing this body leaves."""
+    if content := content_of(body):
+        return marks_of(where, Item.of(content))
+    if isinstance(body, LinkBody | LinkBodyV2) and (fact := fact_of(body)):
+        return (_link_mark(where, fact),)
+    return (_entity_mark(where, body.name),) if isinstance(body, EntityBody) else ()
+
+
+def _entity_mark(where: str, name: str) -> str:
+    return mark_of(where, "entity", name)
+
+
+def _link_mark(where: str, fact: Fact) -> str:
+    return mark_of(where, "link", *fact._replace(observed_by=""))

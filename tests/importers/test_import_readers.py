@@ -1,0 +1,132 @@
+"""Each format is read completely, or rejected with its place named."""
+
+import json
+
+import pytest
+
+from hive.errors import ConfigError
+from hive.importers.files import read
+
+MAY = 1_714_521_600_000  # 2024-05-01
+
+
+@pytest.fixture
+def parsed(tmp_path):
+    def parsed(name, content, encoding="utf-8"):
+        text = content if isinstance(content, str) else json.dumps(content, indent=1)
+        (tmp_path / name).write_bytes(text.encode(encoding))
+        return read(tmp_path / name, name)
+
+    return parsed
+
+
+def texts(document):
+    return [item.text for item in document.items]
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        ("Bees\n====\n\nHum.\n\n***\n\n## F#\nPipes.", ["Bees\n\nHum.", "Bees > F#\n\nPipes."]),
+        ("- ```\n  a\n\n  ```\n# B\nc", ["- ```\n  a\n\n  ```", "B\n\nc"]),
+        ("[a]: /b\n\n> # quoted", ["[a]: /b", "> # quoted"]),
+        ("---\nphone: 0123\n---", ["phone: 0123"]),
+        ("---\na: b: [\n---\nc", ["a: b: [", "c"]),
+        ("---\n\nNote: this\n\n---\nc", ["Note: this", "c"]),
+        ("```\nopen\n\n", ["```\nopen"]),
+        ("", []),
+    ],
+)
+def test_markdown_keeps_all_text(parsed, content, expected):
+    assert texts(parsed("a.md", content)) == expected
+
+
+def test_front_matter_becomes_fields(parsed):
+    matter = "title: Hive 3\n# draft\ntags:\n  - no\n  - 2024\ndate: 2024-05-01\nyard: east"
+    (item,) = parsed("a.md", f"---\n{matter}\n---\nSwarmed.").items
+    assert (item.text, item.source, item.tags) == ("Swarmed.", "a.md:10", ("no", "2024"))
+    assert (item.title, item.created_at_ms, item.metadata) == ("Hive 3", MAY, '{"yard":"east"}')
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-32"])
+def test_a_byte_order_mark_selects_the_encoding(parsed, encoding):
+    assert texts(parsed("a.txt", "Crème\r\n\r\n蜂", encoding)) == ["Crème", "蜂"]
+
+
+@pytest.mark.parametrize("separator", ["\n", " ", ""])
+def test_long_text_is_cut_without_loss(parsed, separator):
+    text = separator.join(f"蜂蜜{number}" for number in range(1, 9_000))
+    document = parsed("a.log", text)
+    assert separator.join(texts(document)) == text
+    if separator == "\n":
+        assert all(item.source == f"a.log:{item.text.split()[0][2:]}" for item in document.items)
+
+
+@pytest.mark.parametrize("date", ["2024-05-01T02:00+02:00", "1 May 2024", MAY, MAY / 1_000])
+def test_records_keep_dates_and_name_other_fields(parsed, date):
+    document = parsed("a.json", [{"content": "a", "createdAt": date, "valid_from": date, "x": 1}])
+    assert [(item.created_at_ms, item.valid_from_ms) for item in document.items] == [(MAY, MAY)]
+    assert document.left_out == {"field `x`": 1}
+
+
+@pytest.mark.parametrize("delimiter", ",;\t|")
+def test_tables(parsed, delimiter):
+    table = 'Hives\n\nText~Tags~Date~Yard\n"a, ""b""\nc"~"x;y"~01.05.2024~east\n~~~\n'
+    (item,) = parsed("a.csv", table.replace("~", delimiter)).items
+    assert (item.text, item.tags, item.source) == ('a, "b"\nc', ("x", "y"), "a.csv:4")
+    assert (item.created_at_ms, item.metadata) == (MAY, '{"Yard":"east"}')
+    plain = parsed("b.csv", "Name~Hives\nAda~3".replace("~", delimiter))
+    assert texts(plain) == ["Name: Ada\nHives: 3"]
+
+
+def test_chatgpt_follows_the_displayed_branch(parsed):
+    def node(parent, role, *parts):
+        message = {"author": {"role": role}, "content": {"parts": parts}, "create_time": MAY / 1e3}
+        return {"parent": parent, "message": message}
+
+    mapping = {
+        "new": node("ask", "assistant", "A drone."),
+        "old": node("ask", "assistant", "A wasp."),
+        "ask": node("root", "user", {"asset_pointer": "x"}, "What is it?"),
+        "root": {"message": None},
+    }
+    document = parsed("a.json", [{"id": "c", "current_node": "new", "mapping": mapping}])
+    assert [(item.text, item.source, item.tags, item.created_at_ms) for item in document.items] == [
+        ("What is it?", "chatgpt/c#1", ("user",), MAY),
+        ("A drone.", "chatgpt/c#2", ("assistant",), MAY),
+    ]
+    assert document.left_out.total() == 2
+
+
+def test_claude_reads_blocks_and_attachments(parsed):
+    attachment = {"file_name": "w.txt", "extracted_content": "31 kg"}
+    messages = [
+        {"sender": "human", "text": "Enough?", "attachments": [attachment]},
+        {"sender": "assistant", "content": [{"type": "thinking"}, {"type": "text", "text": "Yes."}]},
+    ]
+    chat = {"uuid": "c", "name": "Winter", "created_at": "2024-05-01", "chat_messages": messages}
+    document = parsed("a.json", [chat])
+    assert texts(document) == ["Enough?", "w.txt\n\n31 kg", "Yes."]
+    assert {(item.title, item.created_at_ms) for item in document.items} == {("Winter", MAY)}
+
+
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [
+        ("a.json", {"theme": "dark"}),
+        ("a.json", [1]),
+        pytest.param("a.json", "[" * 100_000, id="deep"),
+        ("a.json", {"current_node": "a", "mapping": {"a": {"parent": "a"}}}),
+        ("a.json", {"chat_messages": [3]}),
+        ("a.json", {"memories": [], "links": [{"source_id": "a"}]}),
+        ("a.json", {"name": "\ud800", "observations": []}),
+        ("a.json", {"text": "a", "valid_from": "2024-05-01", "valid_until": "2023-05-01"}),
+        ("a.csv", "text,valid_from\na,01/02/2024"),
+        ("a.csv", 'text,tags\n"a,b\nc,d'),
+        ("a.csv", "text,tags\na,b,c"),
+        ("a.zip", "PK\3\4"),
+    ],
+)
+def test_bad_input_names_the_file(parsed, name, content):
+    with pytest.raises(ConfigError, match=name):
+        parsed(name, content)

@@ -1,0 +1,283 @@
+"""`hive import` and `hive export` against a real store: edits, moves, forgets and round trips."""
+
+import itertools
+import json
+import re
+import shutil
+import subprocess
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from cli.main import main
+from cli.session import Session
+from hive import connect
+
+CASES = Path(__file__).parents[3] / "shared" / "cases" / "input"
+NUMBERS = itertools.count()
+needs_cases = pytest.mark.skipif(not CASES.is_dir(), reason="../shared/cases/input is absent")
+
+
+def run(home, *words):
+    done = CliRunner().invoke(main, [*map(str, words), "--home", str(home), "--json"])
+    assert done.exit_code == 0, (done.output, done.exception)
+    return json.loads(done.stdout)
+
+
+def write(name, content):
+    Path(name).parent.mkdir(exist_ok=True)
+    Path(name).write_text(content if isinstance(content, str) else json.dumps(content))
+
+
+class Space:
+    """An empty namespace."""
+
+    def __init__(self, home, client):
+        self.home, self.client, self.name = home, client, f"home/n{next(NUMBERS)}"
+
+    def load(self, path, content=None, *options):
+        if content is not None:
+            write(path, content)
+        return run(self.home, "import", path, "-n", self.name, *options)
+
+    def memories(self):
+        return list(self.client.memories(prefix=self.name))[::-1]
+
+    def texts(self):
+        return sorted(each["text"] for each in self.memories())
+
+    def id(self, text):
+        return next(each["id"] for each in self.memories() if each["text"] == text)
+
+    def recall(self, query):
+        return self.client.recall(query, prefix=self.name, count=100)["hits"]
+
+    def links(self):
+        return self.client.call("kg_links", prefix=self.name)["links"]
+
+
+@pytest.fixture(scope="module")
+def opened(tmp_path_factory):
+    home = tmp_path_factory.mktemp("import") / "home"
+    run(home, "init")
+    with connect(home) as client:
+        yield home, client
+
+
+@pytest.fixture
+def space(opened, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(Session, "client", lambda self: nullcontext(opened[1]))
+    return Space(*opened)
+
+
+def test_notes_that_share_a_line_each_keep_it_until_it_is_forgotten(space):
+    for name in ("ada", "bo"):
+        space.load(f"{name}.md", "Keeps bees.")
+    space.client.forget([space.id("Keeps bees.")])
+    assert space.load(".")["forgotten"] == 1
+    assert [each["source"] for each in space.memories()] == ["bo.md:1"]
+
+
+def test_edits_supersede_and_can_be_reverted(space):
+    first = "Gate code is 11.\n\nDogs bark.\n\nSoup at noon."
+    space.load("a.md", first)
+    done = space.load("a.md", "New top.\n\nDogs bark.\nLoudly.\n\n\nGate code is 22.")
+    assert (done["imported"], done["updated"], done["removed"]) == (3, 2, 1)
+    history = space.client.history(space.id("Gate code is 22."))["memories"]
+    assert [each["text"] for each in history] == ["Gate code is 22.", "Gate code is 11."]
+    assert space.recall("soup") == []
+    space.load("a.md", first)
+    assert space.texts() == [*sorted(first.split("\n\n")), "[removed]", "[removed]"]
+    assert space.load("a.md")["imported"] == 0
+
+
+def test_another_file_of_the_same_name_ends_nothing(space):
+    space.load("x/a.md", "Shared.\n\nCode 11.")
+    space.load("y/a.md", "Shared.\n\nCode 22.")
+    space.load("y/a.md", "Code 22.")
+    assert space.texts() == ["Code 11.", "Code 22.", "Shared."]
+
+
+def test_a_moved_or_renamed_file_is_not_duplicated(space):
+    space.load("x/a.md", "One.\n\nThe code is 11.")
+    assert space.load(".")["imported"] == 0
+    Path("x").rename("y")
+    assert space.load("y")["imported"] == 0
+    Path("y/a.md").rename("y/b.md")
+    assert space.load("y")["imported"] == 0
+    space.load("y/b.md", "One.\n\nThe code is 22.")
+    assert space.texts() == ["One.", "The code is 22."]
+
+
+def test_updates_and_forgets_made_in_hive_survive(space):
+    space.load("a.md", "Typo.\n\nSecret.")
+    space.client.update(space.id("Typo."), text="Fixed.")
+    space.client.forget([space.id("Secret.")])
+    space.load("a.md")
+    space.load("copy.md", "Secret.")
+    assert space.texts() == ["Fixed."]
+    space.load("a.md", "---\ntags: new\n---\nSecret.")
+    assert space.texts() == ["Fixed."]
+
+
+@pytest.mark.parametrize(
+    ("name", "first", "second", "options", "expected"),
+    [
+        ("a.json", ["a", "b"], ["c", "d"], [], "a b c d"),
+        ("a.json", ["a", "b"], ["a", "c"], [], "a c"),
+        ("a.log", "a", "b", [], "a b"),
+        ("a.log", "a", "a\nb", [], "a\nb"),
+        ("a.txt", "a", "b", ["--keep-old"], "a b"),
+    ],
+)
+def test_reusing_a_file_name(space, name, first, second, options, expected):
+    space.load(name, first)
+    space.load(name, second, *options)
+    assert " ".join(space.texts()) == expected
+
+
+def test_an_agent_that_may_not_supersede_adds_and_is_told(space):
+    run(space.home, "agent", "issue", "adder", "--allow", "home=remember")
+    space.load("a.txt", "a", "-a", "adder")
+    (reason,) = space.load("a.txt", "b", "-a", "adder")["left_out"]
+    assert (space.texts(), "a.txt:1" in reason) == (["a", "b"], True)
+
+
+def test_a_folder_skips_unrelated_json(space):
+    write("settings.json", {"theme": "dark"})
+    write("a.json", ["a"])
+    assert (space.load(".")["other_files"], space.texts()) == (1, ["a"])
+
+
+def test_mcp_memory_graph(space):
+    entity = {"name": "Ada", "entityType": "person", "observations": ["Keeps bees"]}
+    relation = {"from": "Ada", "to": "Mill", "relationType": "owns"}
+    assert space.load("a.json", {"entities": [entity], "relations": [relation]})["entities"] == 1
+    (link,) = space.links()
+    assert (link["subject"], link["relation"], link["object"]) == ("Ada", "owns", "Mill")
+    space.client.forget([link["id"]])
+    space.load("a.json")
+    assert (space.texts(), space.links()) == (["Ada\n\nKeeps bees"], [])
+
+
+def test_ai_memory_links_and_later_exports(space):
+    more = {"title": "T", "tier": "long", "memory_kind": "fact", "created_at": "2024-05-01"}
+    memories = [{"id": id, "content": id.upper(), **more} for id in "ab"]
+    links = [{"source_id": "a", "target_id": id, "relation": "related_to"} for id in "bz"]
+    done = space.load("may.json", {"memories": memories, "links": links})
+    assert done["left_out"] == {"link to a missing or forgotten memory": 1}
+    (link,), first = space.links(), space.memories()[0]
+    assert (link["subject"], link["object"]) == (space.id("A"), space.id("B"))
+    assert (first["kind"], first["created_at_ms"]) == ("fact", 1_714_521_600_000)
+    assert first["metadata"]["ai_memory"] == {"tier": "long"}
+    memories[0]["content"] = "C"
+    space.load("june.json", {"memories": memories, "links": []})
+    space.load("may.json")
+    assert space.texts() == ["B", "C"]
+
+
+def test_a_jsonl_export_imports_again(space):
+    full = {"text": " é\u2028\n", "source": "s", "tags": ["a,b"], "title": "T", "kind": "k"}
+    full |= {"priority": 3, "confidence": 0.0, "metadata": {"a": [1]}, "created_at_ms": 1_234}
+    full |= {"valid_from_ms": 5, "valid_until_ms": 1_714_521_600_001}
+    space.client.remember_many([full, {"text": "plain"}], namespace=space.name)
+    run(space.home, "export", "-n", space.name, "-o", "all.jsonl")
+    assert space.load("all.jsonl")["imported"] == 0
+    other = Space(space.home, space.client)
+    other.load("all.jsonl")
+    for ours, theirs in zip(space.memories(), other.memories(), strict=True):
+        assert [ours[key] for key in full] == [theirs[key] for key in full]
+
+
+def test_concurrent_commands_wait_for_the_store(tmp_path):
+    run(home := tmp_path / "home", "init")
+    command = [sys.executable, "-m", "hive.cli", "remember", "--home", home]
+    processes = [subprocess.Popen([*command, f"Fact {number}"]) for number in range(6)]
+    assert [each.wait() for each in processes] == [0] * 6
+    assert len(run(home, "log")["entries"]) == 6
+
+
+def test_config_may_start_with_a_byte_order_mark(tmp_path):
+    run(home := tmp_path / "home", "init")
+    (home / "config.toml").write_text((home / "config.toml").read_text(), "utf-8-sig")
+    assert run(home, "log")["entries"] == []
+
+
+@pytest.mark.slow
+def test_files_imported_by_the_release_are_repaired_not_duplicated(release, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write("n/a.md", "Shared.\n\n# F#\n\nPipes.\n\nSecret.\n")
+    write("n/b.txt", "Shared.\n\nOwn.")
+    write("n/c.jsonl", {"text": "Dated.", "source": "x", "created_at": "2024-05-01"})
+    write("n/d.json", [{"text": "Raw."}])
+    for line in ("init", "import n", "import n/d.json"):
+        release.hive(f"{line} --home h", cwd=tmp_path)
+    (secret,) = (each for each in run("h", "log")["entries"] if "Secret" in each["text"])
+    run("h", "forget", secret["id"])
+    assert [run("h", "import", "n")["imported"] for _ in range(2)] == [4, 0]
+    found = sorted(each["text"] for each in run("h", "list")["memories"])
+    assert found == ["Dated.", "F#\n\nPipes.", "Own.", "Raw.", "Shared.", "Shared."]
+
+
+@needs_cases
+@pytest.mark.parametrize(
+    ("name", "count", "text"),
+    [
+        ("people", 4, "walnuts"),
+        ("chat-export.json", 2, "crème"),
+        ("graph.json", 3, "Tarrow\n\nKeeps"),
+        ("graph.jsonl", 3, "Tarrow\n\nKeeps"),
+        ("array.json", 2, "cellar"),
+        ("dated.jsonl", 2, "choir"),
+        ("front-matter.md", 1, "shelf"),
+        ("headings.md", 3, "C#\n\nStructs"),
+        ("fence-in-list.md", 3, "Parking\n\nThe gate"),
+        ("utf-16.txt", 2, " "),
+    ],
+)
+def test_sample_files(space, name, count, text):
+    assert space.load(CASES / name)["imported"] == count
+    assert any(text in each for each in space.texts())
+
+
+@needs_cases
+def test_an_edited_sample_is_recalled_without_its_old_text(space):
+    for version in ("before", "after"):
+        space.load(shutil.copyfile(CASES / "edited" / version / "ferry.md", "ferry.md"))
+    hits = space.recall("when does the last ferry leave")
+    assert "19:15" in hits[0]["text"]
+    assert "21:40" not in str(hits)
+
+
+@needs_cases
+@pytest.mark.parametrize(
+    ("name", "queries", "rank"),
+    [
+        ("tickets.txt", ["YARD-4721"], 1),
+        ("versions.txt", ["2.4.1", "2024-08-03"], 1),
+        ("languages.txt", ["C++", "C#"], 1),
+        ("digests.txt", [], 1),
+        ("accents.txt", ["cle", "ete"], 1),
+        ("no-spaces.txt", ["Redis", "アニメーション"], 1),
+        ("people", ["Ilka Brandvold"], 3),
+        ("tagged.jsonl", ["insurance"], 3),
+    ],
+)
+def test_imported_samples_are_recalled(space, name, queries, rank):
+    space.load(CASES / "others.txt")
+    space.load(CASES / name)
+    for query in queries or re.findall("[0-9a-f]{40}", (CASES / name).read_text()):
+        top = [(hit["text"], hit["source"], hit["tags"]) for hit in space.recall(query)[:rank]]
+        whole_word = rf"(?a)(?<!\w){re.escape(query)}(?!\w)"
+        assert re.search(whole_word, str(top).replace("é", "e")), query
+    assert space.recall("xqvrt plonz") == []
+
+
+def test_recall_finds_thai_words_and_synonyms(space):
+    notes = ["กุญแจโกดังอยู่ที่ยาม", "โรงอาหารปิดวันศุกร์", "The car needs new tyres."]
+    space.load("a.json", notes)
+    assert [space.recall(query)[0]["text"] for query in ("โกดัง", "อาหาร", "automobile")] == notes
