@@ -78,18 +78,19 @@ class Session:
         from hive.client.client import connect
         from hive.store.lock import OWN_HINT, StoreInUse
 
-        passphrase, started, has_told = self.passphrase(self.home / "keys"), time.monotonic(), False
+        passphrase, waited_s, has_told = self.passphrase(self.home / "keys"), 0.0, False
         while True:
             try:
                 return connect(self.home, passphrase, patience_s)
             except StoreInUse as error:
-                waited_s = time.monotonic() - started
                 if error.hint == OWN_HINT or waited_s > (patience_s or STORE_WAIT_S):
                     raise
                 if waited_s > PATIENCE_S and not has_told:
                     self.say(f"Waiting: {error}.")
                     has_told = True
-                time.sleep(min(0.05 + waited_s / 10, 1.0))
+                pause_s = min(0.1 + waited_s / 5, 1.0)
+                time.sleep(pause_s)
+                waited_s += pause_s
 
     def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
         """One verb."""

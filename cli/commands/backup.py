@@ -7,8 +7,9 @@ from pathlib import Path
 
 import click
 
-from ..command import command
 from hive.importers.marks import marks_file
+
+from ..command import command
 from ..output import outline
 from ..session import Session
 

@@ -40,7 +40,12 @@ _BELOW_SHOWN = 5
     help="[default: jsonl for a .jsonl or .ndjson file, otherwise bundle]",
 )
 def export(
-    session: Session, ids: tuple[str, ...], namespace: str | None, lineage: str | None, output: Path, format: str | None = None
+    session: Session,
+    ids: tuple[str, ...],
+    namespace: str | None,
+    lineage: str | None,
+    output: Path,
+    format: str | None = None,
 ) -> None:
     """Export memories as a signed bundle for `hive verify`, or as plain JSON Lines.
 
@@ -92,13 +97,17 @@ def export(
         session.say(f"Skipped {damaged} memories that are corrupted on disk. See `hive doctor`.")
 
 
-def _export_lines(session: Session, ids: Sequence[str], namespace: str | None, output: Path) -> None:
+def _export_lines(
+    session: Session, ids: Sequence[str], namespace: str | None, output: Path
+) -> None:
     from hive.importers.model import REMOVED
     from hive.importers.records import record_of
 
     lines, below, bound = [], set(), {}
     with session.client() as client:
-        for memory in map(client.get, ids[::-1]) if ids else client.memories(prefix=namespace or ""):
+        for memory in (
+            map(client.get, ids[::-1]) if ids else client.memories(prefix=namespace or "")
+        ):
             if namespace not in (None, name := memory["namespace"]):
                 below.add(name)
             elif not (memory["supersedes"] and memory["text"] == REMOVED):

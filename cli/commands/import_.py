@@ -40,7 +40,13 @@ _LIKELY = (
 @click.option("--keep-old", is_flag=True, help="Only add: do not supersede edited or deleted text.")
 @click.option("--encoding", help="For files without a byte order mark.  [default: UTF-8]")
 def import_(
-    session: Session, path: Path, namespace: str | None, agent: str | None, again: bool, keep_old: bool = False, encoding: str | None = None
+    session: Session,
+    path: Path,
+    namespace: str | None,
+    agent: str | None,
+    again: bool,
+    keep_old: bool = False,
+    encoding: str | None = None,
 ) -> None:
     """Import notes, tables, JSON or another product's export from a file or directory.
 
@@ -69,7 +75,13 @@ def import_(
         session.say(f"Skipped a file: {reason}")
     with session.client() as client, Marks(marks_file(session.home)) as marks:
         importer = Importer(
-            client, marks, documents, namespace=namespace, agent=agent, again=again, keep_old=keep_old
+            client,
+            marks,
+            documents,
+            namespace=namespace,
+            agent=agent,
+            again=again,
+            keep_old=keep_old,
         )
         with bar("importing", importer.write_count) as advance:
             report = importer.run(advance)
@@ -79,7 +91,9 @@ def import_(
 def _show(session: Session, report: Report, files: int, other_files: int) -> None:
     data = {"files": files, **asdict(report), "other_files": other_files}
     counts = [f"{report.imported} imported, {report.known} already known, {files} files"]
-    counts += [f"{data[key]} {key}" for key in ("updated", "removed", "entities", "links") if data[key]]
+    counts += [
+        f"{data[key]} {key}" for key in ("updated", "removed", "entities", "links") if data[key]
+    ]
     session.emit(data, "; ".join(counts))
     if report.forgotten:
         session.say(f"Skipped {report.forgotten} forgotten or expired memories; see `--again`.")

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 import click
 
 from hive.errors import HiveError, StateError
+from hive.importers.marks import Marks, marks_file
 
 from ..command import command
-from hive.importers.marks import Marks, marks_file
 from ..output import outline
 from ..session import Session
 

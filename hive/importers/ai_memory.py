@@ -12,7 +12,14 @@ from hive.importers.values import member, objects
 
 _USAGE_FIELDS: Final = ("access_count", "last_accessed_at", "embedding")
 """These change without an edit, so keeping them would make each export a new version."""
-_LINK_FIELDS: Final = ("source_id", "relation", "target_id", "valid_from", "valid_until", "observed_by")
+_LINK_FIELDS: Final = (
+    "source_id",
+    "relation",
+    "target_id",
+    "valid_from",
+    "valid_until",
+    "observed_by",
+)
 
 
 def matches(record: Mapping[str, Any]) -> bool:

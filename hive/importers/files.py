@@ -11,7 +11,7 @@ from hive.api.drafts import normalised
 from hive.errors import ConfigError, HiveError
 from hive.importers import json_files, markdown, tables
 from hive.importers.model import Document, Edits, Item, UnknownFormat, located
-from hive.importers.text import decode, paragraphs, pieces
+from hive.importers.text import decode, paragraphs, pieces, unfenced
 
 MARKDOWN: Final = (".md", ".markdown")
 TEXTS: Final = (".txt", ".text", ".rst", ".log")
@@ -93,9 +93,9 @@ def read(path: Path, name: str, encoding: str | None = None) -> Document:
     except ConfigError as error:
         raise UnknownFormat(str(error), hint=error.hint) from None
     if suffix in TABLES:
-        tables.read(document, text)
+        tables.read(document, unfenced(text))
     elif suffix in (*LINES, ".json"):
-        json_files.read(document, text)
+        json_files.read(document, unfenced(text))
     else:
         document.edits = Edits.LOG if ".log" in map(str.lower, path.suffixes) else Edits.DOCUMENT
         (markdown.read if suffix in MARKDOWN else _read_text)(document, text)
@@ -128,5 +128,5 @@ def items_of(path: Path, name: str) -> Iterator[Item]:
 
 
 def items_of_all(files: Mapping[Path, str]) -> list[Item]:
-    """The memories of several files."""
+    """The memories of several files, except `DATA` files in an unknown format."""
     return [item for document in read_all(files, skips_unknown=True)[0] for item in document.items]

@@ -33,7 +33,9 @@ def read(document: Document, text: str) -> None:
 
 
 def _reader_of(value: object) -> Any:
-    return next((each for each in _READERS if isinstance(value, dict) and each.matches(value)), None)
+    return next(
+        (each for each in _READERS if isinstance(value, dict) and each.matches(value)), None
+    )
 
 
 def _records(document: Document, text: str) -> Iterator[tuple[str, object]]:

@@ -8,8 +8,6 @@ import io
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
-from datetime import datetime
 from functools import lru_cache
 from itertools import islice
 from typing import Final, Literal

@@ -40,7 +40,9 @@ def _is_entity(record: Mapping[str, Any]) -> bool:
 def _read_entity(document: Document, entity: Mapping[str, Any], place: str) -> None:
     name, kind = checked_name(member(entity, "name", str)), member(entity, "entityType", str)
     document.entities.append(name)
-    observations = [typed(each, str, "observations[]") for each in member(entity, "observations", list)]
+    observations = [
+        typed(each, str, "observations[]") for each in member(entity, "observations", list)
+    ]
     for observation in [each for each in observations if each.strip()] or [kind]:
         document.add(
             f"{name}\n\n{observation}".strip(),

@@ -165,7 +165,9 @@ class Planner:
         stale = [each for each in map(self._by_key.get, dropped) if each and self._is_current(each)]
         if not plan.document.path.is_file():
             stale = []  # /dev/stdin is a different file each time
-        pairs = [(old, new) for new in plan.added if (old := self._by_import_id.pop(new.import_id, None))]
+        pairs = [
+            (old, new) for new in plan.added if (old := self._by_import_id.pop(new.import_id, None))
+        ]
         by_source = {each.item.source: each for each in stale if _line(plan.document, each.item)}
         same_line = [(by_source[new.source], new) for new in plan.added if new.source in by_source]
         if edits is Edits.DOCUMENT:

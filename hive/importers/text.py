@@ -48,6 +48,12 @@ def lines_of(text: str) -> list[str]:
     return lines if lines[-1] else lines[:-1]
 
 
+def unfenced(text: str) -> str:
+    """Data without the Markdown code fence that a chat puts around it; line numbers are kept."""
+    found = re.fullmatch(r"(?s)```\w*([\r\n].*[\r\n])```\s*", text)
+    return found[1] if found else text
+
+
 def paragraphs(text: str) -> Iterator[tuple[int, str]]:
     """Runs of non-blank lines, each with the number of its first line."""
     number = 1

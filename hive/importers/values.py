@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import unicodedata
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
@@ -42,7 +43,9 @@ def objects(record: Mapping[str, Any], key: str) -> list[dict[str, Any]]:
 
 
 def is_missing(value: object) -> bool:
-    return value is None or (isinstance(value, str | float) and f"{value}".strip().lower() in MISSING)
+    return value is None or (
+        isinstance(value, str | float) and f"{value}".strip().lower() in MISSING
+    )
 
 
 def iso_date(text: str) -> str:
@@ -55,7 +58,7 @@ def iso_date(text: str) -> str:
 
 
 def time_of(value: object, name: str) -> int:
-    """Unix milliseconds from a date, or from a timestamp in seconds or milliseconds; 0 if absent."""
+    """Unix milliseconds from a date or a timestamp in seconds or milliseconds; 0 if absent."""
     if is_missing(value) or value in (0, "0"):
         return 0
     text = str(value).strip()
@@ -72,7 +75,7 @@ def time_of(value: object, name: str) -> int:
 
 
 def number_of(value: object, name: str, high: int) -> float:
-    text = str(value).strip().replace(",", ".")
+    text = unicodedata.normalize("NFKC", str(value)).strip().replace(",", ".")
     with suppress(ValueError):
         number = float(text.removesuffix("%")) / (100 if text.endswith("%") else 1)
         if 0 <= number <= high:

@@ -15,12 +15,12 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
+from cli.main import main
+from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.importers.files import files_of, items_of, items_of_all
+from hive.importers.marks import Marks
 from hive.importers.model import Item, destination
 from hive.importers.writing import batches
-from cli.main import main
-from hive.importers.marks import Marks
-from hive.errors import ConfigError, DeltaTooLarge, HiveError, StateError, StoreError
 
 NOTES = """# Pumps
 

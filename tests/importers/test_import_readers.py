@@ -79,6 +79,12 @@ def test_tables(parsed, delimiter):
     assert texts(plain) == ["Name: Ada\nHives: 3"]
 
 
+@pytest.mark.parametrize("rows", ["a,01/05/2024\nb,13/05/2024", "a,5/1/2024\nb,5/13/2024"])
+def test_a_pasted_table_with_grouped_columns_and_local_dates(parsed, rows):
+    document = parsed("a.csv", f"```csv\nNote,,More\ntext,date,tags\n{rows}\n```\n")
+    assert (texts(document), document.items[0].created_at_ms) == (["a", "b"], MAY)
+
+
 def test_chatgpt_follows_the_displayed_branch(parsed):
     def node(parent, role, *parts):
         message = {"author": {"role": role}, "content": {"parts": parts}, "create_time": MAY / 1e3}
@@ -102,7 +108,10 @@ def test_claude_reads_blocks_and_attachments(parsed):
     attachment = {"file_name": "w.txt", "extracted_content": "31 kg"}
     messages = [
         {"sender": "human", "text": "Enough?", "attachments": [attachment]},
-        {"sender": "assistant", "content": [{"type": "thinking"}, {"type": "text", "text": "Yes."}]},
+        {
+            "sender": "assistant",
+            "content": [{"type": "thinking"}, {"type": "text", "text": "Yes."}],
+        },
     ]
     chat = {"uuid": "c", "name": "Winter", "created_at": "2024-05-01", "chat_messages": messages}
     document = parsed("a.json", [chat])
