@@ -275,7 +275,7 @@ def cache_folder() -> Path:
 
 def _from_file(path: Path) -> dict[str, Any]:
     try:
-        plain = tomllib.loads(path.read_text(encoding="utf-8"))
+        plain = tomllib.loads(path.read_text(encoding="utf-8-sig"))
     except FileNotFoundError:
         raise absent(path) from None
     except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
