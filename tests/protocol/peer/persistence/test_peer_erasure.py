@@ -62,3 +62,22 @@ def test_a_live_memory_gets_no_receipt_and_that_of_another_does_not_count():
     holder.received = lambda query, sender, now: holder.send(sender, reused)
     answer = scene.ask(scene.twin, scene.kept)
     assert (answer.state, answer.receipt) == ("invalid_receipt", None)
+
+
+def test_holders_in_other_cells_are_reached_without_an_open_stream():
+    federation = found("acme", threshold=1)
+    world, ann = World(federation), federation.orgs["acme"].agent("ann")
+    nodes = [
+        world.add("acme", f"n{n}", agents=(ann,), is_issuer=not n, cell=f"rhine/c{n % 2}")
+        for n in range(10)
+    ]
+    world.join_all(*nodes)
+    world.run(30)
+    asker = min(nodes, key=lambda node: len(node.peer.core.connected))
+    request = world.remember(asker, ann, "otters")
+    world.run(3)
+    held = asker.store.delta(asker.answers[request].ids[0])
+    assert len(asker.peer.core.connected) < 9
+    asks = [world.ask(asker, AskHolder(peer, held, 5_000_000)) for peer in world.nodes]
+    world.run(6)
+    assert {asker.answers[each].state for each in asks} == {"not_forgotten"}
