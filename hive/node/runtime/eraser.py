@@ -19,7 +19,6 @@ from hive.errors import HiveError
 from hive.memory.log import Held
 from hive.node import clocks
 from hive.node.home import PLACE_META, Home
-from hive.node.identity.records import is_copied
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.protocol.machine import Ticked
@@ -122,7 +121,7 @@ class Eraser:
 
     def _place(self, data: Path) -> list[Write]:
         """A new file must neither look like a copy of the store nor make a copy look original."""
-        is_copy = is_copied(self._home, self._store)
+        is_copy = self._store.meta(PLACE_META) not in (None, self._home.place())
         return [PutMeta(PLACE_META, b"copy" if is_copy else self._home.place(data))]
 
     async def _sweep_expired(self) -> None:

@@ -6,14 +6,13 @@ name a delta, so both pass `Core.may_hold` (P7, P15).
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Annotated, Final
+from typing import Annotated, Final, Protocol
 
 from hive.memory.log import Held, State
 from hive.protocol.commands import ExtensionAnswer, ExtensionCommand
-from hive.protocol.connections.pins import StreamPins
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.extension import Extension
@@ -97,6 +96,13 @@ class HolderAnswer(ExtensionAnswer):
     signer: Chain | None = None
 
 
+class Pins(Protocol):
+    """Opens streams to peers that are not gossip neighbours."""
+
+    def keep(self, owner: str, peers: Iterable[PeerId]) -> None:
+        """Replaces the peers that `owner` needs streams to."""
+
+
 class ErasureReceipts(Extension):
     """Both sides of the exchange."""
 
@@ -104,7 +110,7 @@ class ErasureReceipts(Extension):
     frames = (ErasureQuery, ErasureReport)
     commands = (AskHolder,)
 
-    def __init__(self, core: Core, pins: StreamPins) -> None:
+    def __init__(self, core: Core, pins: Pins) -> None:
         super().__init__(core)
         self.on_disk: Callable[[Held], Progress] = lambda held: Progress.PENDING
         """Set by the node, which knows the files."""
