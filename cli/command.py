@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from hive.errors import ConfigError, HiveError, StoreError
+from hive.errors import ConfigError, HiveError, NotYetDurable, StoreError
 
 from .inputs import NamedPath
 from .output import Failure
@@ -74,7 +74,11 @@ def command(
             if has_home:
                 _require_text(home)
             session = Session(home, is_json, passphrase_fd, is_taken)
-            return function(session, **given)
+            try:
+                return function(session, **given)
+            except NotYetDurable as error:
+                session.emit({"ids": error.ids, "is_durable": False}, "\n".join(error.ids))
+                raise
 
         run.__doc__ = function.__doc__
         run.__click_params__ = getattr(function, "__click_params__", [])  # type: ignore[attr-defined]

@@ -12,7 +12,17 @@ from .output import open_streams
 
 SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Start": ("demo", "init", "invite", "join", "up", "down", "mcp"),
-    "Memory": ("remember", "update", "import", "recall", "search", "forget", "export", "verify"),
+    "Memory": (
+        "remember",
+        "update",
+        "wait",
+        "import",
+        "recall",
+        "search",
+        "forget",
+        "export",
+        "verify",
+    ),
     "Browse": ("list", "get", "history", "namespaces", "show", "log", "changes"),
     "Knowledge graph": ("kg", "lineage"),
     "Operate": (
@@ -35,6 +45,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
 _LOCATIONS: Final = {
     "import": "import_:import_",
     "update": "remember:update",
+    "wait": "remember:wait",
     "search": "recall:search",
     "list": "browse:list_",
     **{name: f"browse:{name}" for name in ("get", "history", "namespaces", "changes")},

@@ -20,7 +20,7 @@ from hive.errors import HiveError
 
 from .times import moment
 
-OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY = range(7)
+OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY, NOT_DURABLE = range(8)
 
 EXIT_CODES: Final[dict[int, str]] = {
     OK: "done",
@@ -30,6 +30,7 @@ EXIT_CODES: Final[dict[int, str]] = {
     UNREACHABLE: "no node is running, or a peer cannot be reached",
     STORE: "store or disk: full, damaged, in use or not writable",
     KEY: "key or passphrase: wrong, missing, damaged or readable by others",
+    NOT_DURABLE: "stored, not yet durable; the ids are on stdout, for `hive wait`",
 }
 
 _EXITS: Final[dict[str, int]] = {
@@ -39,6 +40,7 @@ _EXITS: Final[dict[str, int]] = {
     **dict.fromkeys(("ConfigError", "DeltaTooLarge"), USAGE),
     **dict.fromkeys(("TransportError", "QuorumNotMet"), UNREACHABLE),
     **dict.fromkeys(("StoreError", "StoreInUse"), STORE),
+    "NotYetDurable": NOT_DURABLE,
 }
 """By name of class, so that no command loads the floor that defines it."""
 

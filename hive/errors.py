@@ -13,6 +13,8 @@ A refusal is a value first (`hive.protocol.refusals.Refusal`); `Refused` is its 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 
 class HiveError(Exception):
     """Every error hive raises on purpose; `hint` says to a person what to do next."""
@@ -90,7 +92,15 @@ class TransportError(ResourceError):
 
 
 class QuorumNotMet(ResourceError):
-    """Fewer receipts arrived than the durability class demands."""
+    """Too few voters or holders answered."""
+
+
+class NotYetDurable(QuorumNotMet):
+    """The deltas in `ids` are stored on this node, but have not met their durability class."""
+
+    def __init__(self, message: str, *, hint: str = "", ids: Sequence[str] = ()) -> None:
+        super().__init__(message, hint=hint)
+        self.ids = list(ids)
 
 
 class LeaseLost(ResourceError):
@@ -112,6 +122,7 @@ FAMILY = (
     StoreError,
     TransportError,
     QuorumNotMet,
+    NotYetDurable,
     LeaseLost,
 )
 """The members that carry a message and a hint and nothing else (`Refused` carries more)."""

@@ -15,6 +15,7 @@ from ..session import Session
 
 BENCHES: Final[dict[str, str]] = {
     "context": "Measure how much neighbouring memories improve recall.",
+    "durability": "Measure quorum writes beside local ones, and the loss of a region.",
     "flood": "Measure one organisation's write latency while another floods the node.",
     "fuzz": "Fuzz a live node with datagrams and frames, and report uncaught errors.",
     "graph": "Measure link import and graph queries beside recursive SQL in SQLite.",
@@ -35,6 +36,7 @@ BENCHES: Final[dict[str, str]] = {
 
 LEAST: Final[dict[str, dict[str, int]]] = {
     "context": {"queries_count": 100},
+    "durability": {"write_count": 2},
     "flood": {"writes_count": 4},
     "graph": {"link_count": 10, "query_count": 2},
     "governance": {"commit_count": 1, "failover_count": 1},

@@ -1,4 +1,4 @@
-"""`hive remember` and `hive update`."""
+"""`hive remember`, `hive update` and `hive wait`."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from ..inputs import (
     read_text,
 )
 from ..memories import acting_agent, field_options, given
+from ..output import outline
 from ..session import Session
 
 _CLEARED: Final[dict[str, dict[str, Any]]] = {
@@ -24,6 +25,19 @@ _CLEARED: Final[dict[str, dict[str, Any]]] = {
     "validity": {"valid_from_ms": 0, "valid_until_ms": 0},
 }
 """The fields that no option value can empty."""
+
+_durability = click.option(
+    "--durability",
+    metavar="CLASS",
+    help="Meet this class as well as the policy's: local, quorum:W, regions:R or audit.",
+)
+_timeout = click.option(
+    "--timeout",
+    "timeout_s",
+    type=click.FloatRange(1, 240),
+    metavar="SECONDS",
+    help="How long to wait for durability (10 unless given).",
+)
 
 
 @command("remember", example='hive remember "The pump was replaced in May" --tag maintenance')
@@ -49,6 +63,8 @@ _CLEARED: Final[dict[str, dict[str, Any]]] = {
     help="Make retries idempotent: return the existing id if this agent recently wrote the same "
     "memory.",
 )
+@_durability
+@_timeout
 def remember(session: Session, text: str, **options: Any) -> None:
     """Store a signed memory and print its id.
 
@@ -80,6 +96,22 @@ def update(session: Session, text: str | None, cleared: tuple[str, ...], **optio
     session.emit(done, done["id"])
     if done["supersedes"] is None and not session.is_json:
         session.say("Nothing was changed: the memory already has these values.")
+
+
+@command("wait", example="hive wait 3f9a1c77 --timeout 60 --json")
+@click.argument("ids", type=DELTA_ID, nargs=-1, required=True)
+@acting_agent
+@_durability
+@_timeout
+def wait(session: Session, ids: tuple[str, ...], **options: Any) -> None:
+    """Wait until stored writes meet their durability class.
+
+    With --json the output carries signed storage receipts, which `hive verify` checks offline. The
+    exit code is 7 if the time runs out.
+    """
+    done = session.call("wait_durable", ids=list(ids), **given(options))
+    shown = [{k: v for k, v in each.items() if k != "proof"} for each in done["durability"]]
+    session.emit(done, outline({"durable": shown}))
 
 
 def _checked(options: dict[str, Any]) -> dict[str, Any]:

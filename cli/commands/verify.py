@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import click
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, MalformedFrame
 
 from ..command import command
 from ..inputs import OLD_FILE, read_file_bounded
@@ -53,17 +53,24 @@ def verify(
     against its own root, and the report says so. The exit code is 1 if anything does not verify.
     Omissions are detectable only as gaps within a log: a bundle cannot show later writes, forgets
     or revocations. A bundle from `hive export --lineage` must also hold every ancestor.
+
+    FILE may also be the --json output of a write or of `hive wait`. Its storage receipts are then
+    checked against the durability class that it states.
     """
     if root is not None and federation is not None:
         raise click.UsageError("use --root or --federation, not both")
     trusted = _digest(root) if root is not None else _of_file(federation)
     from hive.memory.bundle import FILE_BYTES_MAX, LINEAGE_MAGIC, verify_bundle
     from hive.memory.lineage import verify_lineage
+    from hive.memory.storage_receipts import verify_acknowledgement
     from hive.node import clocks
 
     content = read_file_bounded(file, FILE_BYTES_MAX)
     now_ms = clocks.read().wall_us // 1_000
     known, lineage = _known(revocations, now_ms), None
+    if (acknowledgement := _acknowledgement(content)) is not None:
+        _report_receipts(session, verify_acknowledgement(acknowledgement, trusted, now_ms, known))
+        return
     if content.startswith(LINEAGE_MAGIC):
         report, lineage = verify_lineage(content, trusted, now_ms, known)
     else:
@@ -79,6 +86,28 @@ def verify(
     if not data["is_valid"] or (trusted is not None and not report.is_root_trusted):
         session.say("The bundle does not verify.")
         click.get_current_context().exit(FAILED)
+
+
+def _acknowledgement(content: bytes) -> Any:
+    """The JSON object in a file of any Unicode encoding; None if it does not start like one."""
+    if not content.lstrip(b"\xef\xbb\xbf\xff\xfe\0 \t\r\n").startswith(b"{"):
+        return None
+    try:
+        return json.loads(content)
+    except (ValueError, RecursionError) as error:
+        raise MalformedFrame(
+            f"this is neither a hive bundle nor one JSON acknowledgement: {error}",
+            hint="use a file from `hive export` or `hive wait ID --json`",
+        ) from None
+
+
+def _report_receipts(session: Session, report: dict[str, Any]) -> None:
+    session.emit(report, outline(report))
+    if not report["is_valid"]:
+        session.say("The storage receipts do not verify.")
+        click.get_current_context().exit(FAILED)
+    if not report["is_root_trusted"]:
+        session.say("No trusted root was given: the receipts were checked only against their own.")
 
 
 def _known(revocations: tuple[Path, ...], now_ms: int) -> list[bytes]:

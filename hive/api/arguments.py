@@ -27,6 +27,9 @@ Time = Annotated[
     "ISO 8601 (UTC without an offset), or milliseconds since 1970.",
 ]
 Cursor = Annotated[str, Range(0, 1_024), "The `cursor` of the previous result, to continue."]
+DURABILITY_TIMEOUT_S: Final = 10
+Durability = Annotated[str, "Also meet this class: local, quorum:W, regions:R or audit."]
+Timeout = Annotated[float, Range(1, 240), "Seconds to wait for durability."]
 DryRun = Annotated[bool, "Report what would happen and change nothing."]
 
 Text = Annotated[str, "The memory's text, at most 64 KiB."]

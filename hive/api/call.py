@@ -13,7 +13,7 @@ from typing import Final
 
 import trio
 
-from hive.api.arguments import digits_of, require_namespace
+from hive.api.arguments import DURABILITY_TIMEOUT_S, digits_of, require_namespace
 from hive.api.cursors import Cursors
 from hive.api.drafts import refused, require_sayable, written
 from hive.api.idempotency import LogLocks
@@ -23,12 +23,16 @@ from hive.api.schema import ECHO_MAX
 from hive.api.tokens import TokenTable
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError, StoreError
 from hive.memory.authoring import Draft
+from hive.memory.copies import LOCAL, require_class
+from hive.memory.delta import ACTION_OF, Kind
 from hive.memory.log import Held
 from hive.node import clocks
 from hive.node.monitoring.status import agent_remedy
 from hive.node.node import Node
 from hive.node.pending_writes import request_approval
 from hive.protocol.commands import Author, Authored, Declined
+from hive.protocol.durability.commands import CheckWrite
+from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.refusals import APPROVAL_REQUIRED, Refusal
 from hive.store.errors import DAMAGED_HINT
 from hive.trust.capability import RECALL, covers_namespace
@@ -104,6 +108,10 @@ class Call:
         self.acts_as_agent = bool(agent) or not caller.is_operator
         self._named = agent
         self._chain: Chain | None = None
+        self.durability = ""
+        self.timeout_s: float = DURABILITY_TIMEOUT_S
+        self.stored: list[DeltaId] = []
+        self._destinations: set[str] = set()
         self.authorise()
 
     def authorise(self) -> None:
@@ -158,13 +166,19 @@ class Call:
         held = self.node.store.delta(DeltaId(id))
         return held if held and self.may_read(held.delta.header.namespace) else None
 
-    def find(self, prefix: str) -> Held:
-        """The one readable delta whose id starts with these hex digits; raises `NotFound`."""
+    def find(self, prefix: str, *, or_own: bool = False) -> Held:
+        """The one readable delta whose id starts with these hex digits; raises `NotFound`.
+
+        `or_own` also finds the agent's own writes in namespaces that it may not read.
+        """
         prefix = digits_of(prefix)
         octets = bytes.fromhex(prefix[: len(prefix) // 2 * 2])
         stored = self.node.store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX)
         ids = [id for id in stored if id.hex().startswith(prefix)]
         found = [held for held in map(self.get, ids) if held]
+        if or_own and not found:
+            unread = filter(None, map(self.node.store.delta, ids))
+            found = [held for held in unread if held.delta.header.author == self.agent]
         if self.sees_everything and len(found) < len(ids):
             raise StoreError(
                 f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
@@ -194,16 +208,41 @@ class Call:
         if not name:
             raise ConfigError("no namespace was given", hint="specify one with --namespace")
         require_namespace(name)
+        self._destinations.add(name)
         return name
 
+    def require_durability(self, name: str, timeout_s: float) -> None:
+        """Sets a class that this call's writes must meet in addition to the policy's."""
+        self.durability = "" if name in ("", LOCAL) else require_class(name)
+        self.timeout_s = timeout_s
+
+    @property
+    def may_need_receipts(self) -> bool:
+        """False if everything that this call wrote, or found written, has class `local`."""
+        names = self._destinations
+        return not names or any(required_classes(self.core, n, self.durability) for n in names)
+
+    async def _check_durability(self, namespace: str, drafts: Sequence[Draft]) -> None:
+        """Forgets are exempt, so that an outage cannot prevent erasure."""
+        core = self.core
+        if not (required_classes(core, namespace, self.durability) or lag_bound_s(core, namespace)):
+            return
+        kinds = {each.kind for each in drafts} - {Kind.FORGET}
+        # An agent without the capability gets ingress's refusal, and learns nothing of holders.
+        if any(self.allows(ACTION_OF[kind], namespace) for kind in kinds):
+            answer = await self.node.driver.ask(CheckWrite(namespace, self.durability))
+            if isinstance(answer, Declined):
+                raise refused(answer)
+
     async def write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
-        """Signs drafts as the acting agent and runs them through ingress; durable on return."""
+        """Signs drafts as the acting agent and stores them here. `Api.call` awaits replicas."""
         if self.node.is_copy:
             raise StateError(
                 "this store was restored or copied and needs a new identity before it can write",
                 hint="run `hive up` while a node with your organisation's issuer key is reachable",
             )
         await paced_map(require_sayable, drafts)
+        await self._check_durability(namespace, drafts)
         answer = await self.node.driver.ask(Author(self.agent, namespace, tuple(drafts)))
         if isinstance(answer, Declined) and answer.refusal.reason is APPROVAL_REQUIRED:
             action = await request_approval(
@@ -213,14 +252,20 @@ class Call:
             answer = Declined(Refusal(APPROVAL_REQUIRED, detail))
         if not isinstance(answer, Authored):
             raise refused(answer)
+        self.stored += answer.ids
+        self._destinations.add(namespace)
         return answer.ids
 
     def written(self, id: DeltaId) -> Written:
         """The acknowledgement of a delta that `write` returned."""
+        return written(self.require_stored(id).delta)
+
+    def require_stored(self, id: DeltaId) -> Held:
+        """A delta that `write` returned, whether or not the caller may read it."""
         held = self.node.store.delta(id)
         if held is None:
             raise StateError(
                 f"{id.hex()[:12]} was written but has since been removed from its log",
                 hint="a revocation or a proven fork truncated the log: see `hive log`",
             )
-        return written(held.delta)
+        return held

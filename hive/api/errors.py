@@ -12,7 +12,11 @@ from hive.errors import HiveError, Refused
 _CLASSES: Final[dict[str, type[HiveError]]] = {
     cls.__name__: cls for cls in (HiveError, Refused, *errors.FAMILY)
 }
-_COARSE: Final = {"NotFound": "StateError", "Unauthenticated": "NotPermitted"}
+_COARSE: Final = {
+    "NotFound": "StateError",
+    "Unauthenticated": "NotPermitted",
+    "NotYetDurable": "QuorumNotMet",
+}
 """Base classes, sent as `type` for clients of version 0.1, which do not read `code`."""
 _STATUS: Final[dict[type, HTTPStatus]] = {
     errors.Unauthenticated: HTTPStatus.UNAUTHORIZED,
@@ -23,6 +27,7 @@ _STATUS: Final[dict[type, HTTPStatus]] = {
     errors.DeltaTooLarge: HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
     errors.LocalError: HTTPStatus.BAD_REQUEST,
     errors.RemoteError: HTTPStatus.BAD_REQUEST,
+    errors.NotYetDurable: HTTPStatus.CONFLICT,  # proxies retry a 5xx, which would write twice
     errors.ResourceError: HTTPStatus.SERVICE_UNAVAILABLE,
     HiveError: HTTPStatus.INTERNAL_SERVER_ERROR,
 }
@@ -45,6 +50,8 @@ def from_plain(plain: Mapping[str, Any]) -> HiveError:
     """The exception that `to_plain` or `to_problem` described."""
     cls = _CLASSES.get(plain.get("code", "")) or _CLASSES.get(plain.get("type", ""), HiveError)
     message, hint = plain.get("message") or plain.get("detail", ""), plain.get("hint", "")
+    if cls is errors.NotYetDurable:
+        return errors.NotYetDurable(message, hint=hint, ids=plain.get("ids", ()))
     if cls is not Refused:
         return cls(message, hint=hint)
     refused = Refused(plain["reason"], plain["step"], hint=hint)
@@ -55,4 +62,5 @@ def from_plain(plain: Mapping[str, Any]) -> HiveError:
 def _fields(error: HiveError) -> dict[str, Any]:
     code = next(cls.__name__ for cls in type(error).__mro__ if cls in _CLASSES.values())
     refusal = {"reason": error.reason, "step": error.step} if isinstance(error, Refused) else {}
-    return {"code": code, "hint": error.hint, **refusal}
+    stored = {"ids": error.ids} if isinstance(error, errors.NotYetDurable) else {}
+    return {"code": code, "hint": error.hint, **refusal, **stored}

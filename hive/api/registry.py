@@ -14,6 +14,7 @@ TOPICS: Final = (
     "versions",
     "forgetting",
     "log",
+    "durability",
     "capabilities",
     "graph.queries",
     "graph.links",

@@ -8,7 +8,28 @@ from __future__ import annotations
 from typing import Annotated, Any, TypedDict
 
 
-class Written(TypedDict):
+class Receipts(TypedDict):
+    """Signed storage receipts, for `hive verify`."""
+
+    namespace: str
+    classes: list[str]
+    copies: list[dict[str, str]]
+    proof: str
+
+
+class Acknowledged(TypedDict, total=False):
+    """A write's result has receipts for each namespace whose class is above `local`."""
+
+    durability: list[Receipts]
+
+
+class WrittenIds(Acknowledged):
+    """The ids of a batch, in the order of its items."""
+
+    ids: list[str]
+
+
+class Written(Acknowledged):
     """A durable delta: its id and its position in its author's log."""
 
     id: str
@@ -128,7 +149,7 @@ class Entry(TypedDict):
     is_cut: Annotated[bool, "Whether `text` was truncated."]
 
 
-class Forgotten(TypedDict):
+class Forgotten(Acknowledged):
     """What was forgotten, or would be, and the forget deltas that record it."""
 
     dry_run: bool

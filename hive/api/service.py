@@ -8,6 +8,7 @@ from typing import Any, Final, cast
 from weakref import WeakKeyDictionary
 
 from hive.api.call import OPERATOR, Call, Caller, SharedState, find_agent
+from hive.api.durability import acknowledge
 from hive.api.operation import Operation
 from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
@@ -72,7 +73,9 @@ class Api:
         named = dict(arguments)
         agent = named.pop("agent", None) if found.agents else None
         call = Call(self.node, self._shared, caller, agent, found.read_only)
-        return cast("View", await found.handler(call, **named))
+        result = cast("View", await found.handler(call, **named))
+        is_write = call.stored or (found.needs and not found.read_only)
+        return await acknowledge(call, result) if is_write and call.may_need_receipts else result
 
     @property
     def verbs(self) -> Mapping[str, Verb]:

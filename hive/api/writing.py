@@ -9,10 +9,12 @@ from typing import Annotated, Any, Final, TypedDict
 import trio
 
 from hive.api.arguments import (
+    DURABILITY_TIMEOUT_S,
     ITEM_COUNT_MAX,
     Confidence,
     CreatedAt,
     Cursor,
+    Durability,
     Item,
     MemoryKind,
     Metadata,
@@ -22,6 +24,7 @@ from hive.api.arguments import (
     Source,
     Tags,
     Text,
+    Timeout,
     Title,
     ValidFrom,
     ValidUntil,
@@ -32,7 +35,7 @@ from hive.api.drafts import checked_content, memory_draft, written
 from hive.api.idempotency import said_before
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
-from hive.api.results import Written
+from hive.api.results import Written, WrittenIds
 from hive.errors import DeltaTooLarge, HiveError
 from hive.memory.authoring import Draft
 from hive.memory.log import Held, State
@@ -41,12 +44,6 @@ from hive.trust.capability import RECALL, REMEMBER
 from hive.trust.records import chain_digest
 
 AUTHORED_PAGE_COUNT: Final = 128
-
-
-class WrittenIds(TypedDict):
-    """The ids of a batch, in the order of its items."""
-
-    ids: list[str]
 
 
 class Destination(TypedDict):
@@ -86,8 +83,11 @@ async def remember(
     confidence: Confidence | None = None,
     metadata: Metadata | None = None,
     created_at_ms: CreatedAt = 0,
+    durability: Durability = "",
+    timeout_s: Timeout = DURABILITY_TIMEOUT_S,
 ) -> Written:
     """Store one signed memory. It is durable when the call returns."""
+    call.require_durability(durability, timeout_s)
     item = Item(
         text=text,
         source=source,
@@ -115,9 +115,14 @@ async def remember(
 
 @operation(agents=True, needs=REMEMBER)
 async def remember_many(
-    call: Call, items: Sequence[Item], namespace: Namespace = None
+    call: Call,
+    items: Sequence[Item],
+    namespace: Namespace = None,
+    durability: Durability = "",
+    timeout_s: Timeout = DURABILITY_TIMEOUT_S,
 ) -> WrittenIds:
     """Store up to 4,096 memories. If any item is invalid, none is written."""
+    call.require_durability(durability, timeout_s)
     if len(items) > ITEM_COUNT_MAX:
         raise DeltaTooLarge(
             f"{len(items)} items", hint=f"at most {ITEM_COUNT_MAX} items per request"

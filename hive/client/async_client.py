@@ -51,7 +51,7 @@ class AsyncClient(AsyncGraphMethods):
 
     def __init__(
         self,
-        home: Path | str,
+        home: Path | str | Mapping[str, str],
         passphrase: Passphrase | None = None,
         patience_s: float | None = None,
         *,
@@ -85,6 +85,13 @@ class AsyncClient(AsyncGraphMethods):
             return self._link
 
     async def _open(self) -> _AsyncLink:
+        if isinstance(self._home, Mapping):
+            from hive.client.failover import AsyncFailoverLink, failover_options
+            from hive.client.http import AsyncHttpLink
+
+            options = failover_options(self._home, self._patience_s, self._ca_file)
+            self._patience_s = None  # it applies to each node, so that a hung one is left
+            return AsyncFailoverLink([*map(AsyncHttpLink, options)])
         if is_url(self._home):
             from hive.client.http import AsyncHttpLink, http_options
 
@@ -123,7 +130,7 @@ class AsyncClient(AsyncGraphMethods):
         return cast("results.Written", await self.call("remember", text=text, **more))
 
     async def remember_many(
-        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.Place]
+        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.WriteOptions]
     ) -> list[str]:
         """Stores up to 4,096 memories and returns their ids in order.
 
@@ -131,6 +138,12 @@ class AsyncClient(AsyncGraphMethods):
         """
         done = await self.call("remember_many", items=list(items), **more)
         return list(done["ids"])
+
+    async def wait_durable(
+        self, ids: Sequence[str], **more: Unpack[shapes.WaitOptions]
+    ) -> results.WrittenIds:
+        """Waits again after `NotYetDurable`, or fetches storage receipts for earlier writes."""
+        return cast("results.WrittenIds", await self.call("wait_durable", ids=ids, **more))
 
     async def recall(self, text: str, **more: Unpack[shapes.RecallOptions]) -> results.Recollection:
         """Finds memories by meaning and by words, best first."""

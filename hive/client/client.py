@@ -14,7 +14,7 @@ from hive.client.faults import forked
 from hive.client.graph import GraphMethods
 from hive.client.remote import Remote
 from hive.client.requests import Credentials, is_url
-from hive.errors import TransportError
+from hive.errors import ConfigError, TransportError
 from hive.node.config import absent
 from hive.node.home import Home
 
@@ -66,7 +66,7 @@ class Client(GraphMethods):
         return cast("results.Written", self.call("remember", text=text, **more))
 
     def remember_many(
-        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.Place]
+        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.WriteOptions]
     ) -> list[str]:
         """Stores up to 4,096 memories and returns their ids in order.
 
@@ -74,6 +74,12 @@ class Client(GraphMethods):
         """
         done = self.call("remember_many", items=list(items), **more)
         return list(done["ids"])
+
+    def wait_durable(
+        self, ids: Sequence[str], **more: Unpack[shapes.WaitOptions]
+    ) -> results.WrittenIds:
+        """Waits again after `NotYetDurable`, or fetches storage receipts for earlier writes."""
+        return cast("results.WrittenIds", self.call("wait_durable", ids=ids, **more))
 
     def recall(self, text: str, **more: Unpack[shapes.RecallOptions]) -> results.Recollection:
         """Finds memories by meaning and by words, best first."""
@@ -144,7 +150,7 @@ class Client(GraphMethods):
 
 
 def connect(
-    home: Path | str,
+    home: Path | str | Mapping[str, str],
     passphrase: Passphrase | None = None,
     patience_s: float | None = None,
     *,
@@ -158,6 +164,8 @@ def connect(
     A URL needs `token`; `ca_file` names a private certificate authority. With a home the caller is
     the operator, unless `token` or `agent` ("" for the home's own) restricts it to one agent.
 
+    For failover, pass a mapping from each node's URL to its token, in order of preference.
+
     With `opens_store=False` a stopped node is a `TransportError`. Use it beside `hive up`, which
     cannot start while a client holds the store. `patience_s` is the timeout of each call to a
     running node; None waits as long as the node responds.
@@ -166,6 +174,13 @@ def connect(
     is missing, `StoreError`, `TransportError`, and `OSError` if the home is inaccessible.
     """
     credentials = Credentials(token, agent)
+    if isinstance(home, Mapping):
+        from hive.client.failover import FailoverLink, failover_options
+        from hive.client.http import HttpLink
+
+        return Client(FailoverLink([*map(HttpLink, failover_options(home, patience_s, ca_file))]))
+    if isinstance(home, list | tuple):
+        raise ConfigError("each node has its own tokens", hint="pass {URL: TOKEN, ...}, not a list")
     if is_url(home):
         from hive.client.http import HttpLink, http_options
 

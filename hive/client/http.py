@@ -23,6 +23,10 @@ KEEP_ALIVE_S: Final = 2
 _WORD: Final = re.compile(r"\w+", re.ASCII)
 
 
+class NotSent(TransportError):
+    """No connection was made, so the request had no effect."""
+
+
 class HttpLink:
     """The synchronous connection pool; threads may share it."""
 
@@ -100,7 +104,8 @@ def _transport_errors(http: httpx2.Client | httpx2.AsyncClient) -> Iterator[None
     try:
         yield
     except httpx2.HTTPError as error:
-        raise TransportError(
+        is_unsent = isinstance(error, httpx2.ConnectError | httpx2.ConnectTimeout)
+        raise (NotSent if is_unsent else TransportError)(
             f"the request to {http.base_url} failed: {str(error) or type(error).__name__}",
             hint="check that the node is running and serves HTTP at this address",
         ) from None

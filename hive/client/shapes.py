@@ -30,7 +30,18 @@ class Place(Acting, total=False):
     namespace: str | None
 
 
-class MemoryOptions(Place, MemoryFields, total=False):
+class WaitOptions(Acting, total=False):
+    """Options of `wait_durable`."""
+
+    durability: str
+    timeout_s: float
+
+
+class WriteOptions(Place, WaitOptions, total=False):
+    """Options of `remember_many`."""
+
+
+class MemoryOptions(WriteOptions, MemoryFields, total=False):
     """Options of `remember`."""
 
     parents: Sequence[str]

@@ -278,8 +278,8 @@ def verify_bundle(
     ]
     federation = FederationId(trusted_root or (roots[0] if roots else b""))
     trust = TrustState(federation, TrustConfig(leaf_count_max=RECORD_COUNT_MAX))
-    refused = _admit_all(trust, bundle.records, now_ms)
-    if odd := _admit_all(trust, [parse_untrusted(each) for each in known], now_ms):
+    refused = admit_all(trust, bundle.records, now_ms)
+    if odd := admit_all(trust, [parse_untrusted(each) for each in known], now_ms):
         raise MalformedFrame(
             f"a supplied revocation does not verify: {odd[0].reason}",
             hint="check that it belongs to the same federation as the bundle",
@@ -295,7 +295,7 @@ def verify_bundle(
     )
 
 
-def _admit_all(
+def admit_all(
     trust: TrustState, records: Sequence[Signed[Record]], now_ms: int
 ) -> tuple[RecordReport, ...]:
     """Admits records in whatever order they stand, as long as another one can be admitted."""

@@ -44,6 +44,7 @@ from hive.node.issuer.server import IssuerServer
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
+from hive.node.monitoring.replication import sample_lag
 from hive.node.network.datagrams import Datagrams
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
@@ -54,7 +55,7 @@ from hive.node.runtime.eraser import Eraser
 from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.node.runtime.indexer import Indexer, is_made_from
 from hive.node.signers import Signers
-from hive.policy.durability import LocalDurability
+from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
 from hive.protocol.commands import AdmitRecords, Join, Leave
 from hive.protocol.config import PeerPorts
@@ -177,7 +178,7 @@ class Node:
                 custody=self.signers,
                 epochs=OneEpoch(),
                 law=self.settings.rules(),
-                durability=LocalDurability(),
+                durability=ReplicatedDurability(),
             ),
             seed=clocks.entropy(SEED_BYTES),
         )
@@ -360,6 +361,7 @@ class Node:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, self.driver.attend)
                     nursery.start_soon(datagrams.flush, carrier)
                 nursery.start_soon(self._keep_up)
+                nursery.start_soon(sample_lag, self.driver)
                 nursery.start_soon(self._follow_address, links)
                 await self._bootstrap()
                 task_status.started()

@@ -12,6 +12,7 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
+from hive.memory.copies import CLASS_PATTERN
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.policy import cedar
 from hive.policy.actions import SOURCE_BYTES_MAX
@@ -170,9 +171,8 @@ SETTINGS: Final[dict[str, Reader]] = {
     "holders": Value.orgs,
     "readers": Value.orgs,
     "retention_days": lambda v: v.integer(1, 365_000),
-    "durability": lambda v: v.text(
-        r"local|audit|(quorum|regions):([1-9]|1[0-6])", "local, quorum:W, regions:R or audit"
-    ),
+    "durability": lambda v: v.text(CLASS_PATTERN, "local, quorum:W, regions:R or audit"),
+    "max_lag_seconds": lambda v: v.integer(1, 30 * 86_400),
     "owner_threshold": lambda v: v.integer(1, 256),
     "approval": _approval,
     "rules": Value.text,

@@ -1,4 +1,4 @@
-"""Ingress step 13: an acknowledgement promises one durable local write."""
+"""Ingress step 13: the durability classes that a node offers."""
 
 from __future__ import annotations
 
@@ -15,3 +15,12 @@ class LocalDurability:
     def is_met(self, namespace: str, receipts: int) -> bool:
         """Whether one durable copy exists."""
         return receipts >= 1
+
+
+class ReplicatedDurability(LocalDurability):
+    """Every class, for a driver that issues `AwaitDurable` before it acknowledges a write."""
+
+    name = "signed storage receipts"
+
+    def classes(self) -> tuple[str, ...]:
+        return ("local", "quorum", "regions", "audit")

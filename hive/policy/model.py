@@ -96,6 +96,7 @@ class Policy:
     readers: tuple[str, ...] = ()
     retention_days: int = 0
     durability: str = ""
+    max_lag_seconds: int = 0
     owner_threshold: int = 0
     approval: Approval | None = None
     rules: str = ""

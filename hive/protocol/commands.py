@@ -80,6 +80,12 @@ class ExtensionCommand:
     __slots__ = ()
 
 
+class BackgroundCommand(ExtensionCommand):
+    """A command that writes nothing and may wait for peers, so it must not delay their frames."""
+
+    __slots__ = ()
+
+
 Command: TypeAlias = (
     ExtensionCommand | Author | Recall | AdmitRecords | Join | Import | Leave | Announce
 )

@@ -52,6 +52,9 @@ from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.dissemination.messages import Push
+from hive.protocol.durability.collecting import ReceiptCollector
+from hive.protocol.durability.lag import LagMonitor
+from hive.protocol.durability.placement import Placement
 from hive.protocol.events import (
     DISSEMINATION,
     SMALL_TALK,
@@ -195,6 +198,12 @@ class Peer:
         self.policy = PolicyService(self.governance.log, self.consequences)
         for extension in (self.policy, self.policy.handover, self.policy.held_writes):
             self.register(extension)
+        placement = Placement(self.core, self.introductions, self.governance.log.members)
+        gossip = self.replication.disseminator
+        self.receipts = ReceiptCollector(self.core, placement, self.replication.pins, gossip)
+        self.lag = LagMonitor(self.receipts, agents)
+        for part in (self.receipts, self.receipts.signer, self.lag):
+            self.register(part)
 
     def register(self, extension: Extension) -> None:
         """Adds an extension. Call it before `recover`."""

@@ -373,8 +373,15 @@ DURABILITY_NOT_MET = _reason(
     "durability_not_met",
     13,
     Fault.OURSELVES,
-    "There are fewer durable copies than the namespace's durability class requires.",
-    "Wait for the namespace's replicas, or choose another durability class.",
+    "The namespace's holders cannot meet the durability class.",
+    "Add nodes in more zones or regions, or choose another class; see `hive status`.",
+)
+REPLICATION_LAG = _reason(
+    "replication_lag",
+    13,
+    Fault.OURSELVES,
+    "Earlier writes have been unreplicated for longer than the policy allows.",
+    "Writes resume when another holder catches up; see `hive status`.",
 )
 STORE_FULL = _reason(
     "store_full",

@@ -406,6 +406,13 @@ MUTANTS: Final = (
     ),
     Mutant(name="answers no ping", promises=("M1",), around=AnswersNoPing, is_everybody=False),
     *_GOVERNANCE,
+    *(
+        Mutant(name=name, promises=("P8",), around=around, scenario_name="durability")
+        for name, around in (
+            ("acknowledges before the receipts", returning(("local",), "receipts.classes")),
+            ("signs a receipt before the disk", returning(1, "receipts.signer.synced_row")),
+        )
+    ),
 )
 
 

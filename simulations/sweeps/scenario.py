@@ -31,6 +31,7 @@ from ..faults.swarm import DRAWS
 from ..governance.policies import RACE_PHASE_S_MIN
 from ..governance.settings import GOVERNANCE_SITUATIONS, GovernanceSettings
 from ..invariants.coverage import SITUATIONS
+from ..invariants.durability import DURABILITY_SITUATIONS, DurabilitySettings
 from ..invariants.guarantees import PROMISES
 from ..world.federation import COMMONS
 from ..world.workload import UserConfig
@@ -142,6 +143,7 @@ class Scenario:
     faults: tuple[tuple[str, float], ...] = ()
     liars: LiarConfig = field(default_factory=LiarConfig)
     governance: GovernanceSettings = field(default_factory=GovernanceSettings)
+    durability: DurabilitySettings = field(default_factory=DurabilitySettings)
     exercises: tuple[str, ...] = ()
     occurs: tuple[str, ...] = ()
     residency: tuple[tuple[str, tuple[str, ...]], ...] = ()
@@ -169,6 +171,7 @@ _SECTIONS: Final[dict[str, type]] = {
     "users": UserConfig,
     "liars": LiarConfig,
     "governance": GovernanceSettings,
+    "durability": DurabilitySettings,
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
 _KINDS: Final = {
@@ -213,7 +216,9 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     parts = {section: _made(file, cls, data, section) for section, cls in _SECTIONS.items()}
     about, faults = data.get("about", ""), _chances(file, data)
     exercises = _names(file, data, "exercises", PROMISES)
-    occurs = _names(file, data, "occurs", (*SITUATIONS, *GOVERNANCE_SITUATIONS))
+    occurs = _names(
+        file, data, "occurs", (*SITUATIONS, *GOVERNANCE_SITUATIONS, *DURABILITY_SITUATIONS)
+    )
     residency = _bounds(file, data, parts["world"].regions)
     if parts["governance"].voters > parts["world"].nodes:
         raise file.wrong("voters must not exceed the number of nodes", "governance", "voters")
@@ -403,6 +408,8 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
     }
     if not scenario.governance.voters:
         del data["governance"]  # keeps the fingerprints of recorded results
+    if not scenario.durability.writes:
+        del data["durability"]
     data["world"]["matrix"] = ""
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about

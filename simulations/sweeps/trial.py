@@ -33,6 +33,7 @@ from ..faults.swarm import Ground, draw_faults
 from ..governance.policies import race_faults, race_of
 from ..governance.workload import GovernanceWorkload, shortened
 from ..invariants.coverage import Coverage, note_rings
+from ..invariants.durability import DurabilityWorkload
 from ..invariants.guarantees import NOT_BUILT, REVOKED_WITHIN_US, Guarantees, Violation
 from ..invariants.residency import law_of
 from ..world import workload as deed_data
@@ -252,6 +253,11 @@ class Trial:
         self.governance: GovernanceWorkload | None = None
         if scenario.governance.voters:
             self.governance = GovernanceWorkload(self.world, scenario.governance, self.promises)
+        self.durability: DurabilityWorkload | None = None
+        if scenario.durability.writes:
+            self.durability = DurabilityWorkload(
+                self.world, scenario.durability, self.promises, case.faults
+            )
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
         self._active: dict[int, Fault] = {}
         self._fault_counts: dict[str, int] = {}
@@ -276,6 +282,8 @@ class Trial:
             world.run(at_us)
             action()
         world.run((phases.warm_s + phases.inject_s) * SECOND_US)
+        if self.durability is not None:
+            self.durability.destroy_disks()
         self._heal()
         healed_us = world.now_us
         left = self._is_unsettled()
@@ -286,8 +294,8 @@ class Trial:
                 self.promises.expect_revocations()
             left = self._is_unsettled()
         self.promises.conclude()
-        if self.governance is not None:
-            self.governance.conclude()
+        for workload in filter(None, (self.governance, self.durability)):
+            workload.conclude()
         return None if left else world.now_us - healed_us
 
     def _is_unsettled(self) -> bool:
@@ -313,10 +321,10 @@ class Trial:
             actions.append((fault.ends_us, 0, number, self._ending(number, fault)))
         for number, deed in enumerate(self.case.deeds):
             actions.append((deed.at_us, 2, number, self._doing(deed)))
-        if self.governance is not None:
+        for workload in filter(None, (self.governance, self.durability)):
             phases = self.case.scenario.phases
             span = phases.warm_s * SECOND_US, (phases.warm_s + phases.inject_s) * SECOND_US
-            planned = enumerate(self.governance.actions(*span))
+            planned = enumerate(workload.actions(*span))
             actions += [(at_us, 3, number, act) for number, (at_us, act) in planned]
         return [(at_us, act) for at_us, _, _, act in sorted(actions, key=lambda each: each[:3])]
 

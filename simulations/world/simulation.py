@@ -15,7 +15,7 @@ from typing import Final, Protocol
 from hive.errors import MalformedFrame, StoreError
 from hive.memory.bodies import parse_body_untrusted, searchable_text
 from hive.memory.log import State
-from hive.policy.durability import LocalDurability
+from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
@@ -177,7 +177,7 @@ class World:
             custody=node.custody,
             epochs=OneEpoch(),
             law=self.law,
-            durability=LocalDurability(),
+            durability=ReplicatedDurability(),
         )
         seed = self.seed + node.boot.to_bytes(4, "big")
         self.links.begin(node, shown, seed)

@@ -12,6 +12,7 @@ from hive.node import clocks
 from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import holder_checks, prometheus, topology
 from hive.node.monitoring import status as reports
+from hive.node.monitoring.replication import replication_status
 from hive.node.views import View
 
 FIRST_STATEMENT_LOOKS: Final = 50
@@ -44,7 +45,8 @@ async def status(call: Call) -> View:
     """Report the node's identity, store, peers and policies."""
     held = await trio.to_thread.run_sync(reports.held, call.node)
     shared = await trio.to_thread.run_sync(reports.shared, call.node, held)
-    return {**reports.status(call.node, held), "shared_digest": shared.hex()}
+    rows = await replication_status(call.node.driver)
+    return {**reports.status(call.node, held), "shared_digest": shared.hex(), "replication": rows}
 
 
 @operation(read_only=True)

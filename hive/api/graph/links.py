@@ -19,7 +19,7 @@ from hive.api.graph.arguments import (
 )
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
-from hive.api.results import Written
+from hive.api.results import Acknowledged, Written
 from hive.api.schema import Range
 from hive.errors import ConfigError, LocalError, NotPermitted, StateError
 from hive.graph.model import Fact, checked_fact, checked_name, fact_of, format_time
@@ -42,7 +42,7 @@ class LinkItem(TypedDict):
     observed_by: NotRequired[str]
 
 
-class BatchWritten(TypedDict):
+class BatchWritten(Acknowledged):
     """One id for each item, in order. A skipped item has the id of its earlier copy."""
 
     ids: list[str]

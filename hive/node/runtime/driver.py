@@ -29,7 +29,8 @@ from hive.node.runtime.scheduling import Scheduler
 from hive.node.runtime.workers import INLINE_COUNT_MAX, Verifiers, check_all
 from hive.node.signers import Named, Signers
 from hive.protocol import events as ev
-from hive.protocol.commands import Answer, Command, Recall
+from hive.protocol.commands import Answer, BackgroundCommand, Command, Recall
+from hive.protocol.durability.commands import AwaitDurable
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify, earliest
 from hive.protocol.peer import Peer
 from hive.protocol.ports import DropBody, PutForget, Row, StoreReader, Truncate, Write, delta_count
@@ -150,6 +151,12 @@ class Driver:
         """
         self._last_request += 1
         request = ev.RequestId(self._last_request)
+        if isinstance(command, BackgroundCommand):
+            waiting = self._requests[request] = _Waiting(is_reading=True)
+            if isinstance(command, AwaitDurable):
+                self._precedence.release()
+            self.post(ev.Asked(request, command))
+            return await waiting.answer()
         waiting = self._requests[request] = _Waiting(is_reading=isinstance(command, Recall))
         self._precedence.begin()
         asked_at_us = clocks.read().monotonic_us

@@ -48,6 +48,10 @@ class Scheduler:
         between_us = min(BETWEEN_MULTIPLE * (now_us - asked_at_us), BETWEEN_US_MAX)
         self._kept_until_us = now_us + max(BETWEEN_US, between_us)
 
+    def release(self) -> None:
+        """The last caller now waits for frames from peers, so pausing them would delay it."""
+        self._paused_until_us = self._kept_until_us = 0
+
     def is_claimed(self, now_us: int) -> bool:
         """Whether somebody waits, or did lately."""
         return self._waiting_count > 0 or now_us - self._answered_at_us < LATELY_US

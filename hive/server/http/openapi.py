@@ -17,7 +17,7 @@ ERRORS: Final = {
     "403": "The agent lacks the right, the write was refused, or the Origin is foreign.",
     "404": "It does not exist, or the agent may not read it.",
     "408": "The body arrived too slowly.",
-    "409": "The request conflicts with the current state.",
+    "409": "The request conflicts with the current state, or is stored but not yet durable.",
     "413": "The body or a field is too large.",
     "415": "The body is not application/json.",
     "421": "The Host is not one of the node's names.",
@@ -43,6 +43,7 @@ class _Problem(TypedDict):
     hint: Annotated[str, "What to do about it."]
     reason: NotRequired[Annotated[str, "The refusal code, if `code` is Refused."]]
     step: NotRequired[Annotated[int, "The ingress step that refused it."]]
+    ids: NotRequired[Annotated[list[str], "What was stored, if `code` is NotYetDurable."]]
 
 
 def document() -> dict[str, Any]:

@@ -14,7 +14,7 @@ from hive.errors import HiveError
 from hive.memory.authoring import Draft
 from hive.memory.bodies import ForgetBody, MemoryBody
 from hive.memory.delta import Kind
-from hive.policy.durability import LocalDurability
+from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
@@ -128,7 +128,7 @@ class World:
             custody=keys,
             epochs=OneEpoch(),
             law=law or CapabilityRules(),
-            durability=LocalDurability(),
+            durability=ReplicatedDurability(),
         )
         peer = Peer(
             config or PeerConfig(),

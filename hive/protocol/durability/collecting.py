@@ -1,0 +1,214 @@
+"""The writer's side: collects storage receipts until they meet the durability classes.
+
+More holders are asked than are needed, so that losing one costs no timeout. Each retry also asks
+some that have not been asked yet.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import Final
+
+from hive.memory.copies import LMDB, LOCAL, Copy, copies_needed, shortfall
+from hive.memory.storage_receipts import PAGE_COUNT, SignedReceipt, StorageReceipt
+from hive.protocol.commands import ExtensionCommand
+from hive.protocol.connections.pins import StreamPins
+from hive.protocol.core import Core, Effects
+from hive.protocol.dissemination.disseminator import Disseminator
+from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
+from hive.protocol.durability.placement import Placement, required_classes
+from hive.protocol.durability.signing import ReceiptSigner, WantReceipt
+from hive.protocol.events import Reply, RequestId
+from hive.protocol.extension import Extension
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.machine import Check, Token, Verify, earliest
+from hive.protocol.messages import Deltas, WantRecords
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
+from hive.wire.ids import PeerId, peer_id
+from hive.wire.schema import Record
+
+SPARE_COUNT: Final = 2
+RETRY_US: Final = SECOND_US // 2
+RETRY_US_MAX: Final = 2 * SECOND_US
+WAIT_COUNT_MAX: Final = 4_096
+PIN_COUNT_MAX: Final = 32
+PIN_US: Final = 300 * SECOND_US
+DIRECT_COUNT_MAX: Final = 8
+"""Deltas sent along with a request. Gossip and gap repair bring the rest."""
+
+
+@dataclass(slots=True)
+class _Wait:
+    command: AwaitDurable
+    until_us: int
+    pages: dict[WantReceipt, dict[Copy, SignedReceipt]]
+    retry_at_us: int = 0
+    attempts: int = 0
+    targets: list[PeerId] = field(default_factory=list)
+
+
+class ReceiptCollector(Extension):
+    """Answers `AwaitDurable`."""
+
+    name = "receipt-collector"
+    frames = (SignedReceipt,)
+    commands = (AwaitDurable,)
+
+    def __init__(
+        self, core: Core, placement: Placement, pins: StreamPins, gossip: Disseminator
+    ) -> None:
+        super().__init__(core)
+        self.placement, self._pins, self._gossip = placement, pins, gossip
+        self.signer = ReceiptSigner(core, placement, gossip.wants, self._count)
+        self.copied: Callable[[StorageReceipt, Copy], None] = lambda receipt, copy: None
+        """Told of each receipt that counts."""
+        self._waits: dict[RequestId, _Wait] = {}
+        self._verifying: BoundedMap[Token, SignedReceipt] = BoundedMap(WAIT_COUNT_MAX)
+        self._pinned: BoundedMap[PeerId, None] = BoundedMap(PIN_COUNT_MAX)
+        self._unpin_at_us: int | None = None
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return earliest(self._unpin_at_us, *[each.retry_at_us for each in self._waits.values()])
+
+    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+        assert isinstance(command, AwaitDurable)
+        assert command.ids
+        if len(self._waits) >= WAIT_COUNT_MAX:
+            return [Reply(request, NotDurable("too many writes are waiting for receipts"))]
+        wait = self._waits[request] = _Wait(command, now.monotonic_us + command.timeout_us, {})
+        for at in range(0, len(command.ids), PAGE_COUNT):
+            wait.pages[WantReceipt(command.namespace, command.ids[at : at + PAGE_COUNT])] = {}
+        return self._attempt(wait, now)
+
+    def ticked(self, now: Now) -> Effects:
+        effects: Effects = []
+        for request, wait in list(self._waits.items()):
+            if wait.retry_at_us <= now.monotonic_us:
+                effects += self._conclude(request, now) or self._attempt(wait, now)
+        if self._unpin_at_us is not None and self._unpin_at_us <= now.monotonic_us:
+            self._unpin_at_us = None
+            self._pinned.clear()
+            self._pins.keep(self.name, ())
+        return effects
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        waits = [each for each in self._waits.values() if peer in each.targets]
+        return [effect for each in waits for effect in self._request(each, [peer], now)]
+
+    def pin(self, peers: Iterable[PeerId], now: Now) -> None:
+        """Opens streams to holders, and keeps them for the writes that follow."""
+        for peer in peers:
+            self._pinned.put(peer, None)
+        self._unpin_at_us = now.monotonic_us + PIN_US
+        self._pins.keep(self.name, sorted(peer for peer, _ in self._pinned.items()))
+
+    def shares(self, peer: PeerId, namespace: str) -> bool:
+        """Whether a connected peer has said that it subscribes to the namespace."""
+        link = self._gossip.tree.links.get(peer)
+        return link is not None and link.prefixes is not None and link.wants(namespace)
+
+    def classes(self, command: AwaitDurable) -> tuple[str, ...]:
+        """What the write must meet now; a policy can change during the wait."""
+        return required_classes(self.core, command.namespace, command.requested) or (LOCAL,)
+
+    def _attempt(self, wait: _Wait, now: Now) -> Effects:
+        if others := max(map(copies_needed, self.classes(wait.command))) - 1:
+            ranked, count = self.placement.ranked(wait.command.namespace, now), others + SPARE_COUNT
+            wait.targets, rest = ranked[:count], ranked[count:]
+            if wait.attempts and rest:
+                start = (wait.attempts - 1) * count % len(rest)
+                wait.targets += (rest[start:] + rest[:start])[:count]
+            self.pin(wait.targets, now)
+        wait.attempts += 1
+        pause_us = min(RETRY_US * wait.attempts, RETRY_US_MAX)
+        wait.retry_at_us = min(now.monotonic_us + pause_us, wait.until_us)
+        return self._request(wait, [*wait.targets, self.core.own.peer], now)
+
+    def _request(self, wait: _Wait, peers: list[PeerId], now: Now) -> Effects:
+        core, name, effects = self.core, wait.command.namespace, Effects()
+        for page, copies in wait.pages.items():
+            if not shortfall(self.classes(wait.command), copies):
+                continue
+            is_direct = len(page.ids) <= DIRECT_COUNT_MAX or wait.attempts > 1
+            held = map(core.pending.held, page.ids[-DIRECT_COUNT_MAX:] if is_direct else ())
+            envelopes = [each.delta.to_bytes() for each in held if each and each.delta.body]
+            for peer in peers:
+                if peer == core.own.peer:
+                    effects += self.signer.watch(peer, page, now)
+                elif core.may_hold(peer, name):
+                    effects += self.send(peer, page)
+                    if envelopes and self.shares(peer, name):
+                        effects += self.send(peer, Deltas(tuple(envelopes)))
+        return effects
+
+    def _waiting_for(self, page: WantReceipt) -> list[RequestId]:
+        return [request for request, wait in self._waits.items() if page in wait.pages]
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        assert isinstance(message, SignedReceipt)
+        core, receipt = self.core, message.receipt
+        if not self._waiting_for(WantReceipt(receipt.namespace, receipt.ids)):
+            return []
+        chain = core.trust.chain_of(receipt.node_record)
+        if chain is None:  # renewed since the handshake; the next attempt can use it
+            return self.send(sender, WantRecords((receipt.node_record,)))
+        is_senders = peer_id(chain.identity, chain.org) == sender
+        if not is_senders or chain.region != core.regions.get(sender):
+            return []
+        token, key = core.tokens.fresh(), chain.key
+        self._verifying.put(token, message)
+        check = Check(key.algorithm, key.octets, receipt.LABEL, receipt.subject, message.signature)
+        return [Verify(core.tokens.route(self.name, token), (check,))]
+
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        signed = self._verifying.pop(token)
+        return self._count(signed, now) if signed and all(verdicts) else []
+
+    def _copy_of(self, receipt: StorageReceipt) -> Copy | None:
+        chain = receipt.signer(self.core.trust)
+        if chain and self.core.may_hold(peer_id(chain.identity, chain.org), receipt.namespace):
+            return receipt.copy_at(chain)
+        return None
+
+    def _count(self, signed: SignedReceipt, now: Now) -> Effects:
+        receipt, effects = signed.receipt, Effects()
+        if (copy := self._copy_of(receipt)) is None:
+            return []
+        self.copied(receipt, copy)
+        page = WantReceipt(receipt.namespace, receipt.ids)
+        for request in self._waiting_for(page):
+            copies = self._waits[request].pages[page]
+            # A node counts for LMDB and one more backend, however many it claims.
+            counted = [each.backend == LMDB for each in copies if each.node == copy.node]
+            if (copy.backend == LMDB) not in counted:
+                copies[copy] = signed
+                effects += self._conclude(request, now)
+        return effects
+
+    def _conclude(self, request: RequestId, now: Now) -> Effects:
+        """The reply, if the wait is over."""
+        wait = self._waits[request]
+        command, classes, lacking = wait.command, self.classes(wait.command), ""
+        for copies in wait.pages.values():
+            for copy in [c for c, signed in copies.items() if not self._copy_of(signed.receipt)]:
+                del copies[copy]  # revoked, or excluded by a policy, during the wait
+            lacking = lacking or shortfall(classes, copies)
+        if not lacking and command.is_new:
+            lacking = self._policy_obstacle(command, now)
+        if lacking and now.monotonic_us < wait.until_us:
+            return []
+        del self._waits[request]
+        receipts = tuple(each for copies in wait.pages.values() for each in copies.values())
+        return [Reply(request, NotDurable(lacking) if lacking else Durable(classes, receipts))]
+
+    def _policy_obstacle(self, command: AwaitDurable, now: Now) -> str:
+        core = self.core
+        if not core.gate.has_lease(command.namespace, now):
+            return "the policy lease ended during the wait"
+        policy = core.policies.of(command.namespace)
+        oldest = core.pending.held(command.ids[0]) if policy else None
+        if oldest and not core.gate.is_current(oldest.delta.header):
+            return "the policy changed during the wait"
+        return ""

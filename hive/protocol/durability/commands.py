@@ -1,0 +1,62 @@
+"""The commands of the durability extensions, and their answers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hive.memory.storage_receipts import SignedReceipt
+from hive.protocol.commands import BackgroundCommand, ExtensionAnswer
+from hive.wire.ids import DeltaId
+
+
+@dataclass(frozen=True, slots=True)
+class CheckWrite(BackgroundCommand):
+    """May a write start? Answered by `Done` or `Declined`."""
+
+    namespace: str
+    requested: str = ""
+    """A class to meet in addition to the policy's."""
+
+
+@dataclass(frozen=True, slots=True)
+class AwaitDurable(BackgroundCommand):
+    """Collects receipts for stored deltas. Answered by `Durable` or `NotDurable`."""
+
+    namespace: str
+    ids: tuple[DeltaId, ...]
+    requested: str
+    timeout_us: int
+    is_new: bool = True
+    """Whether the answer acknowledges a new write, and so needs a lease and its epoch (P6)."""
+
+
+@dataclass(frozen=True, slots=True)
+class Durable(ExtensionAnswer):
+    """The receipts meet every class."""
+
+    classes: tuple[str, ...]
+    receipts: tuple[SignedReceipt, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class NotDurable(ExtensionAnswer):
+    """The wait ended first. The deltas stay stored and keep replicating."""
+
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class BackendCommitted(BackgroundCommand):
+    """A second backend has synced every row of the store up to `row`. Answered by `Done`.
+
+    Row 0 only declares the backend. An empty zone is the node's.
+    """
+
+    backend: str
+    zone: str
+    row: int
+
+
+@dataclass(frozen=True, slots=True)
+class MeasureLag(BackgroundCommand):
+    """Asks connected holders how much of this node's logs they have. Answered by `Done`."""

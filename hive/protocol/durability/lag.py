@@ -1,0 +1,227 @@
+"""Measures how far replication trails this node's writes, and admits or refuses new ones.
+
+A write is at risk until a holder in another region has confirmed it. If all holders share one
+region, any second copy is enough. Logs are hash chains, so one sequence number for each log records
+what is confirmed. Receipts advance it, and so do probes, which are never sent for a single write.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Annotated, Final, NamedTuple
+
+from hive.memory.copies import LMDB, Copy, shortfall
+from hive.memory.log import Head
+from hive.memory.storage_receipts import ID, PAGE_COUNT, Ids, StorageReceipt
+from hive.protocol import refusals
+from hive.protocol.commands import Declined, Done, ExtensionCommand
+from hive.protocol.core import Effects
+from hive.protocol.durability.collecting import ReceiptCollector
+from hive.protocol.durability.commands import CheckWrite, MeasureLag
+from hive.protocol.durability.placement import lag_bound_s, required_classes
+from hive.protocol.events import Reply, RequestId
+from hive.protocol.extension import Extension
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.machine import earliest
+from hive.protocol.messages import IDS_PER_CHECK
+from hive.protocol.refusals import Refusal
+from hive.trust.records import chain_digest
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_wall_us
+from hive.wire.codec import Array
+from hive.wire.ids import DeltaId, Digest, Inception, PeerId
+from hive.wire.schema import Record, record
+
+LOG_COUNT_MAX: Final = 131_072
+PROBED_COUNT: Final = 3
+"""Holders asked about one namespace."""
+PROBE_US: Final = SECOND_US // 2
+"""The interval between probes, and how long a measurement waits for their answers."""
+CATCH_UP_US: Final = 3 * SECOND_US
+"""How long a write waits for the lag to fall below the policy's bound."""
+
+
+@record("want-log-heads", 1, bytes_max=16_384)
+@dataclass(frozen=True, slots=True)
+class WantLogHeads(Record):
+    """Asks for the last synced delta of some of the sender's logs."""
+
+    chains: Annotated[tuple[Digest, ...], Array(ID, PAGE_COUNT)]
+
+
+@record("log-heads", 1, bytes_max=16_384)
+@dataclass(frozen=True, slots=True)
+class LogHeads(Record):
+    """The answer, without the logs that the sender lacks."""
+
+    ids: Ids
+
+
+class Backlog(NamedTuple):
+    """The writes at risk, and the age of the oldest."""
+
+    at_risk: int
+    lag_ms: int
+
+
+class LagMonitor(Extension):
+    """Answers `CheckWrite` and `MeasureLag`. It is silent unless one of them is issued."""
+
+    name = "lag"
+    frames = (WantLogHeads, LogHeads)
+    commands = (CheckWrite, MeasureLag)
+
+    def __init__(self, collector: ReceiptCollector, agents: Iterable[Inception]) -> None:
+        super().__init__(collector.core)
+        self._collector, self._placement, self._agents = collector, collector.placement, agents
+        collector.copied = self._receipt_counted
+        self._confirmed: BoundedMap[tuple[Digest, bool], int] = BoundedMap(LOG_COUNT_MAX)
+        """By log, and by whether only other regions count."""
+        self._waiting: dict[RequestId, tuple[str, int]] = {}
+        """The namespace ("" for a measurement) and deadline of each unanswered command."""
+        self._unanswered: dict[PeerId, None] = {}
+        self._watched: dict[str, None] = {}
+        """Namespaces with a lag bound that were written since the last probe."""
+        self._probe_at_us = 0
+
+    def own_heads(self, namespace: str = "") -> dict[str, list[Head]]:
+        """The logs that this node's agents write here, in one namespace or in all."""
+        reader, own = self.core.reader, self.core.own.inception
+        found: dict[str, list[Head]] = {}
+        for agent in self._agents:
+            chain = chain_digest(agent, own, namespace)
+            for head in (reader.head(chain),) if namespace else reader.heads_of(agent):
+                if head and head.writer == own:
+                    found.setdefault(head.namespace, []).append(head)
+        return found
+
+    def backlog(self, heads: list[Head], now: Now) -> Backlog:
+        """What is unconfirmed in some logs of one namespace."""
+        count, oldest_us = 0, now.wall_us
+        for head, confirmed in self._unconfirmed(heads, now):
+            count += head.sequence - confirmed
+            for held in self.core.reader.chain_slice(head.chain, confirmed + 1, 1):
+                oldest_us = min(oldest_us, hlc_wall_us(held.delta.header.stamp))
+        return Backlog(count, (now.wall_us - oldest_us) // MILLISECOND_US)
+
+    def _remote_holders(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
+        holders = self._placement.holders(namespace, now).items()
+        return {peer: copy for peer, copy in holders if copy.region != self.core.own.region}
+
+    def _unconfirmed(self, heads: list[Head], now: Now) -> Iterator[tuple[Head, int]]:
+        is_remote = bool(heads and self._remote_holders(heads[0].namespace, now))
+        row = max((each.row for each in self._collector.signer.backends.values()), default=0)
+        for head in heads:
+            if row and (held := self.core.pending.held(head.delta)) and held.row <= row:
+                self._confirm(head.delta, self.core.own.region)
+            confirmed = self._confirmed.get((head.chain, is_remote)) or 0
+            if confirmed < head.sequence:
+                yield head, confirmed
+
+    def _confirm(self, id: DeltaId, region: str) -> None:
+        held, own = self.core.pending.held(id), self.core.own
+        if held and (header := held.delta.header).writer == own.inception:
+            for key in ((header.chain, False), (header.chain, region != own.region)):
+                self._confirmed.put(key, max(header.sequence, self._confirmed.get(key) or 0))
+
+    def _receipt_counted(self, receipt: StorageReceipt, copy: Copy) -> None:
+        if (copy.node, copy.backend) != (self.core.own.inception, LMDB):
+            self._confirm(receipt.ids[-1], copy.region)
+
+    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+        if not isinstance(command, CheckWrite):
+            self._unanswered.clear()
+            self._waiting[request] = "", now.monotonic_us + PROBE_US
+            return [*self._probe("", now), *self._replies(now)]
+        name = command.namespace
+        if refusal := self._unattainable(command, now):
+            return [Reply(request, Declined(refusal))]
+        if lag_bound_s(self.core, name):
+            if not self._watched:
+                self._probe_at_us = now.monotonic_us + PROBE_US
+            self._watched[name] = None
+        if not self._excess(name, now):
+            return [Reply(request, Done())]
+        self._waiting[request] = name, now.monotonic_us + CATCH_UP_US
+        return self._probe(name, now)
+
+    def _unattainable(self, command: CheckWrite, now: Now) -> Refusal | None:
+        core, name = self.core, command.namespace
+        if not core.may_hold(core.own.peer, name):
+            return None  # ingress refuses it, with a better reason
+        classes = required_classes(core, name, command.requested)
+        if lacking := shortfall(classes, self._placement.possible_copies(name, now)):
+            detail = f"the known holders of {name} provide only {lacking}; nothing was written"
+            return Refusal(refusals.DURABILITY_NOT_MET, detail)
+        return None
+
+    def _excess(self, namespace: str, now: Now) -> Refusal | None:
+        if bound_s := lag_bound_s(self.core, namespace):
+            lag_s = self.backlog(self.own_heads(namespace).get(namespace, []), now).lag_ms / 1_000
+            if lag_s > bound_s:
+                detail = f"{namespace} lags by {lag_s:.1f} s and its policy allows {bound_s} s"
+                return Refusal(refusals.REPLICATION_LAG, detail)
+        return None
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        probe_at_us = self._probe_at_us if self._watched else None
+        return earliest(probe_at_us, *[until_us for _, until_us in self._waiting.values()])
+
+    def ticked(self, now: Now) -> Effects:
+        if (due_us := self.deadline) is None or now.monotonic_us < due_us:
+            return []
+        effects = [each for name in self._watched for each in self._probe(name, now)]
+        self._watched = {name: None for name, _ in self._waiting.values() if name}
+        self._probe_at_us = now.monotonic_us + PROBE_US
+        return [*effects, *self._replies(now)]
+
+    def _replies(self, now: Now) -> Effects:
+        effects: Effects = []
+        for request, (name, until_us) in list(self._waiting.items()):
+            refusal = self._excess(name, now) if name else None
+            if now.monotonic_us >= until_us or not (refusal if name else self._unanswered):
+                del self._waiting[request]
+                effects.append(Reply(request, Declined(refusal) if refusal else Done()))
+        return effects
+
+    def _probe(self, namespace: str, now: Now) -> Effects:
+        core, effects = self.core, Effects()
+        wanted: dict[PeerId, list[Digest]] = {}
+        for name, heads in self.own_heads(namespace).items():
+            chains = [head.chain for head, _ in self._unconfirmed(heads, now)]
+            for peer in self._witnesses(name, now) if chains else ():
+                wanted.setdefault(peer, []).extend(chains)
+        for peer, chains in wanted.items():
+            self._unanswered[peer] = None
+            effects += self.send(peer, WantLogHeads(tuple(core.stream.sample(chains, PAGE_COUNT))))
+        return effects
+
+    def _witnesses(self, namespace: str, now: Now) -> list[PeerId]:
+        """Some connected holders whose copy would count. Without any, streams are opened."""
+        core, remote = self.core, self._remote_holders(namespace, now)
+        ranked = [p for p in self._placement.ranked(namespace, now) if not remote or p in remote]
+        live = [peer for peer in ranked if self._placement.is_reachable(peer)]
+        ready = [
+            p for p in live if core.may_hold(p, namespace) and self._collector.shares(p, namespace)
+        ]
+        if not ready:
+            useful = ranked if lag_bound_s(core, namespace) else live
+            self._collector.pin([p for p in useful if p not in core.connected][:1], now)
+        return list(core.stream.sample(ready, PROBED_COUNT))
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        return 1 + PAGE_COUNT // IDS_PER_CHECK, 0
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        core = self.core
+        if isinstance(message, WantLogHeads):
+            heads = filter(None, map(core.reader.head, message.chains))
+            ids = tuple(head.delta for head in heads if core.may_hold(sender, head.namespace))
+            return self.send(sender, LogHeads(ids))
+        assert isinstance(message, LogHeads)
+        self._unanswered.pop(sender, None)
+        for held in filter(None, map(core.pending.held, message.ids)):
+            if core.may_hold(sender, held.delta.header.namespace):
+                self._confirm(held.delta.id, core.regions.get(sender) or core.own.region)
+        return self._replies(now)

@@ -1,0 +1,127 @@
+"""Where copies of a namespace can be: the known holder nodes and their backends."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from hive.memory.copies import LMDB, LOCAL, Copy
+from hive.policy.regions import admits
+from hive.protocol.connections.handshake import Handshakes
+from hive.protocol.consensus.members import Members
+from hive.protocol.core import Core
+from hive.protocol.limits.bounded import BoundedMap
+from hive.trust.records import NodeRecord
+from hive.wire.clock import SECOND_US, Now
+from hive.wire.ids import Inception, PeerId, RecordId, peer_id
+from hive.wire.version import EXTENSIONS
+
+CACHE_US: Final = SECOND_US
+DECLINED_US: Final = 10 * SECOND_US
+"""How long a node that does not subscribe to a namespace is left out."""
+REMEMBERED_COUNT_MAX: Final = 4_096
+
+
+def required_classes(core: Core, namespace: str, requested: str = "") -> tuple[str, ...]:
+    """The classes above `local` that apply. A request can only add to the policy's."""
+    names = [name for each in core.policies.of(namespace).in_force for name in each.durability]
+    return tuple(name for name in dict.fromkeys((*names, requested)) if name not in ("", LOCAL))
+
+
+def lag_bound_s(core: Core, namespace: str) -> int:
+    """The tightest `max_lag_seconds` in force; 0 if there is none."""
+    in_force = core.policies.of(namespace).in_force
+    return int(min((s for each in in_force for s in each.values("max_lag_seconds")), default=0))
+
+
+class Placement:
+    """A node that is down stays a holder until it is revoked: an outage weakens no promise."""
+
+    def __init__(self, core: Core, handshakes: Handshakes, members: Members) -> None:
+        self._core, self._handshakes, self._members = core, handshakes, members
+        self.backends: BoundedMap[PeerId, tuple[tuple[str, str], ...]]
+        self.backends = BoundedMap(REMEMBERED_COUNT_MAX)
+        """The name and zone of each node's backends other than LMDB."""
+        self._declined: BoundedMap[tuple[PeerId, str], int] = BoundedMap(REMEMBERED_COUNT_MAX)
+        self._nodes: dict[PeerId, tuple[Inception, Copy]] = {}
+        self._cached_until_us = 0
+
+    def invalidate(self) -> None:
+        """Makes the next question reread the node records."""
+        self._cached_until_us = 0
+
+    def note_declined(self, peer: PeerId, namespace: str, now: Now) -> None:
+        """A node said that it does not store the namespace."""
+        self._declined.put((peer, namespace), now.monotonic_us + DECLINED_US)
+
+    def has_declined(self, peer: PeerId, namespace: str, now: Now) -> bool:
+        """Whether it said so recently."""
+        return now.monotonic_us < (self._declined.get((peer, namespace)) or 0)
+
+    def zone_of(self, record: RecordId) -> str:
+        """The zone in a node record; "" if the record is unknown."""
+        signed = self._core.trust.recalled(record)
+        return signed.record.zone if signed and isinstance(signed.record, NodeRecord) else ""
+
+    def holders(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
+        """The known nodes that may hold the namespace, including this one."""
+        core = self._core
+        if now.monotonic_us >= self._cached_until_us:
+            self._nodes = {
+                peer_id(node, org): (org, Copy(node, LMDB, region, self.zone_of(record)))
+                for node, org, region, record in self._known_nodes()
+                if not core.is_known_revoked(record)
+            }
+            self._cached_until_us = now.monotonic_us + CACHE_US
+        orgs, regions = core.holders.of(namespace), core.admissible_set(namespace)
+        return {
+            peer: copy
+            for peer, (org, copy) in self._nodes.items()
+            if org in orgs and admits(regions, copy.region)
+        }
+
+    def _known_nodes(self) -> Iterator[tuple[Inception, Inception, str, RecordId]]:
+        trust = self._core.trust
+        for each in self._members.nodes.values():
+            yield each.node, each.org, each.region, RecordId(each.record)
+        records = (each.record for each in trust.records_of(NodeRecord))
+        for node in dict.fromkeys(r.inception for r in records if isinstance(r, NodeRecord)):
+            if chain := trust.node_chain(Inception(node)):
+                yield chain.identity, chain.org, chain.region, chain.leaf
+
+    def signers(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
+        """The holders, without those known to be unsubscribed or too old to sign receipts."""
+        return {
+            peer: copy
+            for peer, copy in self.holders(namespace, now).items()
+            if not self.has_declined(peer, namespace, now)
+            if not ((contact := self._core.contact(peer)) and 0 < contact.version < EXTENSIONS)
+        }
+
+    def possible_copies(self, namespace: str, now: Now) -> Iterator[Copy]:
+        """Every copy that could earn a receipt if all nodes were up."""
+        for peer, copy in self.signers(namespace, now).items():
+            yield copy
+            for backend, zone in self.backends.get(peer) or ():
+                yield copy._replace(backend=backend, zone=zone)
+
+    def is_reachable(self, peer: PeerId) -> bool:
+        """Whether the node is this one, or a contact that has not been declared dead."""
+        known = self._handshakes.known.get(peer)
+        return peer == self._core.own.peer or bool(known and known.is_reached and not known.is_dead)
+
+    def ranked(self, namespace: str, now: Now) -> list[PeerId]:
+        """The other signers: live ones first, spread over regions and zones, then connected ones.
+
+        The nearest useful holder may be in this node's region, which therefore gets its turn too.
+        """
+        core, signers = self._core, self.signers(namespace, now)
+        own = signers.pop(core.own.peer, None)
+        taken: dict[object, int] = {(False, own.region, own.zone): 1} if own else {}
+        ranks: dict[PeerId, tuple[int, ...]] = {}
+        for peer in sorted(signers, key=lambda p: (p not in core.connected, p < core.own.peer, p)):
+            is_down, copy = not self.is_reachable(peer), signers[peer]
+            domains = (is_down, copy.region, copy.zone), (is_down, copy.region)
+            ranks[peer] = (is_down, *(taken.get(each, 0) for each in domains))
+            taken |= {each: taken.get(each, 0) + 1 for each in domains}
+        return sorted(ranks, key=ranks.__getitem__)
