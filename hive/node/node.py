@@ -44,7 +44,7 @@ from hive.node.issuer.server import IssuerServer
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
-from hive.node.monitoring.replication import sample_lag
+from hive.node.runtime.replication_lag import sample_lag
 from hive.node.network.datagrams import Datagrams
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache

@@ -31,7 +31,7 @@ from ..faults.swarm import DRAWS
 from ..governance.policies import RACE_PHASE_S_MIN
 from ..governance.settings import GOVERNANCE_SITUATIONS, GovernanceSettings
 from ..invariants.coverage import SITUATIONS
-from ..invariants.durability import DURABILITY_SITUATIONS, DurabilitySettings
+from .durability import DURABILITY_SITUATIONS, DurabilitySettings
 from ..invariants.guarantees import PROMISES
 from ..world.federation import COMMONS
 from ..world.workload import UserConfig

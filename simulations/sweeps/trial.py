@@ -33,7 +33,7 @@ from ..faults.swarm import Ground, draw_faults
 from ..governance.policies import race_faults, race_of
 from ..governance.workload import GovernanceWorkload, shortened
 from ..invariants.coverage import Coverage, note_rings
-from ..invariants.durability import DurabilityWorkload
+from .durability import DurabilityWorkload
 from ..invariants.guarantees import NOT_BUILT, REVOKED_WITHIN_US, Guarantees, Violation
 from ..invariants.residency import law_of
 from ..world import workload as deed_data

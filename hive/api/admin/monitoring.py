@@ -12,7 +12,7 @@ from hive.node import clocks
 from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import holder_checks, prometheus, topology
 from hive.node.monitoring import status as reports
-from hive.node.monitoring.replication import replication_status
+from hive.node.runtime.replication_lag import replication_status
 from hive.node.views import View
 
 FIRST_STATEMENT_LOOKS: Final = 50

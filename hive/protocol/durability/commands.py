@@ -60,3 +60,6 @@ class BackendCommitted(BackgroundCommand):
 @dataclass(frozen=True, slots=True)
 class MeasureLag(BackgroundCommand):
     """Asks connected holders how much of this node's logs they have. Answered by `Done`."""
+
+    may_connect: bool = False
+    """Whether to open a stream where no connected holder would count."""

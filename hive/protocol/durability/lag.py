@@ -129,10 +129,11 @@ class LagMonitor(Extension):
             self._confirm(receipt.ids[-1], copy.region)
 
     def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
-        if not isinstance(command, CheckWrite):
+        if isinstance(command, MeasureLag):
             self._unanswered.clear()
             self._waiting[request] = "", now.monotonic_us + PROBE_US
-            return [*self._probe("", now), *self._replies(now)]
+            return [*self._probe("", now, command.may_connect), *self._replies(now)]
+        assert isinstance(command, CheckWrite)
         name = command.namespace
         if refusal := self._unattainable(command, now):
             return [Reply(request, Declined(refusal))]
@@ -185,27 +186,27 @@ class LagMonitor(Extension):
                 effects.append(Reply(request, Declined(refusal) if refusal else Done()))
         return effects
 
-    def _probe(self, namespace: str, now: Now) -> Effects:
+    def _probe(self, namespace: str, now: Now, may_connect: bool = True) -> Effects:
         core, effects = self.core, Effects()
         wanted: dict[PeerId, list[Digest]] = {}
         for name, heads in self.own_heads(namespace).items():
             chains = [head.chain for head, _ in self._unconfirmed(heads, now)]
-            for peer in self._witnesses(name, now) if chains else ():
+            for peer in self._witnesses(name, now, may_connect) if chains else ():
                 wanted.setdefault(peer, []).extend(chains)
         for peer, chains in wanted.items():
             self._unanswered[peer] = None
             effects += self.send(peer, WantLogHeads(tuple(core.stream.sample(chains, PAGE_COUNT))))
         return effects
 
-    def _witnesses(self, namespace: str, now: Now) -> list[PeerId]:
-        """Some connected holders whose copy would count. Without any, streams are opened."""
+    def _witnesses(self, namespace: str, now: Now, may_connect: bool) -> list[PeerId]:
+        """Some connected holders whose copy would count."""
         core, remote = self.core, self._remote_holders(namespace, now)
         ranked = [p for p in self._placement.ranked(namespace, now) if not remote or p in remote]
         live = [peer for peer in ranked if self._placement.is_reachable(peer)]
         ready = [
             p for p in live if core.may_hold(p, namespace) and self._collector.shares(p, namespace)
         ]
-        if not ready:
+        if may_connect and not ready:
             useful = ranked if lag_bound_s(core, namespace) else live
             self._collector.pin([p for p in useful if p not in core.connected][:1], now)
         return list(core.stream.sample(ready, PROBED_COUNT))

@@ -26,7 +26,7 @@ from ..faults.catalogue import BitFlip, Fault, LyingDisk, OtherDisk, TornRecord
 from ..governance.past import write
 from ..world.nodes import Node
 from ..world.simulation import World
-from .guarantees import Guarantees
+from ..invariants.guarantees import Guarantees
 
 NAMESPACE: Final = "commons/durable"
 TIMEOUT_US: Final = 4 * SECOND_US

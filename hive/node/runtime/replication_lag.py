@@ -25,7 +25,7 @@ async def sample_lag(driver: Driver) -> None:
 
 async def replication_status(driver: Driver) -> list[dict[str, Any]]:
     """Measures now, and returns one row for each stored namespace."""
-    await driver.ask(MeasureLag())
+    await driver.ask(MeasureLag(may_connect=True))
     core, lag, placement = driver.peer.core, driver.peer.lag, driver.peer.receipts.placement
     heads, rows = lag.own_heads(), []
     for name in core.reader.namespaces():
