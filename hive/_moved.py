@@ -18,7 +18,8 @@ from typing import Any, Final, TypeVar
 # A current name is "module:name" if it lives in a different module.
 MOVED: Final[dict[str, tuple[str, dict[str, str]]]] = {
     "hive.cli.bench.damage": ("hive.cli.bench.fixtures.mutation", {"Damage": "Mutator"}),
-    "hive.cli.bench.docstrings": ("hive.cli.bench.fixtures.docstrings", {}),
+    "hive.cli.bench.calibration": ("hive.cli.calibration", {}),
+    "hive.cli.bench.docstrings": ("hive.cli.docstrings", {}),
     "hive.cli.bench.homes": ("hive.cli.bench.fixtures.homes", {}),
     "hive.cli.bench.nonsense": (
         "hive.cli.bench.fixtures.random_messages",

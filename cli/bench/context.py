@@ -16,7 +16,7 @@ from hive.search.backend import Attributes, Entry, Query
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex, SearchIndexConfig
 
-from .fixtures.docstrings import docstrings
+from ..docstrings import docstrings
 from .quality import CUTOFF, NAMESPACE, known_items
 
 

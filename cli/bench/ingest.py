@@ -32,7 +32,7 @@ from hive.protocol.machine import Ticked
 from hive.wire.codec import encode
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Inception, PeerId
 
-from .calibration import fdatasyncs_per_second, verifies_per_second
+from ..calibration import fdatasyncs_per_second, verifies_per_second
 from .fixtures.federation import NAMESPACE, BenchFederation, DeltaWriter, memory, staffed
 from .fixtures.stored_peer import StoredPeer, frames, now
 

@@ -25,7 +25,7 @@ from hive.search.hnsw import VectorsConfig
 from hive.search.index import SearchIndex
 from hive.search.models import MINILM, WORDLLAMA, make_embedder, require_installed
 
-from .fixtures.docstrings import Docstring, docstrings
+from ..docstrings import Docstring, docstrings
 
 RARE_DOCUMENTS_MAX = 2
 SENTENCE_WORDS_MIN = 5

@@ -24,7 +24,7 @@ from hive.search.index import VECTORS_DIRECTORY, SearchIndex, SearchIndexConfig,
 from hive.search.vectors import VectorIndex
 from hive.wire.randomness import Stream
 
-from .fixtures.docstrings import docstrings
+from ..docstrings import docstrings
 
 NEAREST = 10
 BIG, RARE = "bench/big", "bench/rare"

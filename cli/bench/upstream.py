@@ -19,7 +19,7 @@ from kademlia.node import Node
 from hive.wire.ids import PEER_ID_BYTES
 from hive.wire.randomness import Stream
 
-from .calibration import rate
+from ..calibration import rate
 
 
 class Upstream:

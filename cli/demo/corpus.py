@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..bench.fixtures.docstrings import docstrings
+from ..docstrings import docstrings
 
 
 @dataclass(frozen=True, slots=True)

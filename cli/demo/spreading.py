@@ -14,7 +14,7 @@ from typing import Final
 
 from hive.node import clocks
 
-from ..bench.calibration import verifies_per_second
+from ..calibration import verifies_per_second
 from .corpus import Memory, Text
 from .federation import COMMONS, Federation
 from .member import Member

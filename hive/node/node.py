@@ -44,7 +44,6 @@ from hive.node.issuer.server import IssuerServer
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
-from hive.node.runtime.replication_lag import sample_lag
 from hive.node.network.datagrams import Datagrams
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
@@ -54,6 +53,7 @@ from hive.node.runtime.driver import Driver
 from hive.node.runtime.eraser import Eraser
 from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.node.runtime.indexer import Indexer, is_made_from
+from hive.node.runtime.replication_lag import sample_lag
 from hive.node.signers import Signers
 from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch

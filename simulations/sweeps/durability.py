@@ -24,9 +24,9 @@ from hive.wire.randomness import Stream
 
 from ..faults.catalogue import BitFlip, Fault, LyingDisk, OtherDisk, TornRecord
 from ..governance.past import write
+from ..invariants.guarantees import Guarantees
 from ..world.nodes import Node
 from ..world.simulation import World
-from ..invariants.guarantees import Guarantees
 
 NAMESPACE: Final = "commons/durable"
 TIMEOUT_US: Final = 4 * SECOND_US

@@ -31,10 +31,10 @@ from ..faults.swarm import DRAWS
 from ..governance.policies import RACE_PHASE_S_MIN
 from ..governance.settings import GOVERNANCE_SITUATIONS, GovernanceSettings
 from ..invariants.coverage import SITUATIONS
-from .durability import DURABILITY_SITUATIONS, DurabilitySettings
 from ..invariants.guarantees import PROMISES
 from ..world.federation import COMMONS
 from ..world.workload import UserConfig
+from .durability import DURABILITY_SITUATIONS, DurabilitySettings
 from .line_numbers import line_of
 
 SCENARIOS: Final = Path(__file__).parents[1] / "scenarios"

@@ -33,7 +33,6 @@ from ..faults.swarm import Ground, draw_faults
 from ..governance.policies import race_faults, race_of
 from ..governance.workload import GovernanceWorkload, shortened
 from ..invariants.coverage import Coverage, note_rings
-from .durability import DurabilityWorkload
 from ..invariants.guarantees import NOT_BUILT, REVOKED_WITHIN_US, Guarantees, Violation
 from ..invariants.residency import law_of
 from ..world import workload as deed_data
@@ -43,6 +42,7 @@ from ..world.livelock import StormError
 from ..world.nodes import Identity
 from ..world.simulation import Make, World
 from ..world.workload import Deed, Revoke, draw_deeds
+from .durability import DurabilityWorkload
 from .line_numbers import line_of
 from .scenario import SCENARIOS, Scenario, of_plain, to_plain
 
