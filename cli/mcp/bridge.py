@@ -91,7 +91,7 @@ async def serve(session: Session, profile: str, agent: str, url: str | None) -> 
         agent=(agent or None) if token else agent,
         ca_file=os.environ.get("HIVE_CA_FILE"),
     )
-    node, starting = LocalNode(session), trio.Lock()
+    node, starting, org = LocalNode(session), trio.Lock(), ""
 
     async def call(_: object, name: str, arguments: dict[str, Any]) -> tuple[dict[str, Any], str]:
         nonlocal org

@@ -9,6 +9,7 @@ from typing import Final
 from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
+from starlette.routing import Route
 from starlette.types import ASGIApp
 
 from hive.api.schema import ECHO_MAX
@@ -35,8 +36,7 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
     )
     app.add_middleware(Guard, api, PUBLIC)
     mcp = McpEndpoint(api)
-    app.add_route("/mcp", mcp, ["POST"])
-    app.add_route("/mcp/", mcp, ["POST"])
+    app.routes.extend(Route(path, mcp, methods=["POST"]) for path in ("/mcp", "/mcp/"))
     with closing(IdempotencyKeys(api.node.home.path, api.node.log)) as keys:
         app.add_route("/v1/{name}", operations.endpoint(api, keys), ["POST"])
         app.include_router(changes.router(api))

@@ -12,7 +12,6 @@ from __future__ import annotations
 import hashlib
 import hmac
 import json
-import re
 import sqlite3
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -69,10 +68,6 @@ class IdempotencyKeys:
         self, agent: bytes, key: str, request: object, run: Callable[[], Awaitable[dict[str, Any]]]
     ) -> Response:
         """The response of `run`, or the stored one. A concurrent retry waits for the first."""
-        if not re.fullmatch(KEY_PATTERN, key):
-            raise ConfigError(
-                "invalid Idempotency-Key", hint="use 1 to 255 visible ASCII characters"
-            )
         id = hashlib.sha256(agent + key.encode()).digest()
         digest = hmac.digest(key.encode(), json.dumps(request, sort_keys=True).encode(), "sha256")
         async with self._locks.setdefault(id, trio.Lock()):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -16,7 +17,7 @@ from hive.api.schema import ECHO_MAX
 from hive.api.service import Api
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.server.http.changes import while_connected
-from hive.server.http.idempotency import IdempotencyKeys
+from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys
 from hive.server.http.problems import JSON, Rejected
 
 
@@ -31,6 +32,10 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
         arguments = await read_arguments(request)
         run = partial(api.call, name, arguments, request.auth)
         key = request.headers.get("idempotency-key")
+        if key is not None and not re.fullmatch(KEY_PATTERN, key):
+            raise ConfigError(
+                "invalid Idempotency-Key", hint="use 1 to 255 visible ASCII characters"
+            )
         if key is not None and not (operation.read_only or arguments.get("dry_run")):
             operation.validate(arguments)
             api.authorise(request.auth)

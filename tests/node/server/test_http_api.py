@@ -115,7 +115,7 @@ def test_concurrent_retries_write_once(served):
     with ThreadPoolExecutor(6) as pool:
         (id,) = set(pool.map(lambda _: keyed(served, "a", text="once").json()["id"], range(6)))
     assert keyed(served, "a", text="other").status_code == 422
-    assert keyed(served, "a" * 256, text="other").status_code == 400
+    assert keyed(served, "a" * 256, "forget", ids=[], dry_run=True).status_code == 400
     assert served.rows == before + 1
     assert keyed(served, "a", token=served.token_of("other"), text="once").json()["id"] != id
 
