@@ -9,6 +9,14 @@ from hive import Refused
 
 MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script>"
 PLANT = "commons/plant"
+AGENTS = {"acme": "maintenance", "bell": "quality", "corp": "logistics"}
+GRANT = {"prefix": PLANT, "actions": ["remember", "recall", "link", "forget_own"]}
+REVIEWED = """namespace = "acme/reviewed/*"
+[approval]
+approvers = ["acme/maintenance"]
+threshold = 1
+actions = ["remember"]
+"""
 POLICIES = Path(__file__).parents[2] / "examples/policies"
 LINKS = [
     ("acme", "Pump 7", "installed_at", "Lyon plant"),
@@ -40,21 +48,25 @@ def populate(federation):
         60,
     )
     enable_governance(federation)
+    for member in federation:
+        member.call("agent_issue", name=AGENTS[member.org], capabilities=[GRANT])
 
     def write(member, operation, **arguments):
-        id = member.call(operation, namespace=PLANT, **arguments)["id"]
+        id = member.call(operation, namespace=PLANT, agent=AGENTS[member.org], **arguments)["id"]
         federation.wait(lambda each: each.held(id), federation.members, "to replicate", 60)
         return id
 
     def remember(member, text, *parents):
-        return write(member, "remember", text=text, parents=parents, tags=["maintenance"])
+        return write(member, "remember", text=text, parents=parents, tags=["incident-52"])
 
     leak = remember(acme, "Pump 7 leaks at the shaft seal after 300 hours.")
     heat = remember(corp, "Shipment 118 stood at 61 °C for two days.")
     cause = remember(bell, "Each seal of batch 2291 hardens above 55 °C.", leak, heat)
     decision = remember(acme, "Replace every S-40 seal before June.", cause)
     remember(bell, "Forty replacements are reserved for Lyon.", decision)
-    acme.call("forget", ids=[remember(acme, "The gate code is 4711.", decision)])
+    acme.call(
+        "forget", agent=AGENTS["acme"], ids=[remember(acme, "The gate code is 4711.", decision)]
+    )
     ids = [
         write(
             federation[f"{org}-1"],
@@ -82,6 +94,9 @@ def populate(federation):
     for name in ("eu-residency", "healthcare"):
         source = (POLICIES / f"{name}.toml").read_text(encoding="utf-8").replace("org/", "acme/")
         assert acme.call("policy_propose", source=source, approve=True)["state"] == "active"
+    acme.call("policy_propose", source=REVIEWED, approve=True)
+    with acme.connection() as client, pytest.raises(Refused, match="pending action"):
+        client.remember(MARKUP, namespace="acme/reviewed")
     action = acme.call("policy_propose", source=POLICY, approve=True)["id"]
     bell.call("policy_approve", id=action, comment=MARKUP)
     return decision

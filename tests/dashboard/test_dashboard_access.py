@@ -76,6 +76,8 @@ def test_a_dashboard_token_calls_only_its_read_only_operations(laptop, http):
     assert all(operations()[name].read_only for name in OPERATIONS)
     for name in operations().keys() - OPERATIONS:
         assert http.post(f"/api/{name}").status_code == 403, name
+    for more in ({"agent": "me"}, {"reach": "federation"}):
+        assert http.post("/api/kg_query", json={"entity": "a", **more}).status_code == 403
     token = laptop.ask("dashboard")["token"]
     with pytest.raises(Unauthenticated), connect(laptop.home, token=token) as client:
         client.call("list")

@@ -163,9 +163,10 @@ def test_markup_stays_text(page):
     expect(page.get_by_label("Entity")).to_have_value('"] #&')
     page.get_by_role("button", name=MARKUP).click()
     check("aside")
-    visit(page, "governance")
-    row(page, "commons/eu").get_by_role("link").click()
-    check("main")
+    for namespace in ("commons/eu", "acme/reviewed"):  # a vote's comment, and a pending write
+        visit(page, "governance")
+        row(page, namespace).get_by_role("link").click()
+        check("main")
 
 
 def test_namespaces_and_refusals(page):

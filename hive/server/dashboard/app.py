@@ -87,7 +87,13 @@ def _router(api: Api, tokens: DashboardTokens, files: dict[str, bytes]) -> Route
             raise NotPermitted(
                 "a dashboard token may not call this operation", hint="use the `hive` command"
             )
-        result = await api.call(name, await read_arguments(request), OPERATOR)
+        arguments = await read_arguments(request)
+        if "agent" in arguments or "reach" in arguments:
+            raise NotPermitted(
+                "a dashboard token may not act as an agent or query other nodes",
+                hint="leave out `agent` and `reach`",
+            )
+        result = await api.call(name, arguments, OPERATOR)
         return Response(await encode_result(result), media_type=JSON)
 
     routes = [

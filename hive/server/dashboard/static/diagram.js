@@ -6,13 +6,16 @@ import { deltaDetails } from "./provenance.js";
 const PALETTE = ["#d98a00", "#3b82d6", "#169c78", "#c65a9c", "#8468d9", "#d6593b", "#74902b"];
 const FIT_ZOOM_MAX = 1.2;
 
+// Shared, so that an organisation keeps its colour from one view to the next.
+const colours = new Map();
+
 export const theme = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
 
 export class Diagram {
   canvas = el("div.canvas", { role: "img", ariaLabel: "Diagram of the table below" });
   legend = el("div.row.legend");
   panel = el("aside.card");
-  #colours = new Map();
+  #inLegend = new Set();
   #selection = 0;
 
   constructor(page, footer) {
@@ -22,7 +25,7 @@ export class Diagram {
     page.add(el("div.split", drawing, this.panel));
   }
 
-  /** `styles` maps Cytoscape selectors to styles. */
+  /** `styles` maps Cytoscape selectors to styles; `layout(cy)` positions the nodes. */
   async draw(elements, styles, layout) {
     const { default: cytoscape } = await import("./vendor/cytoscape.js");
     this.page.signal.throwIfAborted();
@@ -36,7 +39,7 @@ export class Diagram {
     const style = rules.map(([selector, style]) => ({ selector, style }));
     this.cy = cytoscape({ container: this.canvas, elements, style, minZoom: 0.05, maxZoom: 4 });
     this.page.signal.addEventListener("abort", () => this.cy.destroy());
-    this.cy.layout(layout).run();
+    layout(this.cy);
     this.fit();
     return this.cy;
   }
@@ -48,13 +51,14 @@ export class Diagram {
 
   /** An organisation's colour. Its first use adds it to the legend. */
   colour(org) {
-    if (!this.#colours.has(org)) {
-      this.#colours.set(org, PALETTE[this.#colours.size % PALETTE.length]);
+    if (!colours.has(org)) colours.set(org, PALETTE[colours.size % PALETTE.length]);
+    if (!this.#inLegend.has(org)) {
+      this.#inLegend.add(org);
       const swatch = el("span.swatch");
-      swatch.style.background = this.#colours.get(org);
+      swatch.style.background = colours.get(org);
       this.legend.append(el("span", swatch, org));
     }
-    return this.#colours.get(org);
+    return colours.get(org);
   }
 
   /** Highlights an element and fills the panel. */

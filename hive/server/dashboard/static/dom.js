@@ -26,11 +26,14 @@ export const badge = (text, tone = "plain") => el(`span.badge.${tone}`, text);
 export const muted = (...text) => el("span.muted", text);
 export const code = (text) => el("code", text);
 export const empty = (...text) => el("p.empty", text);
-export const notice = (...text) => el("p.notice", text);
+export const notice = (text) => el("p.notice", message(text));
 export const card = (title, ...body) => el("section.card", el("h2", title), body);
 export const number = (value) => value.toLocaleString("en");
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
 export const shortId = (id) => id.slice(0, 12);
+
+/** One of hive's own messages, which put commands in backticks. */
+export const message = (text) => text.split("`").map((part, at) => (at % 2 ? code(part) : part));
 
 export function clip(text, length) {
   const characters = [...text];

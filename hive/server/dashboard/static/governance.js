@@ -35,6 +35,7 @@ function handover({ namespace, state, deltas_confirmed: done, deltas_here: total
   return notice(`${namespace} must leave this node: ${state}, ${number(done)} of ${number(total)}.`);
 }
 
+const voteBadge = (approves) => (approves ? badge("approved", "good") : badge("rejected", "bad"));
 const stateBadge = (state) => badge(state, state === "active" ? "good" : "warn");
 
 function approvals({ needs, waiting_for: nodes }) {
@@ -92,7 +93,7 @@ function voterTable(voters) {
 async function review(page, id) {
   const action = await page.call("policy_action", { id });
   const vote = ({ by, approves, comment }) =>
-    el("div", approves ? badge("approved", "good") : badge("rejected", "bad"), ` ${by} `, muted(comment));
+    el("div", voteBadge(approves), ` ${by} `, muted(comment));
   const command = (verb) => el("div", code(`hive policy ${verb} ${action.id.slice(0, 16)}`));
   const details = facts({
     Proposer: action.proposer,

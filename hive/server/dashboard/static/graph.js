@@ -6,17 +6,10 @@ import {
   badge, clip, code, el, empty, facts, fill, filters, href, link, muted, notice, plural, shortId,
   table, time,
 } from "./dom.js";
+import { forceLayout } from "./layout.js";
 import { author } from "./provenance.js";
 
 const LINK_COUNT_MAX = 200;
-const LAYOUT = {
-  name: "cose",
-  animate: false,
-  nodeDimensionsIncludeLabels: true,
-  idealEdgeLength: 70,
-  nodeRepulsion: 20000,
-  numIter: 600,
-};
 
 const isMemory = (name) => /^[0-9a-f]{64}$/.test(name);
 const label = (name) => (isMemory(name) ? `memory ${name.slice(0, 8)}` : clip(name, 32));
@@ -85,7 +78,7 @@ class GraphView {
   async start(links, answer) {
     const stop = this.stops.findLastIndex((ms) => ms <= Date.parse(answer.as_of));
     this.slider.value = answer.as_of ? stop : this.stops.length;
-    const cy = await this.diagram.draw(this.elements(links), styles(), LAYOUT);
+    const cy = await this.diagram.draw(this.elements(links), styles(), forceLayout);
     cy.on("tap", "edge", ({ target }) => this.selectLink(target.data("link")));
     cy.on("tap", "node", ({ target }) => this.selectEntity(target.data("name")));
     this.show(answer);
@@ -187,6 +180,13 @@ class GraphView {
   }
 }
 
+/** Whether a label under the node would cover an arrowhead. */
+function hasArrowFromBelow(node) {
+  const { x, y } = node.position();
+  const sources = node.incomers("node").map((each) => each.position());
+  return sources.some((source) => source.y - y > 0.7 * Math.abs(source.x - x));
+}
+
 function styles() {
   const size = (node) => Math.min(36, 12 + 3 * node.degree());
   return {
@@ -200,8 +200,8 @@ function styles() {
       height: size,
       "background-color": theme("muted"),
       "font-weight": 600,
-      "text-valign": "bottom",
-      "text-margin-y": 5,
+      "text-valign": (node) => (hasArrowFromBelow(node) ? "top" : "bottom"),
+      "text-margin-y": (node) => (hasArrowFromBelow(node) ? -4 : 4),
     },
     "node[?memory]": { shape: "round-rectangle" },
     "node[?focus]": { "background-color": theme("accent") },

@@ -62,7 +62,7 @@ function layout(items) {
     const row = items.filter((each) => each.depth === item.depth);
     positions[item.id] = { x: 250 * (row.indexOf(item) - row.length / 2), y: 120 * item.depth };
   }
-  return { name: "preset", positions };
+  return (cy) => cy.nodes().positions((node) => positions[node.id()]);
 }
 
 const styles = () => ({

@@ -1,7 +1,7 @@
 // Routes `#/VIEW?PARAMETERS` to a view: an async function that fills a `Page`.
 
 import { call, signIn } from "./api.js";
-import { badge, el, fill, href } from "./dom.js";
+import { badge, el, fill, href, message } from "./dom.js";
 import { governance } from "./governance.js";
 import { graph } from "./graph.js";
 import { lineage } from "./lineage.js";
@@ -65,7 +65,7 @@ class Page {
 let visit = new AbortController();
 
 function showError(error) {
-  fill(banner, el("strong", error.message), error.hint && el("p", error.hint));
+  fill(banner, el("strong", error.message), error.hint && el("p", message(error.hint)));
   if (error.status === 401) {
     visit.abort();
     fill(main).ariaBusy = "false";

@@ -1,7 +1,7 @@
 // Namespaces, peers by region, and refusals by ingress step.
 
 import {
-  badge, card, code, el, empty, filters, link, muted, notice, number, plural, stats, table,
+  badge, card, code, el, empty, filters, link, message, muted, notice, number, plural, stats, table,
 } from "./dom.js";
 
 const PEER_TONES = { alive: "good", suspect: "warn", dead: "bad" };
@@ -51,7 +51,7 @@ export function peers(page) {
     const { node, freshness, forks } = await page.call("dashboard_summary");
     const known = (await page.call("peers")).peers.sort((a, b) => a.name.localeCompare(b.name));
     const regions = [...new Set([node.region, ...known.map((peer) => peer.region).sort()])];
-    const headings = ["Node", "Organisation", "State", "Stream", "Health", "Address"];
+    const headings = ["Node", "Organisation", "Health", "Stream", "Reputation", "Address"];
     const own = [node.name, node.org, badge("this node"), "", "", code(node.address)];
     function regionCard(region) {
       const rows = known.filter((peer) => peer.region === region).map(peerRow);
@@ -67,20 +67,20 @@ export function peers(page) {
       }),
       el("div.stack.aligned", regions.map(regionCard)),
       known.length
-        ? muted("Health is the share of its rate limit that a peer keeps. Invalid data lowers it.")
+        ? muted("Invalid data lowers a peer's reputation, and with it the peer's rate limit.")
         : empty("No peers are known. Add a machine with ", code("hive invite")),
     ];
   });
 }
 
 function peerRow(peer) {
-  const health = Math.floor(peer.health_permille / 10);
+  const percent = Math.floor(peer.health_permille / 10);
   return [
     peer.name,
     peer.org_name,
     [badge(peer.state, PEER_TONES[peer.state]), peer.is_shunned && badge("shunned", "bad")],
     peer.stream ? "connected" : muted("none"),
-    [el("progress", { max: 100, value: health }), `${health}%`],
+    [el("progress", { max: 100, value: percent }), `${percent}%`],
     code(peer.address),
   ];
 }
@@ -90,7 +90,7 @@ export function refusals(page) {
     const all = (await page.call("dashboard_summary")).refusals;
     const sum = (reasons) => reasons.reduce((total, each) => total + each.count, 0);
     const reason = ({ code: name, count, cause, remedy }) =>
-      el("p.reason", code(name), ` × ${number(count)}: ${cause} `, muted(remedy));
+      el("p.reason", code(name), ` × ${number(count)}: ${cause} `, muted(message(remedy)));
     const rows = STEPS.map((name, step) => {
       const reasons = all.filter((each) => each.step === step);
       const bar = el("progress", { max: sum(all), value: sum(reasons) });

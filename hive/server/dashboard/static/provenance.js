@@ -6,7 +6,8 @@ export const author = (item) => [el("bdi", item.author_name), " of ", el("bdi", 
 export const foreignBadge = (item) => item.foreign && badge("other organisation", "warn");
 
 export function provenance(item) {
-  const record = ({ kind, name, id }) => el("li", { title: id }, muted(kind), " ", el("bdi", name));
+  const record = ({ kind, name, id }) =>
+    el("li", { title: id }, muted(kind), " ", el("bdi", name || code(shortId(id))));
   return facts({
     Author: [author(item), " ", foreignBadge(item)],
     Namespace: link(item.namespace, "search", { prefix: item.namespace }),
