@@ -67,7 +67,7 @@ def import_(
         return
     files, others = files_of(path)
     names = {file: _name(path, file) for file in files}
-    documents, skipped = read_all(names, encoding, skips_unknown=path.is_dir())
+    documents, skipped = read_all(names, encoding, returns_unknown=path.is_dir())
     if others:
         shown = ", ".join(str(each) for each in others[:_LEFT_OUT_SHOWN])
         session.say(f"Skipped {len(others)} unsupported files or directory links: {shown}")

@@ -53,11 +53,11 @@ def _unreadable(error: OSError) -> NoReturn:
 
 
 def read_all(
-    files: Mapping[Path, str], encoding: str | None = None, *, skips_unknown: bool = False
+    files: Mapping[Path, str], encoding: str | None = None, *, returns_unknown: bool = False
 ) -> tuple[list[Document], list[UnknownFormat]]:
     """Reads files, given with their names in sources. An error names the first fault of each.
 
-    With `skips_unknown`, `DATA` files in an unknown format are returned instead of raised.
+    With `returns_unknown`, `DATA` files in an unknown format are returned instead of raised.
     """
     documents, skipped = [], []
     faults: list[HiveError] = []
@@ -65,7 +65,7 @@ def read_all(
         try:
             documents.append(read(path, name, encoding))
         except HiveError as fault:
-            if skips_unknown and isinstance(fault, UnknownFormat) and path.suffix.lower() in DATA:
+            if returns_unknown and isinstance(fault, UnknownFormat) and path.suffix.lower() in DATA:
                 skipped.append(fault)
             else:
                 faults.append(fault)
@@ -129,4 +129,6 @@ def items_of(path: Path, name: str) -> Iterator[Item]:
 
 def items_of_all(files: Mapping[Path, str]) -> list[Item]:
     """The memories of several files, except `DATA` files in an unknown format."""
-    return [item for document in read_all(files, skips_unknown=True)[0] for item in document.items]
+    return [
+        item for document in read_all(files, returns_unknown=True)[0] for item in document.items
+    ]

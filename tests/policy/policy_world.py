@@ -1,14 +1,13 @@
 """Real peers with a governance log, in virtual time."""
 
-from hive.protocol.consensus.service import Propose, SubmitCharter
-from simulations.governance.charters import enable
-
 from hive.memory.authoring import Draft
 from hive.memory.bodies import MemoryBody
 from hive.memory.delta import Kind
 from hive.policy.actions import PROPOSE, VOTE, Party, Proposal
+from hive.protocol.consensus.service import Propose, SubmitCharter
 from hive.protocol.policy.held_writes import HeldDraft, HeldWrite
 from hive.protocol.policy.proposals import policy_proposal, signed_vote
+from simulations.governance.charters import enable
 from tests.protocol.peer.peer_federation import found, key
 from tests.protocol.peer.peer_world import World
 

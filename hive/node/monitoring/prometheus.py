@@ -121,6 +121,14 @@ def _waiting(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_authorship_drafts", "gauge", "Local writes queued for ingress.", drafts)
 
 
+def _governance(node: Node) -> Iterator[MetricFamily]:
+    log = node.peer.governance.log
+    yield one(
+        "hive_governance_enabled", "gauge", "1 if governance is enabled.", int(log.is_enabled)
+    )
+    yield one("hive_governance_index", "gauge", "Last certified entry of the log.", log.index)
+
+
 def _costs(node: Node) -> Iterator[MetricFamily]:
     core, now_us = node.peer.core, clocks.read().monotonic_us
     known = [peer for peer, _ in node.peer.introductions.known.items()]
@@ -395,6 +403,16 @@ _KINDS: Final = {
 }
 _GROUPS: Final = (Level.CELL, Level.CLUSTER, Level.REGION)
 _PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
-    *(_ingress, _waiting, _costs, _membership, _hierarchy, _introduction, _discovery, _providers),
+    *(
+        _ingress,
+        _waiting,
+        _governance,
+        _costs,
+        _membership,
+        _hierarchy,
+        _introduction,
+        _discovery,
+        _providers,
+    ),
     *(_replication, _trust, _inbox, _transport, _store),
 )
