@@ -15,7 +15,9 @@ from hive.errors import StateError
 from ..command import command, group
 from ..files import write_once
 from ..inputs import DELTA_ID, NAMESPACE, NEW_FILE, read_file_bounded
+from ..memories import given
 from ..output import quoted, table, whose
+from ..reach import reach_options, say_reach
 from ..session import Session
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -199,7 +201,7 @@ def resolve(session: Session, **arguments: Any) -> None:
 
 @command("query", example="hive kg query Alice --depth 2 --valid-at 2025-01-01")
 @click.argument("entity")
-@_options(_depth(1), _direction("out"), _invalidated, _filters, _paging(100))
+@_options(_depth(1), _direction("out"), _invalidated, _filters, reach_options, _paging(100))
 def query(session: Session, **arguments: Any) -> None:
     """List the links around an entity or memory, nearest first.
 
@@ -210,7 +212,7 @@ def query(session: Session, **arguments: Any) -> None:
 
 @command("timeline", example="hive kg timeline Alice")
 @click.argument("entity")
-@_options(_direction("both"), _filters, _paging(100))
+@_options(_direction("both"), _filters, reach_options, _paging(100))
 def timeline(session: Session, **arguments: Any) -> None:
     """List an entity's links in the order in which they became true, invalidated ones included."""
     _ask(session, "kg_timeline", "links", arguments, _link_table)
@@ -219,7 +221,7 @@ def timeline(session: Session, **arguments: Any) -> None:
 @command("paths", example="hive kg paths Alice Rotterdam")
 @click.argument("source")
 @click.argument("target")
-@_options(_depth(5), _direction("both"), _filters, _paging(10))
+@_options(_depth(5), _direction("both"), _filters, reach_options, _paging(10))
 def paths(session: Session, **arguments: Any) -> None:
     """Find the paths between two entities or memories, shortest first."""
     _ask(session, "find_paths", "paths", arguments, _group_tables)
@@ -228,7 +230,7 @@ def paths(session: Session, **arguments: Any) -> None:
 @command("contradictions", example="hive kg contradictions --relation works_at")
 @click.argument("entity", required=False)
 @click.option("--between-orgs", is_flag=True, help="Only where several organisations are involved.")
-@_options(_filters, _paging(20))
+@_options(_filters, reach_options, _paging(20))
 def contradictions(session: Session, **arguments: Any) -> None:
     """Find links that give one subject and relation different objects at the same time.
 
@@ -289,14 +291,17 @@ def _ask(
     render: Callable[[Sequence[Mapping[str, Any]]], str],
 ) -> None:
     with session.explained("Indexing new deltas or reading a large part of the graph..."):
-        pages = list(_pages(session, operation, key, **arguments))
+        pages = list(_pages(session, operation, key, **given(arguments)))
     found = [item for page in pages for item in page[key]]
     answer = pages[-1] | {key: found}
+    if "reach" in answer:
+        answer["reach"] = min((page["reach"] for page in pages), key=lambda each: each["complete"])
     session.emit(answer, f"{render(found)}\ndigest {answer['digest']}" if found else "")
     if session.is_json:
         return
     if answer["final"]:
         session.say("Final: nothing will be added at or before that time.")
+    say_reach(session, answer)
     if answer["cursor"]:
         names = [name for name in ("as_of", "valid_at") if arguments[name] == "now"]
         flags = " ".join(

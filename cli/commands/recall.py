@@ -9,6 +9,7 @@ import click
 from ..command import command
 from ..inputs import checked_prefix, checked_text
 from ..memories import acting_agent, count_option, filter_options, given, history_options, shown
+from ..reach import reach_options, say_reach
 from ..session import Session
 
 CUT_OFF_MS: Final = 900_000
@@ -33,6 +34,7 @@ _budget = click.option(
     "--exact", is_flag=True, help="Use exhaustive search, which ranks the same on every node."
 )
 @_budget
+@reach_options
 @filter_options
 @history_options
 def recall(session: Session, text: str, **options: Any) -> None:
@@ -48,6 +50,7 @@ def recall(session: Session, text: str, **options: Any) -> None:
 @acting_agent
 @count_option(10)
 @_budget
+@reach_options
 @filter_options
 @history_options
 def search(session: Session, text: str, **options: Any) -> None:
@@ -68,6 +71,7 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         session.say(f"Results left out by the token budget: {found['omitted']}.")
     elif not hits and not session.is_json:
         session.say("No memories found.")
+    say_reach(session, found)
     if (age_ms := found["freshness_age_ms"] or 0) > CUT_OFF_MS:
         session.say(cut_off(age_ms))
 

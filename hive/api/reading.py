@@ -15,6 +15,8 @@ from hive.api.filters import parse_filter
 from hive.api.governance import past
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
+from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
+from hive.api.reach.recall import recall_everywhere
 from hive.api.results import Hit, MemoryList, Recollection, Taxonomy
 from hive.api.schema import Range
 from hive.api.versions import live_memories
@@ -40,12 +42,14 @@ async def recall(
     count: Count = 10,
     exact: Annotated[bool, "Compare with every memory: slower, the same on every node."] = False,
     budget_tokens: Budget | None = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
     **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories by meaning and by words, best first, each with its provenance."""
     wanted = parse_filter(call, filters)
     command = Recall(call.agent, question(text), prefix, count, exact, filter=wanted)
-    return await _ranked(call, command, budget_tokens)
+    return await _ranked(call, command, budget_tokens, reach, timeout_s)
 
 
 @operation(agents=True, read_only=True, tool="memory_search", needs=RECALL)
@@ -55,15 +59,22 @@ async def search(
     prefix: Prefix = "",
     count: Count = 10,
     budget_tokens: Budget | None = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
     **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories that contain every word of the query, best first."""
     wanted = parse_filter(call, filters)
     command = Recall(call.agent, question(text), prefix, count, filter=wanted, is_keyword=True)
-    return await _ranked(call, command, budget_tokens)
+    return await _ranked(call, command, budget_tokens, reach, timeout_s)
 
 
-async def _ranked(call: Call, command: Recall, budget_tokens: int | None) -> Recollection:
+async def _ranked(
+    call: Call, command: Recall, budget_tokens: int | None, reach: Reach, timeout_s: float
+) -> Recollection:
+    if reach == "federation":
+        recalled, report = await recall_everywhere(call, command, timeout_s)
+        return {**await _recollection(call, recalled, budget_tokens, final=False), "reach": report}
     if command.prefix:
         require_namespace(command.prefix)
     then = await past(call, command.prefix, command.filter.as_of_ms)
@@ -72,6 +83,12 @@ async def _ranked(call: Call, command: Recall, budget_tokens: int | None) -> Rec
     answer = await call.node.driver.ask(command)
     if not isinstance(answer, Recalled):
         raise refused(answer)
+    return await _recollection(call, answer, budget_tokens, final=then.final)
+
+
+async def _recollection(
+    call: Call, answer: Recalled, budget_tokens: int | None, *, final: bool
+) -> Recollection:
     found = await paced_map(lambda hit: views.hit_view(call.core, hit.held, hit.score), answer.hits)
     hits, tokens = await within_budget(cast("list[Hit]", found), budget_tokens)
     return {
@@ -81,7 +98,7 @@ async def _ranked(call: Call, command: Recall, budget_tokens: int | None) -> Rec
         "freshness_age_ms": freshness_age_ms(call.core),
         "tokens": tokens,
         "omitted": len(found) - len(hits),
-        "final": then.final,
+        "final": final,
     }
 
 

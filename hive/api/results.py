@@ -5,7 +5,7 @@ Clients import this module, so it imports nothing of the node.
 
 from __future__ import annotations
 
-from typing import Annotated, Any, TypedDict
+from typing import Annotated, Any, NotRequired, TypedDict
 
 
 class Receipts(TypedDict):
@@ -94,6 +94,40 @@ class Hit(Memory):
     score: Annotated[int, "Higher is better; comparable only within one result."]
 
 
+class ReachStatus(TypedDict):
+    """The outcome of asking."""
+
+    status: Annotated[str, "answered, refused, timed_out, unavailable or invalid."]
+    reason: Annotated[str, "A code: `ok`, or why something is missing."]
+
+
+class PrefixReport(ReachStatus):
+    """The namespaces under a prefix, except those under a longer prefix of the same report."""
+
+    prefix: str
+    node: Annotated[str | None, "The node that answered, refused or failed last."]
+    local: bool
+
+
+class HolderReport(ReachStatus):
+    """Another node, and the prefixes that it was asked about."""
+
+    node: str
+    peer: str
+    org_name: str
+    region: str
+    prefixes: list[str]
+
+
+class ReachReport(TypedDict):
+    """Who contributed to a federation-wide answer, and what it lacks."""
+
+    complete: Annotated[bool, "Whether every prefix was answered, with nothing withheld or cut."]
+    truncated: Annotated[bool, "Whether a size limit was reached."]
+    prefixes: list[PrefixReport]
+    holders: list[HolderReport]
+
+
 class Recollection(TypedDict):
     """Recalled memories, best first."""
 
@@ -104,6 +138,7 @@ class Recollection(TypedDict):
     tokens: Annotated[int, "Estimated tokens in the titles and texts of the hits."]
     omitted: Annotated[int, "Hits left out to stay within `budget_tokens`."]
     final: Annotated[bool, "Whether nothing will ever be added at or before `as_of`."]
+    reach: NotRequired[ReachReport]
 
 
 class Page(TypedDict):

@@ -7,7 +7,7 @@ loading the whole node.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypedDict
+from typing import Literal, TypedDict
 
 from hive.api.arguments import Filters, HistoryFilters, MemoryChanges, MemoryFields
 from hive.api.results import ChainRecord as ChainRecord
@@ -60,6 +60,8 @@ class SearchOptions(Acting, HistoryFilters, total=False):
     prefix: str
     count: int
     budget_tokens: int | None
+    reach: Literal["local", "federation"]
+    timeout_s: float
 
 
 class RecallOptions(SearchOptions, total=False):

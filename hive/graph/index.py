@@ -71,9 +71,9 @@ _Rows = dict[str, list[tuple[object, ...]]]
 class GraphIndex:
     """The index in one folder, for one thread at a time. Reopen it after a `sqlite3.Error`."""
 
-    def __init__(self, folder: Path) -> None:
-        folder.mkdir(mode=0o700, exist_ok=True)
-        self._path = folder / FILE_NAME
+    def __init__(self, folder: Path | None) -> None:
+        """Without a folder the index lives in memory."""
+        self._path = folder / FILE_NAME if folder else None
         self.origins: list[Origin] = []
         self.spaces: dict[str, int] = {}
         """The number of each namespace in the column `space`."""
@@ -87,8 +87,10 @@ class GraphIndex:
         self.last_id: bytes = position[1]
 
     def _connect(self) -> None:
-        self._path.touch(mode=0o600)
-        self.db = sqlite3.connect(self._path, check_same_thread=False)
+        if self._path:
+            self._path.parent.mkdir(mode=0o700, exist_ok=True)
+            self._path.touch(mode=0o600)
+        self.db = sqlite3.connect(self._path or ":memory:", check_same_thread=False)
         try:
             self.db.executescript(
                 "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;"
@@ -180,7 +182,7 @@ class GraphIndex:
 
     def scrub(self) -> None:
         """Rewrites the file if anything was erased: page splits leave stale copies of rows."""
-        if not self.db.execute("SELECT needs_scrub FROM progress").fetchone()[0]:
+        if not self._path or not self.db.execute("SELECT needs_scrub FROM progress").fetchone()[0]:
             return
         copy = self._path.with_suffix(".new")
         copy.unlink(missing_ok=True)

@@ -61,7 +61,10 @@ class Query(NamedTuple, Generic[T]):
 class Pager:
     """Runs queries a page at a time. Call `reset` before the index changes."""
 
-    def __init__(self, steps: int = STEP_COUNT_MAX) -> None:
+    def __init__(
+        self, steps: int = STEP_COUNT_MAX, view: Callable[[GraphIndex, Scope, int], View] = View
+    ) -> None:
+        self._view = view
         self._steps = steps
         self._suspended: dict[tuple[str, Scope], tuple[Item[Any], Iterator[Item[Any]]]] = {}
 
@@ -96,7 +99,7 @@ class Pager:
     def _start(
         self, index: GraphIndex, scope: Scope, query: Query[T], after: bytes
     ) -> tuple[Item[T] | None, Iterator[Item[T]]]:
-        graph = Graph(View(index, scope, self._steps))
+        graph = Graph(self._view(index, scope, self._steps))
         if query.seeks:
             items = query.run(graph, *query.arguments, after)
         else:

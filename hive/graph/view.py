@@ -120,6 +120,13 @@ class View:
             found.append(Naming(entity, id, self._index.origins[origin]))
         return found
 
+    def naming_ids(self, name: str) -> Iterator[bytes]:
+        """The statements about a name, and those that make another name refer to it."""
+        sql = f"SELECT id {self._names_sql} AND (name = :name OR entity = :name) ORDER BY hlc, id"
+        for (id,) in self._index.db.execute(sql, self._values | {"name": name}):
+            self.charge()
+            yield id
+
     def names_given_to(self, entity: str, org: str) -> Iterator[str]:
         """Every name that an organisation has made refer to an entity, now or formerly."""
         sql = f"SELECT name {self._names_sql} AND entity = :entity AND org = :org"

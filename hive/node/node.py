@@ -12,7 +12,7 @@ import signal
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -53,6 +53,7 @@ from hive.node.runtime.driver import Driver
 from hive.node.runtime.eraser import Eraser
 from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.node.runtime.indexer import Indexer, is_made_from
+from hive.node.runtime.questions import Questions
 from hive.node.runtime.replication_lag import sample_lag
 from hive.node.signers import Signers
 from hive.policy.durability import ReplicatedDurability
@@ -80,7 +81,8 @@ from hive.wire.ids import RecordId
 from hive.wire.randomness import Stream
 
 if TYPE_CHECKING:
-    from hive.search.index import SearchIndex
+    from hive.search.embedders.static import Embedder
+    from hive.search.index import SearchIndex, SearchIndexConfig
 
 SEED_BYTES: Final = 32
 GOODBYE_S: Final = 1.5
@@ -137,6 +139,8 @@ class Node:
         self.driver.store_changed = self.graph.store_changed
         self.eraser = Eraser(home, store, self.driver, self.graph, settings.erase_within_s)
         self.peer.erasure.on_disk = self.eraser.progress
+        self.questions = Questions(self.driver, self.graph)
+        self.driver.evaluate = self.questions.serve
         self.contexts = TlsContexts(None, ())
         book = TrustLookup(self.peer.core.trust)
         self.streams = TlsStreams(stream_config(settings), self.contexts, book)
@@ -147,12 +151,22 @@ class Node:
         self.is_reborn = False
         self.nursery: trio.Nursery
 
+    @cached_property
+    def _embedding(self) -> tuple[Embedder, SearchIndexConfig]:
+        folder = self.settings.model_folder(self.home.path)
+        return make_embedder(self.settings.embedder, cache_folder(), folder)
+
+    def empty_index(self) -> SearchIndex:
+        """An index in memory with this node's embedder. Call it in a worker thread."""
+        from hive.search.index import SearchIndex
+
+        return SearchIndex(None, *self._embedding)
+
     def _open_projection(self) -> SearchIndex:
         """Vectors and words, loaded only where something is searched or a daemon runs."""
         from hive.search.index import SearchIndex
 
-        folder = self.settings.model_folder(self.home.path)
-        made = make_embedder(self.settings.embedder, cache_folder(), folder)
+        made = self._embedding
         opened = SearchIndex(self.home.recall, *made)
         if not is_made_from(opened, self.store):
             self.log.write("warning", "projection_rebuilt", reason="it belongs to another store")

@@ -66,6 +66,10 @@ class CapabilityRules:
         """None: without a policy only the owners hold a namespace."""
         return ()
 
+    def region_prefixes(self) -> tuple[str, ...]:
+        """Every prefix at which the answer of `regions` changes."""
+        return tuple(self._residency)
+
     def holder_prefixes(self) -> tuple[str, ...]:
         """None, as `extra_holders` is the same everywhere."""
         return ()

@@ -16,6 +16,7 @@ from hive.protocol.commands import Answer, Command
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, Verify
 from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal
+from hive.trust.chain import Chain
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 from hive.wire.version import OWN
 
@@ -281,6 +282,17 @@ class Search:
 
 
 @dataclass(frozen=True, slots=True)
+class Evaluate:
+    """Asks the projections another node's question; answered by the command `Evaluated`."""
+
+    ticket: int
+    kind: str
+    untrusted_payload: bytes
+    namespaces: tuple[str, ...]
+    agent: Chain
+
+
+@dataclass(frozen=True, slots=True)
 class Reply:
     """The answer to a user's command."""
 
@@ -361,6 +373,7 @@ Effect: TypeAlias = (
     | Verify
     | SignAs
     | Search
+    | Evaluate
     | Reply
     | News
 )

@@ -104,6 +104,11 @@ from hive.protocol.persistence.erasure import ErasureReceipts
 from hive.protocol.persistence.legacy_forgets import LegacyForgets
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.policy.service import PolicyService
+from hive.protocol.reach.access import ReadAccess
+from hive.protocol.reach.asker import Asker
+from hive.protocol.reach.holder import Holder
+from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion
+from hive.protocol.reach.routing import Routing
 from hive.protocol.recall import RecallHandler
 from hive.protocol.reconciliation.events import Changed
 from hive.protocol.refusals import Refusal
@@ -204,6 +209,12 @@ class Peer:
         self.lag = LagMonitor(self.receipts, agents)
         for part in (self.receipts, self.receipts.signer, self.lag):
             self.register(part)
+        reading = ReadAccess(self.core, lambda: self.replication.disseminator.interest)
+        kinds = {RecallQuestion.LABEL: reading, GraphQuestion.LABEL: reading}
+        routing = Routing(self.core, self.neighbours, self.replication)
+        self.reach = Asker(self.core, kinds, routing, (sessions, agents))
+        self.register(self.reach)
+        self.register(Holder(self.core, kinds, self.stores.expiry))
 
     def register(self, extension: Extension) -> None:
         """Adds an extension. Call it before `recover`."""

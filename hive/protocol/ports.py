@@ -363,6 +363,9 @@ class LawPort(Protocol):
         Called for every delta and neighbour, so it must be cheap. The answer may change.
         """
 
+    def region_prefixes(self) -> tuple[str, ...]:
+        """Every prefix at which the answer of `regions` changes."""
+
     def holder_prefixes(self) -> tuple[str, ...]:
         """Every prefix at which the answer of `extra_holders` changes."""
 

@@ -117,6 +117,11 @@ class Replication:
         return earliest(self.disseminator.deadline, self.reconciler.deadline, look_at)
 
     @property
+    def is_mesh(self) -> bool:
+        """Whether the federation is so small that this node has a stream to every other."""
+        return self._is_one_cell and self.disseminator.cell.is_mesh
+
+    @property
     def _standing(self) -> tuple[int, int]:
         return self._introductions.change_count, self._hierarchy.change_count
 
@@ -125,8 +130,7 @@ class Replication:
         effects = self._look(now)
         if now.monotonic_us >= self._review_at:
             self._review_at = now.monotonic_us + REVIEW_US
-            is_mesh = self._is_one_cell and self.disseminator.cell.is_mesh
-            self.holder_links.update(now, is_mesh=is_mesh)
+            self.holder_links.update(now, is_mesh=self.is_mesh)
             effects += self._tell(gossip.AccessChanged(), now)
         if is_due(self.disseminator.deadline, now):
             effects += self._tell(Ticked(), now)

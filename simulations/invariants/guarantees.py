@@ -58,7 +58,7 @@ PROMISES: Final[dict[str, str]] = {
     "G1": "the governance log is linearizable, and recovers when the faults end",
     "M1": "a live, reachable node is not declared dead",
 }
-NOT_BUILT: Final = ("P12",)
+NOT_BUILT: Final[tuple[str, ...]] = ()
 """Guarantees that no scenario checks yet."""
 
 

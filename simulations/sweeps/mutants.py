@@ -19,6 +19,7 @@ from hive.protocol.ingress import checks
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutDelta, PutForget, PutFork, PutRun, Write
+from hive.protocol.reach.asker import Gathered
 from hive.protocol.reconciliation.messages import WantChains
 from hive.protocol.state.holders import Holders
 from hive.wire.clock import Now
@@ -164,6 +165,17 @@ class _Here(BoundedMap[PeerId, str]):
 
     def get(self, key: PeerId) -> str | None:
         return self._region
+
+
+class ClaimsCompleteness(Wrapped):
+    """Reports a federation-wide answer as complete, whatever failed or was withheld."""
+
+    def twist(self, effects: Effects) -> Effects:
+        for effect in effects:
+            if isinstance(effect, ev.Reply) and isinstance(effect.answer, Gathered):
+                for branch in effect.answer.branches.values():
+                    branch.reason = "ok" if branch.reason else ""
+        return effects
 
 
 def _without(effect: ev.Effect, kind: type[Write]) -> ev.Effect:
@@ -391,6 +403,18 @@ MUTANTS: Final = (
         settings=(*_lie("residency stripped"), *_BOUND),
     ),
     Mutant(name="knows no regions", promises=("P7",), around=KnowsNoRegions, settings=_BOUND),
+    Mutant(
+        name="hides failed holders",
+        promises=("P12",),
+        around=ClaimsCompleteness,
+        settings=(("users.questions", "30"), ("faults.partition", "1")),
+    ),
+    Mutant(
+        name="hides what was withheld",
+        promises=("P12",),
+        around=ClaimsCompleteness,
+        settings=(("users.questions", "10"), *_BOUND),
+    ),
     Mutant(name="knows no owners", promises=("P15",), around=KnowsNoOwners),
     Mutant(
         name="serves whoever asks",

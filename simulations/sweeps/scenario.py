@@ -180,7 +180,9 @@ _KINDS: Final = {
     str: "a string",
     tuple: "a list of strings",
 }
-_USERS: Final = {f"{name}s": f"{name}_count" for name in ("write", "forget", "recall", "revoke")}
+_USERS: Final = {
+    f"{name}s": f"{name}_count" for name in ("write", "forget", "recall", "revoke", "question")
+}
 
 
 def names() -> list[str]:

@@ -34,6 +34,7 @@ from ..governance.policies import race_faults, race_of
 from ..governance.workload import GovernanceWorkload, shortened
 from ..invariants.coverage import Coverage, note_rings
 from ..invariants.guarantees import NOT_BUILT, REVOKED_WITHIN_US, Guarantees, Violation
+from ..invariants.reach import ReachWorkload
 from ..invariants.residency import law_of
 from ..world import workload as deed_data
 from ..world.case_fields import named_by
@@ -258,6 +259,8 @@ class Trial:
             self.durability = DurabilityWorkload(
                 self.world, scenario.durability, self.promises, case.faults
             )
+        questions = scenario.users.question_count
+        self.reach = ReachWorkload(self.world, questions, self.promises) if questions else None
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
         self._active: dict[int, Fault] = {}
         self._fault_counts: dict[str, int] = {}
@@ -321,7 +324,7 @@ class Trial:
             actions.append((fault.ends_us, 0, number, self._ending(number, fault)))
         for number, deed in enumerate(self.case.deeds):
             actions.append((deed.at_us, 2, number, self._doing(deed)))
-        for workload in filter(None, (self.governance, self.durability)):
+        for workload in filter(None, (self.governance, self.durability, self.reach)):
             phases = self.case.scenario.phases
             span = phases.warm_s * SECOND_US, (phases.warm_s + phases.inject_s) * SECOND_US
             planned = enumerate(workload.actions(*span))

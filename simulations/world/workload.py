@@ -134,9 +134,11 @@ class UserConfig:
     """Commands to forget one of the agent's own memories, and to recall."""
     revoke_count: int = 0
     """Agents that their issuer revokes."""
+    question_count: int = 0
+    """Federation-wide recalls."""
 
     def __post_init__(self) -> None:
-        for name in ("write", "forget", "recall", "revoke"):
+        for name in ("write", "forget", "recall", "revoke", "question"):
             if getattr(self, f"{name}_count") < 0:
                 raise ConfigError(
                     f"{name}s must not be negative", hint="this is the total for the whole run"

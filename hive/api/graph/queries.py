@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Annotated, Any, Final, TypedDict
+from typing import Annotated, Any, Final, NotRequired, TypedDict, TypeVar
 
 from hive.api.arguments import Prefix
 from hive.api.call import Call
 from hive.api.governance import PastView, past
 from hive.api.graph.arguments import AsOf, Name, ValidAt, node_name, scope_of, time_of
 from hive.api.operation import operation
+from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
+from hive.api.reach.graph import page_everywhere
+from hive.api.results import ReachReport
 from hive.api.schema import Range
 from hive.graph import results
 from hive.graph.model import Direction, Scope, format_time
 from hive.graph.paging import Page, Query
 from hive.graph.results import ContradictionView, LinkView, PathView
 from hive.trust.capability import RECALL
+
+T = TypeVar("T")
 
 DEPTH_MAX: Final = 10
 
@@ -37,6 +42,7 @@ class Answer(TypedDict):
     as_of: str | None
     valid_at: str | None
     final: bool
+    reach: NotRequired[ReachReport]
 
 
 class Links(Answer):
@@ -64,6 +70,8 @@ async def kg_query(
     prefix: Prefix = "",
     count: LinkCount = 100,
     cursor: Cursor = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
 ) -> Links:
     """List the links around an entity or memory, nearest first, with interval and provenance.
 
@@ -71,8 +79,9 @@ async def kg_query(
     """
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation, include_invalidated)
     query = Query(results.neighbourhood, (node_name(call, entity), depth, direction))
-    page = await call.node.graph.page(scope, query, count, cursor)
-    return {"links": page.items, **_answer(scope, then, page)}
+    gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
+    page, answer = await _run(call, gathering, scope, then, query, count, cursor)
+    return {"links": page.items, **answer}
 
 
 @operation(agents=True, read_only=True, needs=RECALL)
@@ -103,14 +112,17 @@ async def kg_timeline(
     prefix: Prefix = "",
     count: LinkCount = 100,
     cursor: Cursor = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
 ) -> Links:
     """List an entity's links in the order in which they became true, invalidated ones included."""
     scope, then = await past_scope(
         call, prefix, as_of, valid_at, relation, include_invalidated=True
     )
     query = Query(results.timeline, (node_name(call, entity), direction))
-    page = await call.node.graph.page(scope, query, count, cursor)
-    return {"links": page.items, **_answer(scope, then, page)}
+    gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
+    page, answer = await _run(call, gathering, scope, then, query, count, cursor)
+    return {"links": page.items, **answer}
 
 
 @operation(agents=True, read_only=True, tool="memory_find_paths", needs=RECALL)
@@ -126,13 +138,16 @@ async def find_paths(
     prefix: Prefix = "",
     count: GroupCount = 10,
     cursor: Cursor = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
 ) -> Paths:
     """Find the paths between two entities or memories, shortest first."""
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation)
     ends = node_name(call, source, "source"), node_name(call, target, "target")
     query = Query(results.paths, (*ends, depth, direction))
-    page = await call.node.graph.page(scope, query, count, cursor)
-    return {"paths": page.items, **_answer(scope, then, page)}
+    gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
+    page, answer = await _run(call, gathering, scope, then, query, count, cursor)
+    return {"paths": page.items, **answer}
 
 
 @operation(agents=True, read_only=True, tool="memory_kg_contradictions", needs=RECALL)
@@ -146,6 +161,8 @@ async def kg_contradictions(
     prefix: Prefix = "",
     count: GroupCount = 20,
     cursor: Cursor = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
 ) -> Contradictions:
     """Find links that give one subject and relation different objects at the same time.
 
@@ -155,8 +172,9 @@ async def kg_contradictions(
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation)
     subject = None if entity is None else node_name(call, entity)
     query = Query(results.contradictions, (subject, between_orgs))
-    page = await call.node.graph.page(scope, query, count, cursor)
-    return {"contradictions": page.items, **_answer(scope, then, page)}
+    gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
+    page, answer = await _run(call, gathering, scope, then, query, count, cursor)
+    return {"contradictions": page.items, **answer}
 
 
 async def past_scope(
@@ -171,6 +189,22 @@ async def past_scope(
     then = await past(call, prefix, time_of(as_of, "as_of"))
     scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated)
     return replace(scope, hidden=then.hidden), then
+
+
+async def _run(
+    call: Call,
+    gathering: Gathering | None,
+    scope: Scope,
+    then: PastView,
+    query: Query[T],
+    count: int,
+    cursor: str | None,
+) -> tuple[Page[T], Answer]:
+    if gathering is None:
+        page = await call.node.graph.page(scope, query, count, cursor)
+        return page, _answer(scope, then, page)
+    page, report = await page_everywhere(call, gathering, scope, query, count, cursor)
+    return page, {**_answer(scope, then, page), "final": False, "reach": report}
 
 
 def _answer(scope: Scope, then: PastView, page: Page[Any]) -> Answer:

@@ -11,7 +11,7 @@ of a flood.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, NamedTuple, Protocol
 
 import trio
@@ -34,6 +34,7 @@ from hive.protocol.durability.commands import AwaitDurable
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify, earliest
 from hive.protocol.peer import Peer
 from hive.protocol.ports import DropBody, PutForget, Row, StoreReader, Truncate, Write, delta_count
+from hive.protocol.reach.holder import Evaluated, Findings
 from hive.store.errors import DiskFull, StoreFull
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
@@ -84,6 +85,7 @@ class Driver:
         self.links: Links | None = None
         self.issuers_changed: Callable[[], None] = lambda: None
         self.store_changed: Callable[[Sequence[int]], None] = lambda erased_rows: None
+        self.evaluate: Callable[[ev.Evaluate], Awaitable[None]] = self._decline
         self._verifiers = Verifiers()
         self.inbox = Inbox()
         self._precedence = Scheduler()
@@ -165,6 +167,9 @@ class Driver:
             return await waiting.answer()
         finally:
             self._precedence.end(asked_at_us, clocks.read().monotonic_us)
+
+    async def _decline(self, job: ev.Evaluate) -> None:
+        await self.ask(Evaluated(job.ticket, Findings(reason="unsupported")))
 
     async def settled(self) -> None:
         """Waits until all writes that were asked before are answered: they are durable then."""
@@ -351,6 +356,8 @@ class Driver:
                 self._sign(effect)
             case ev.Search():
                 self._start(self._search, effect)
+            case ev.Evaluate():
+                self._start(self.evaluate, effect)
             case ev.Reply():
                 waiting = self._requests.pop(effect.request, None)
                 if waiting is not None:

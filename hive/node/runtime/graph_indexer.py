@@ -163,7 +163,7 @@ class GraphIndexer:
                 return None
             key = header.namespace, header.leaf, header.writer
             if key not in origins:
-                origins[key] = _origin(self._trust, delta)
+                origins[key] = delta_origin(self._trust, delta)
             return origins[key]
 
         return [(held, origin_of(held.delta)) for held in batch]
@@ -179,7 +179,7 @@ class GraphIndexer:
         shutil.rmtree(self._folder)
 
 
-def _origin(trust: TrustState, delta: Delta) -> Origin | None:
+def delta_origin(trust: TrustState, delta: Delta) -> Origin | None:
     """None where the author's chain no longer verifies."""
     header = delta.header
     leaf = trust.chain_of(RecordId(header.leaf))

@@ -184,6 +184,15 @@ class Providers:
         if prefix:
             self._asked.put(prefix, now.monotonic_us)
 
+    def look_up(self, prefix: str) -> Told:
+        """Reads once who serves a prefix; for a private one, the nodes of its holders."""
+        told, orgs = Told(), self._core.holders.of(prefix)[: self._config.holders_max]
+        names = [prefix, ""] if self._may_seek(prefix) else list(map(_org_name, orgs))
+        for name in names if self._look_at is not None else ():
+            if name not in self._reading.values():
+                self._read(name, told)
+        return told
+
     def ticked(self, now: Now, is_joined: bool) -> Told:
         """Looks at what is held and what is lacking, while this node is in the DHT."""
         told = Told()

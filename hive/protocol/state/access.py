@@ -42,6 +42,9 @@ class GovernedRules:
     def extra_holders(self, namespace: str) -> tuple[Inception, ...]:
         return self.settings.extra_holders(namespace) + self.table.of(namespace).holders
 
+    def region_prefixes(self) -> tuple[str, ...]:
+        return self.settings.region_prefixes() + self.table.prefixes
+
     def holder_prefixes(self) -> tuple[str, ...]:
         return self.settings.holder_prefixes() + self.table.prefixes
 
@@ -69,6 +72,19 @@ def decide_recall(
     cross_region: bool,
 ) -> Decision:
     """Whether an agent in a region may read a namespace, by capability or by a reader grant."""
+    used, is_owner = recall_capabilities(policy, holders, agent, namespace, at_ms, region)
+    if not used or not agent.is_valid_at(at_ms):
+        return Decision(DENY, f"no capability or reader grant covers {namespace}")
+    if not policy:
+        return ALLOWED
+    who = agent.org_name, agent.name, region, _assertions(used)
+    return policy.decide(Request("recall", namespace, *who, is_owner, cross_region))
+
+
+def recall_capabilities(
+    policy: NamespacePolicy, holders: Holders, agent: Chain, namespace: str, at_ms: int, region: str
+) -> tuple[list[Capability], bool]:
+    """The capabilities that a read would use, and whether they cover it without a grant."""
     used = [c for c in agent.capabilities if c.allows(RECALL, namespace, region, at_ms)]
     is_owner = bool(used)
     is_reader = all(agent.org in each.readers for each in policy.in_force)
@@ -79,12 +95,7 @@ def decide_recall(
             if each.allows(RECALL, each.prefix, region, at_ms)
             and _is_top(each.prefix, agent, holders)
         ]
-    if not used or not agent.is_valid_at(at_ms):
-        return Decision(DENY, f"no capability or reader grant covers {namespace}")
-    if not policy:
-        return ALLOWED
-    who = agent.org_name, agent.name, region, _assertions(used)
-    return policy.decide(Request("recall", namespace, *who, is_owner, cross_region))
+    return used, is_owner
 
 
 def _is_top(prefix: str, agent: Chain, holders: Holders) -> bool:

@@ -1,0 +1,1 @@
+"""Recall and graph queries with `reach="federation"`."""

@@ -1,0 +1,118 @@
+"""Puts questions to this node and to the holders of everything else, and reports who answered."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Annotated, Final, Literal
+
+import trio
+
+from hive.api.arguments import require_namespace
+from hive.api.call import Call
+from hive.api.drafts import refused
+from hive.api.results import HolderReport, PrefixReport, ReachReport
+from hive.api.schema import Range
+from hive.errors import ConfigError, MalformedFrame
+from hive.protocol.events import Evaluate
+from hive.protocol.reach.asker import Gather, Gathered
+from hive.protocol.reach.holder import Findings
+from hive.protocol.reach.messages import ANSWERED, STATUS_OF, enclosing
+from hive.wire.clock import SECOND_US
+from hive.wire.schema import Record
+
+TIMEOUT_S: Final = 5.0
+
+Reach = Annotated[
+    Literal["local", "federation"],
+    "`federation` also sends the query to holders of namespaces that this node does not keep.",
+]
+Timeout = Annotated[float, Range(0, 25), "Seconds to wait for other nodes."]
+
+
+class Gathering:
+    """One or more rounds of questions by the acting agent, under one deadline."""
+
+    def __init__(self, call: Call, prefix: str, timeout_s: float) -> None:
+        if prefix:
+            require_namespace(prefix)
+        self._call = call
+        self._selection = {prefix: True}
+        self._deadline = trio.current_time() + timeout_s
+        self._prefixes: dict[str, PrefixReport] = {}
+        self._holders: list[HolderReport] = []
+        self.local_namespaces: tuple[str, ...] = ()
+        self.is_truncated = False
+
+    @property
+    def left_s(self) -> float:
+        return max(0.0, self._deadline - trio.current_time())
+
+    async def ask(
+        self, question: Record, time_share: float = 1.0, sources: tuple[str, ...] = ()
+    ) -> list[Findings]:
+        """This node's findings, then each holder's. Later rounds skip the prefixes that failed."""
+        call, node = self._call, self._call.node
+        try:
+            payload = question.to_body()
+        except MalformedFrame as error:
+            hint = "shorten its filters"
+            raise ConfigError(f"the query cannot be sent: {error}", hint=hint) from error
+        timeout_us = int(self.left_s * time_share * SECOND_US)
+        command = Gather(call.agent, question, self._selection, timeout_us, sources)
+        gathered = await node.driver.ask(command)
+        if not isinstance(gathered, Gathered):
+            raise refused(gathered)
+        self._note(gathered)
+        call.authorise()
+        job = Evaluate(0, question.LABEL, payload, self.local_namespaces, call.chain)
+        began = trio.current_time()
+        found = [await node.questions.evaluators[job.kind](job)]
+        self._deadline += trio.current_time() - began  # a first query builds the local index
+        found += [each.findings for each in gathered.outcomes if STATUS_OF[each.reason] == ANSWERED]
+        self.is_truncated |= any(each.is_truncated for each in found)
+        has_ended = node.peer.stores.expiry.has_ended
+        return [
+            replace(each, deltas=tuple(one for one in each.deltas if not has_ended(one.header)))
+            for each in found
+        ]
+
+    def _note(self, gathered: Gathered) -> None:
+        own = self._call.core.own
+        names = {own.peer: own.name} | {each.peer: each.chain.name for each in gathered.outcomes}
+        self.local_namespaces = gathered.local_namespaces
+        self._selection, before = {}, dict(self._prefixes)
+        for prefix, branch in gathered.branches.items():
+            is_answered = STATUS_OF.get(branch.reason) == ANSWERED
+            self._selection[prefix] = is_answered or branch.reason == "confidential"
+            earlier = before.get(enclosing(before, prefix))
+            if branch.reason == "ok" and earlier and earlier["reason"] != "ok":
+                self._prefixes[prefix] = {**earlier, "prefix": prefix}
+            elif branch.reason:
+                self._prefixes[prefix] = {
+                    "prefix": prefix,
+                    "status": STATUS_OF[branch.reason],
+                    "reason": branch.reason,
+                    "node": names[branch.node] if branch.node else None,
+                    "local": branch.node == own.peer,
+                }
+        for each in gathered.outcomes:
+            holder: HolderReport = {
+                "node": each.chain.name,
+                "peer": each.peer.hex(),
+                "org_name": each.chain.org_name,
+                "region": each.chain.region,
+                "status": STATUS_OF[each.reason],
+                "reason": each.reason,
+                "prefixes": list(each.prefixes),
+            }
+            if holder not in self._holders:
+                self._holders.append(holder)
+
+    def report(self) -> ReachReport:
+        prefixes = [self._prefixes[each] for each in sorted(self._prefixes)]
+        return {
+            "complete": not self.is_truncated and all(each["reason"] == "ok" for each in prefixes),
+            "truncated": self.is_truncated,
+            "prefixes": prefixes,
+            "holders": self._holders,
+        }

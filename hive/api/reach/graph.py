@@ -1,0 +1,88 @@
+"""Federation-wide graph queries, in about one round of questions per hop.
+
+A name found in one round becomes part of the next question. It is data of the namespace where it
+was found, so it goes only to nodes that may hold that namespace (P7, P15).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import closing
+from typing import Final, TypeVar
+
+import trio
+
+from hive.api.call import Call
+from hive.api.pacing import paced_map
+from hive.api.reach.gathering import Gathering
+from hive.api.results import ReachReport
+from hive.errors import StateError
+from hive.graph.model import Scope
+from hive.graph.paging import Page, Query
+from hive.graph.partial import Lookup, PartialGraph
+from hive.node.runtime.graph_indexer import delta_origin
+from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time
+
+T = TypeVar("T")
+
+STATEMENT_COUNT_MAX: Final = 20_000
+ROUND_COUNT_MAX: Final = 64
+ROUND_TIME_SHARE: Final = 0.6
+"""Of the time left, so that one silent holder leaves time to follow the others' links."""
+
+
+async def page_everywhere(
+    call: Call,
+    gathering: Gathering,
+    scope: Scope,
+    query: Query[T],
+    count: int,
+    cursor: str | None,
+) -> tuple[Page[T], ReachReport]:
+    """The page that one store with all answering nodes' readable links would give."""
+    with closing(PartialGraph()) as graph:
+        page, missing = await trio.to_thread.run_sync(graph.run, scope, query, count, cursor)
+        for _ in range(ROUND_COUNT_MAX):
+            some = missing[:LOOKUP_COUNT_MAX]
+            learnt = {name for _, name in some if name not in query.arguments}
+            found_in = await trio.to_thread.run_sync(graph.sources, learnt)
+            lookups, sources = _next_batch(call, some, found_in)
+            question = GraphQuestion(
+                lookups=lookups,
+                as_of=pack_time(scope.as_of_ms),
+                valid_at=pack_time(scope.valid_at_ms),
+                relation=scope.relation or "",
+                include_invalidated=scope.include_invalidated,
+            )
+            findings = await gathering.ask(question, ROUND_TIME_SHARE, sources)
+            found = await paced_map(
+                lambda delta: (delta, delta_origin(call.core.trust, delta)),
+                (delta for each in findings for delta in each.deltas),
+            )
+            await trio.to_thread.run_sync(graph.add, question.lookups, found)
+            page, missing = await trio.to_thread.run_sync(graph.run, scope, query, count, cursor)
+            if not missing or len(graph) >= STATEMENT_COUNT_MAX:
+                break
+    if isinstance(page, StateError):
+        raise page
+    gathering.is_truncated |= bool(missing)
+    return page._replace(truncated=page.truncated or gathering.is_truncated), gathering.report()
+
+
+def _next_batch(
+    call: Call, lookups: Sequence[Lookup], found_in: Mapping[str, Collection[str]]
+) -> tuple[tuple[Lookup, ...], tuple[str, ...]]:
+    """The lookups that the same nodes may see as the first, and that one's source namespaces."""
+
+    def sources(name: str) -> Collection[str]:
+        held = call.get(bytes.fromhex(name)) if re.fullmatch("[0-9a-f]{64}", name) else None
+        return [held.delta.header.namespace] if held else found_in.get(name, ())
+
+    def audience(name: str) -> set[object]:
+        return {(call.core.holders.of(x), call.core.admissible_set(x)) for x in sources(name)}
+
+    _, first = lookups[0]
+    wanted = audience(first)
+    batch = tuple(each for each in lookups if audience(each[1]) == wanted)
+    return batch, tuple(sorted(sources(first)))

@@ -1,0 +1,41 @@
+"""Federation-wide recall: gathers each node's best memories and ranks them again."""
+
+from __future__ import annotations
+
+import trio
+
+from hive.api.call import Call
+from hive.api.pacing import paced_map
+from hive.api.reach.gathering import Gathering
+from hive.api.results import ReachReport
+from hive.memory.log import Held, State
+from hive.protocol.commands import Hit, Recall, Recalled
+from hive.protocol.reach.kinds import RecallQuestion
+from hive.search.backend import Entry, Query
+from hive.search.entries import entry_of
+from hive.search.merging import depth_for, merge
+from hive.wire.ids import RecordId
+
+
+async def recall_everywhere(
+    call: Call, command: Recall, timeout_s: float
+) -> tuple[Recalled, ReachReport]:
+    text, filter, is_keyword = command.text, command.filter, command.is_keyword
+    question = RecallQuestion.of(
+        text, depth_for(command.count), filter, is_exact=command.is_exact, is_keyword=is_keyword
+    )
+    gathering = Gathering(call, command.prefix, timeout_s)
+    held: dict[bytes, Held] = {}
+    lists: list[list[Entry]] = []
+    for findings in await gathering.ask(question):
+        some = [Held(0, delta, State.LIVE) for delta in findings.deltas[: question.count]]
+        held.update((each.delta.id, each) for each in some)
+        entries = await paced_map(
+            lambda each: entry_of(each, lambda leaf: call.core.trust.org_of(RecordId(leaf))), some
+        )
+        lists.append([entry for entry in entries if entry])
+    query = Query(text, (), command.count, filter=filter, is_keyword=is_keyword)
+    best = await trio.to_thread.run_sync(lambda: merge(call.node.empty_index(), lists, query))
+    hits = tuple(Hit(held[each.delta_id], each.score) for each in best)
+    names = {*gathering.local_namespaces, *(each.delta.header.namespace for each in held.values())}
+    return Recalled(hits, tuple(sorted(names)), is_exact=False), gathering.report()

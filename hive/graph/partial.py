@@ -1,0 +1,128 @@
+"""Runs a query over a graph whose statements are on other nodes.
+
+The query runs on an index in memory that starts empty, and its lookups are recorded. The caller
+fetches the statements behind the new lookups and runs it again. Once a run makes no new lookup, it
+has read what it would have read in the whole graph, so results, digest and cursor are the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TypeVar
+
+from hive.errors import StateError
+from hive.graph.index import GraphIndex
+from hive.graph.model import Link, Origin, Scope
+from hive.graph.paging import Page, Pager, Query
+from hive.graph.view import End, Naming, View, WorkLimitReached
+from hive.memory.delta import Delta
+from hive.memory.log import Held, State
+
+T = TypeVar("T")
+
+Lookup = tuple[str, str]
+"""`subject`, `object` or `name` with a name; or `all`."""
+
+
+def statements(
+    index: GraphIndex, scope: Scope, lookups: Iterable[Lookup], count_max: int
+) -> tuple[list[bytes], bool]:
+    """The ids of the deltas that these lookups read, and whether the list was cut short.
+
+    Entity statements and invalidations precede the links, so that a cut changes no link's meaning.
+    """
+    view, found = View(index, scope), dict[bytes, None]()
+    try:
+        for lookup in sorted(lookups, key=lambda each: each[0] != "name"):
+            for id in _read(view, *lookup):
+                if id not in found and len(found) == count_max:
+                    return list(found), True
+                found[id] = None
+    except WorkLimitReached:
+        return list(found), True
+    return list(found), False
+
+
+def _read(view: View, what: str, name: str) -> Iterator[bytes]:
+    if what == "name":
+        yield from view.naming_ids(name)
+        return
+    end: End = "subject" if what == "subject" else "object"
+    for link in view.links_by_subject() if what == "all" else view.links_at(end, name, None):
+        yield from filter(None, (link.invalidated_by, link.id))
+
+
+class _RecordingView(View):
+    def __init__(
+        self, lookups: dict[Lookup, None], index: GraphIndex, scope: Scope, steps: int
+    ) -> None:
+        super().__init__(index, scope, steps)
+        self._lookups = lookups
+        self.has_names = True
+
+    def links_at(
+        self, end: End, name: str, org: str | None, *, by_validity: bool = False
+    ) -> Iterator[Link]:
+        self._lookups[end, name] = None
+        return super().links_at(end, name, org, by_validity=by_validity)
+
+    def links_by_subject(self) -> Iterator[Link]:
+        self._lookups["all", ""] = None
+        return super().links_by_subject()
+
+    def namings(self, name: str) -> list[Naming]:
+        self._lookups["name", name] = None
+        return super().namings(name)
+
+    def names_given_to(self, entity: str, org: str) -> Iterator[str]:
+        self._lookups["name", entity] = None
+        return super().names_given_to(entity, org)
+
+
+class PartialGraph:
+    """The statements fetched so far for one query. Nothing is written to disk."""
+
+    def __init__(self) -> None:
+        self._index = GraphIndex(None)
+        self._fetched: set[Lookup] = set()
+        self._ids: set[bytes] = set()
+
+    def __len__(self) -> int:
+        return len(self._ids)
+
+    def close(self) -> None:
+        self._index.close()
+
+    def add(self, lookups: Iterable[Lookup], found: Sequence[tuple[Delta, Origin | None]]) -> None:
+        """Adds the verified deltas that some lookups gave."""
+        self._fetched.update(lookups)
+        batch = []
+        for delta, origin in found:
+            if delta.id not in self._ids:
+                self._ids.add(delta.id)
+                batch.append((Held(len(self._ids), delta, State.LIVE), origin))
+        if batch:
+            self._index.add(batch)
+
+    def sources(self, names: Iterable[str]) -> dict[str, set[str]]:
+        """For each name, the namespaces of the fetched statements that mention it."""
+        spaces, db = list(self._index.spaces), self._index.db
+        sql = """SELECT space FROM links WHERE subject = :name OR object = :name
+            UNION SELECT space FROM names WHERE name = :name OR entity = :name"""
+        return {name: {spaces[n] for (n,) in db.execute(sql, {"name": name})} for name in names}
+
+    def run(
+        self, scope: Scope, query: Query[T], count: int, cursor: str | None
+    ) -> tuple[Page[T] | StateError, list[Lookup]]:
+        """The page so far, or the error of a cursor not yet reached, and the lookups to fetch."""
+        lookups: dict[Lookup, None] = {}
+        scope = replace(scope, namespaces=tuple((name, 0) for name in self._index.spaces))
+        pager = Pager(view=partial(_RecordingView, lookups))
+        page: Page[T] | StateError
+        try:
+            page = pager.page(self._index, scope, query, count, cursor)
+        except StateError as error:
+            page = error
+        return page, [each for each in lookups if each not in self._fetched]

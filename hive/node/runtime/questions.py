@@ -1,0 +1,100 @@
+"""Evaluates federation-wide questions over this node's indexes. The peer has authorised them."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from typing import Final
+
+import trio
+
+from hive.errors import HiveError, MalformedFrame
+from hive.graph.model import Scope
+from hive.graph.partial import statements
+from hive.memory.delta import Delta
+from hive.memory.log import State
+from hive.node.runtime.driver import Driver
+from hive.node.runtime.graph_indexer import GraphIndexer
+from hive.node.views import is_damaged
+from hive.protocol.events import Evaluate
+from hive.protocol.reach.holder import Evaluated, Findings
+from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, unpack_time
+from hive.protocol.reach.messages import DELTA_COUNT_MAX, DELTAS_BYTES_MAX
+from hive.wire.ids import DeltaId
+
+EVALUATION_S_MAX: Final = 60
+ORG_CONCURRENCY: Final = 2
+"""Questions of one organisation that are evaluated at once, so that it cannot starve another."""
+
+
+class Questions:
+    """`evaluators` has a function for each kind of question."""
+
+    def __init__(self, driver: Driver, graph: GraphIndexer) -> None:
+        self._driver, self._graph, self._peer = driver, graph, driver.peer
+        self._limiters: dict[bytes, trio.CapacityLimiter] = {}
+        self.evaluators: dict[str, Callable[[Evaluate], Awaitable[Findings]]] = {
+            RecallQuestion.LABEL: self._recall,
+            GraphQuestion.LABEL: self._statements,
+        }
+
+    async def serve(self, job: Evaluate) -> None:
+        """Evaluates another node's question and hands the result to the peer."""
+        findings = Findings(reason="busy")
+        limiter = self._limiters.setdefault(job.agent.org, trio.CapacityLimiter(ORG_CONCURRENCY))
+        try:
+            with trio.move_on_after(EVALUATION_S_MAX):
+                async with limiter:
+                    findings = await self.evaluators[job.kind](job)
+        except MalformedFrame:
+            findings = Findings(reason="unsupported")
+        except Exception as error:  # noqa: BLE001 (P13: no peer's input may stop the node)
+            reason = f"{type(error).__name__}: {error}"[:200]
+            self._driver.log.write("error", "question_failed", kind=job.kind, reason=reason)
+            findings = Findings(reason="failed")
+        with suppress(HiveError):  # the driver has logged it, and the asker tries another holder
+            await self._driver.ask(Evaluated(job.ticket, findings))
+
+    async def _recall(self, job: Evaluate) -> Findings:
+        asked = RecallQuestion.from_body_untrusted(job.untrusted_payload)
+        if not job.namespaces or not asked.text.strip():
+            return Findings()
+        filter = asked.filter(self._hidden(job.namespaces, unpack_time(asked.as_of)))
+        hits, _ = await self._driver.projector.search(
+            asked.text, job.namespaces, asked.count, asked.is_exact, filter, asked.is_keyword
+        )
+        return await trio.to_thread.run_sync(self._load, [id for id, _ in hits], False)
+
+    async def _statements(self, job: Evaluate) -> Findings:
+        asked = GraphQuestion.from_body_untrusted(job.untrusted_payload)
+        if not job.namespaces:
+            return Findings()
+        expiry, as_of_ms = self._peer.stores.expiry, unpack_time(asked.as_of)
+        scope = Scope(
+            tuple((name, expiry.expired_up_to_ms(name)) for name in job.namespaces),
+            as_of_ms,
+            unpack_time(asked.valid_at),
+            asked.relation or None,
+            asked.include_invalidated,
+            self._hidden(job.namespaces, as_of_ms),
+        )
+        ids, is_truncated = await self._graph.read(
+            lambda index: statements(index, scope, asked.lookups, DELTA_COUNT_MAX)
+        )
+        return await trio.to_thread.run_sync(self._load, ids, is_truncated)
+
+    def _hidden(self, namespaces: Sequence[str], as_of_ms: int | None) -> frozenset[bytes]:
+        finality = self._peer.governance.anchoring.finality
+        return finality.past("", as_of_ms or 0, set(namespaces).__contains__).hidden
+
+    def _load(self, ids: Sequence[bytes], is_truncated: bool) -> Findings:
+        deltas: list[Delta] = []
+        size = 0
+        for id in ids:
+            if size > DELTAS_BYTES_MAX:
+                return Findings(tuple(deltas), is_truncated=True)
+            held = self._driver.store.delta(DeltaId(id))
+            if held and held.state is State.LIVE and held.delta.body and not is_damaged(held.delta):
+                deltas.append(held.delta)
+                size += len(held.delta.body)
+        return Findings(tuple(deltas), is_truncated=is_truncated)

@@ -1,0 +1,1 @@
+"""Questions to the holders of namespaces that this node does not keep (P12)."""

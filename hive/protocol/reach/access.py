@@ -1,0 +1,109 @@
+"""Decides which part of a question this node may answer, for its own agents and for others'.
+
+An asker does not know which namespaces exist, so everything is said of prefixes. The namespace tree
+is cut at each prefix where ownership, policy, residency, the agent's rights or this node's interest
+change. A prefix then stands for the namespaces below it, down to the next cut.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
+
+from hive.protocol.core import Core
+from hive.protocol.reach.messages import enclosing, parent_in
+from hive.protocol.state.access import recall_capabilities
+from hive.trust.capability import covers_namespace
+from hive.trust.chain import Chain
+from hive.wire.clock import Now
+
+
+class Reader(NamedTuple):
+    """A verified agent, the region of its node, and the time."""
+
+    agent: Chain
+    region: str
+    at_ms: int
+
+
+class Share(NamedTuple):
+    """A reason code for each selected prefix, and the stored namespaces to answer from."""
+
+    reasons: dict[str, str]
+    namespaces: tuple[str, ...]
+
+
+class ReadAccess:
+    """For questions that return content. Other kinds override `is_entitled` and `permits`."""
+
+    def __init__(self, core: Core, interest: Callable[[], tuple[str, ...]]) -> None:
+        self.core = core
+        self._interest = interest
+
+    def is_entitled(self, reader: Reader, prefix: str) -> bool:
+        """Whether the agent may ask about a prefix, and learn that a policy withholds it."""
+        policy, holders = self.core.policies.of(prefix), self.core.holders
+        agent, region, at_ms = reader
+        return bool(recall_capabilities(policy, holders, agent, prefix, at_ms, region)[0])
+
+    def permits(self, reader: Reader, namespace: str) -> bool:
+        """Whether a namespace that this node holds may contribute to the answer."""
+        return self.core.may_recall(reader.agent, namespace, reader.at_ms, reader.region)
+
+    def share(
+        self, reader: Reader, selection: Mapping[str, bool], now: Now, *, is_remote: bool
+    ) -> Share:
+        """What this node can say about the selected namespaces."""
+        cuts = {
+            prefix: selection.get(enclosing(selection, prefix), False)
+            for prefix in sorted({*selection, *self._cuts(reader)})
+        }
+        stored: dict[str, list[str]] = {}
+        for name in self.core.reader.namespaces():
+            stored.setdefault(enclosing(cuts, name), []).append(name)
+        reasons: dict[str, str] = {}
+        namespaces: list[str] = []
+        for prefix in filter(cuts.get, cuts):
+            reason = self._obstacle(reader, prefix, now, is_remote=is_remote)
+            if not reason:
+                reason, permitted = self._permitted(reader, prefix, stored.get(prefix, []))
+                namespaces += permitted
+            # Names inside a refused tree stay secret. The asker keeps the cuts of what it lacks,
+            # because each may have other holders.
+            is_needed = prefix in selection or (reason == "not_held" and not is_remote)
+            if is_needed or reasons.get(parent_in(reasons, prefix)) != reason:
+                reasons[prefix] = reason
+        return Share(reasons, tuple(sorted(namespaces)))
+
+    def _cuts(self, reader: Reader) -> list[str]:
+        core = self.core
+        return [
+            *core.holders.prefixes(reader.agent.org),
+            *core.law.holder_prefixes(),
+            *core.law.region_prefixes(),
+            *(each.prefix for each in reader.agent.capabilities),
+            *(each for each in self._interest() if self._may_name(reader, each)),
+        ]
+
+    def _may_name(self, reader: Reader, prefix: str) -> bool:
+        """Unlike the other cuts, interests are private: they include the namespaces written to."""
+        is_bound_by_rule = self.core.admissible_set(prefix) == self.core.law.regions(prefix)
+        return bool(prefix) and is_bound_by_rule and self.permits(reader, prefix)
+
+    def _obstacle(self, reader: Reader, prefix: str, now: Now, *, is_remote: bool) -> str:
+        core = self.core
+        if not self.is_entitled(reader, prefix):
+            return "not_permitted"
+        if not core.may_be_in((reader.region,), prefix):
+            return "residency"
+        is_wanted = any(covers_namespace(each, prefix) for each in self._interest())
+        if not is_wanted or not core.may_hold(core.own.peer, prefix):
+            return "not_held"
+        return "no_lease" if is_remote and not core.gate.has_lease(prefix, now) else ""
+
+    def _permitted(self, reader: Reader, prefix: str, stored: list[str]) -> tuple[str, list[str]]:
+        """A Cedar rule can tell the namespaces under one prefix apart."""
+        permitted = [name for name in stored if self.permits(reader, name)]
+        if not permitted and not self.permits(reader, prefix):
+            return "policy", []
+        return "ok" if permitted == stored else "partly_withheld", permitted

@@ -1,0 +1,196 @@
+"""Answers the questions of other nodes' agents.
+
+1. Fetch the agent's chain if it is unknown, and verify the chain and the agent's signature.
+2. Decide which namespaces may contribute, and have the driver evaluate the question over them.
+3. Decide again before sending: a revocation, policy or forget may have arrived meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from hive.memory.delta import Delta
+from hive.memory.namespaces import is_namespace
+from hive.protocol.commands import BackgroundCommand, Done, ExtensionCommand
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import Evaluate, Reply, RequestId
+from hive.protocol.extension import Extension
+from hive.protocol.messages import WantRecords
+from hive.protocol.persistence.expiry import Expiry
+from hive.protocol.ports import binding_forgets
+from hive.protocol.reach.access import ReadAccess, Reader, Share
+from hive.protocol.reach.messages import (
+    ANSWERED,
+    DELTA_COUNT_MAX,
+    DELTAS_BYTES_MAX,
+    PREFIX_COUNT_MAX,
+    SIGNED_LABEL,
+    STATUS_OF,
+    Question,
+    Response,
+)
+from hive.trust.keys import verify
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+from hive.wire.ids import PeerId, RecordId
+from hive.wire.schema import Record
+
+JOB_COUNT_MAX: Final = 128
+ORG_JOB_COUNT_MAX: Final = 32
+SIGNATURE_LIFE_MS: Final = 300_000
+CHAIN_WAIT_US: Final = 5 * SECOND_US
+POLL_US: Final = 10 * MILLISECOND_US
+CHECKS_PER_PREFIX: Final = 8
+"""What a policy decision costs, in signature checks."""
+
+
+@dataclass(frozen=True, slots=True)
+class Findings:
+    """The result of evaluating a question. A `reason` of `STATUS_OF` declines it instead."""
+
+    deltas: tuple[Delta, ...] = ()
+    payload: bytes = b""
+    is_truncated: bool = False
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Evaluated(BackgroundCommand):
+    """The driver's reply to an `Evaluate` effect; it owes exactly one."""
+
+    ticket: int
+    findings: Findings
+
+
+@dataclass(slots=True)
+class _Job:
+    asker: PeerId
+    org: bytes | None
+    question: Question
+    chain_due_us: int
+    share: Share | None = None
+
+
+class Holder(Extension):
+    """The answering side. `kinds` has the access rule of each kind of question."""
+
+    name = "reach-holder"
+    frames = (Question,)
+    commands = (Evaluated,)
+
+    def __init__(self, core: Core, kinds: Mapping[str, ReadAccess], expiry: Expiry) -> None:
+        super().__init__(core)
+        self._kinds = kinds
+        self._expiry = expiry
+        self._jobs: dict[int, _Job] = {}
+        self._poll_at: MonotonicUs | None = None
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        assert isinstance(message, Question)
+        return CHECKS_PER_PREFIX * (1 + len(message.selection)), 1
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return self._poll_at
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        assert isinstance(message, Question)
+        job = _Job(sender, self.core.org_of(sender), message, now.monotonic_us + CHAIN_WAIT_US)
+        is_valid = all(not each or is_namespace(each) for each, _ in message.selection)
+        if not is_valid or message.request.kind not in self._kinds:
+            return self._decline(job, "unsupported")
+        of_org = sum(each.org == job.org for each in self._jobs.values())
+        if len(self._jobs) >= JOB_COUNT_MAX or of_org >= ORG_JOB_COUNT_MAX:
+            return self._decline(job, "busy")
+        self._jobs[self.core.tokens.fresh()] = job
+        wanted = WantRecords((message.request.leaf,))
+        return [*([] if self._has_chain(job) else self.send(sender, wanted)), *self.ticked(now)]
+
+    def ticked(self, now: Now) -> Effects:
+        effects: Effects = []
+        self._poll_at = None
+        for ticket, job in list(self._jobs.items()):
+            if job.share is not None:
+                continue
+            if self._has_chain(job) or now.monotonic_us >= job.chain_due_us:
+                effects += self._start(ticket, job, now)
+            else:
+                self._poll_at = MonotonicUs(now.monotonic_us + POLL_US)
+        return effects
+
+    def _has_chain(self, job: _Job) -> bool:
+        return self.core.trust.chain_of(RecordId(job.question.request.leaf)) is not None
+
+    def _start(self, ticket: int, job: _Job, now: Now) -> Effects:
+        job.share = share = self._authorise(job, now)
+        request = job.question.request
+        agent = self.core.trust.chain_of(RecordId(request.leaf))
+        if agent and any(STATUS_OF[each] == ANSWERED for each in share.reasons.values()):
+            return [Evaluate(ticket, request.kind, request.payload, share.namespaces, agent)]
+        del self._jobs[ticket]
+        return self.send(job.asker, Response(job.question.number, tuple(share.reasons.items())))
+
+    def _authorise(self, job: _Job, now: Now) -> Share:
+        core, question, request = self.core, job.question, job.question.request
+        agent, region = core.live_chain(RecordId(request.leaf), now), core.regions.get(job.asker)
+        at_ms = now.wall_us // MILLISECOND_US
+        if (
+            agent is None
+            or not region
+            or agent.identity_kind != "agent"
+            or agent.org != job.org  # the node's operator sees the answer too (P15)
+            or not verify(agent.key, SIGNED_LABEL, request.subject(job.asker), question.signature)
+        ):
+            return _nothing("agent_not_valid")
+        if abs(at_ms - request.at_ms) > SIGNATURE_LIFE_MS:
+            return _nothing("clock_skew")
+        if not core.freshness.is_fresh(now):  # it may have missed the agent's revocation (P4)
+            return _nothing("stale")
+        reader, selection = Reader(agent, region, at_ms), dict(question.selection)
+        share = self._kinds[request.kind].share(reader, selection, now, is_remote=True)
+        return share if len(share.reasons) <= PREFIX_COUNT_MAX else _nothing("failed")
+
+    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+        assert isinstance(command, Evaluated)
+        job = self._jobs.pop(command.ticket)
+        return [*self._respond(command.ticket, job, command.findings, now), Reply(request, Done())]
+
+    def _respond(self, ticket: int, job: _Job, findings: Findings, now: Now) -> Effects:
+        assert job.share is not None
+        if findings.reason:
+            return self._decline(job, findings.reason)
+        share, namespaces = self._authorise(job, now), set(job.share.namespaces)
+        if share.reasons != job.share.reasons or not namespaces.issubset(share.namespaces):
+            self._jobs[ticket] = job
+            return self._start(ticket, job, now)
+        envelopes: list[bytes] = []
+        size, is_truncated = len(findings.payload), findings.is_truncated
+        for delta in findings.deltas:
+            if delta.header.namespace not in namespaces or not self._may_send(job.asker, delta):
+                continue
+            envelope = delta.to_bytes()
+            size += len(envelope)
+            if size > DELTAS_BYTES_MAX or len(envelopes) == DELTA_COUNT_MAX:
+                is_truncated = True
+                break
+            envelopes.append(envelope)
+        self.core.budgets.served(job.asker, size, now.monotonic_us)
+        found = tuple(share.reasons.items()), tuple(envelopes), findings.payload, is_truncated
+        return self.send(job.asker, Response(job.question.number, *found))
+
+    def _may_send(self, asker: PeerId, delta: Delta) -> bool:
+        header = delta.header
+        return (
+            self.core.reader.has(delta.id)
+            and not binding_forgets(self.core.reader, delta)
+            and not self._expiry.has_ended(header)
+            and self.core.may_reside(asker, header.namespace, header.residency)
+        )
+
+    def _decline(self, job: _Job, reason: str) -> Effects:
+        return self.send(job.asker, Response(job.question.number, (("", reason),)))
+
+
+def _nothing(reason: str) -> Share:
+    return Share({"": reason}, ())

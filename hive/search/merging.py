@@ -1,0 +1,44 @@
+"""Merges the result lists of several nodes into one ranking.
+
+Scores of different indexes cannot be compared, and a holder could inflate its own, so none travels.
+The candidates are indexed in memory and scored again. That index has poor term statistics and
+lacks most neighbours, so each holder's order keeps a vote: a list's n-th hit also earns the n-th
+best score of that list. A holder can thus reorder its own hits, but not raise their total.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from hive.memory.ranking import Candidate, fair_page
+from hive.search.backend import Entry, Query
+
+if TYPE_CHECKING:
+    from hive.search.index import SearchIndex
+
+ORDER_PERCENT: Final = 50
+DEPTH_FACTOR: Final = 2
+DEPTH_MIN: Final = 20
+
+
+def depth_for(count: int) -> int:
+    """How many candidates to take from each node for a page of `count`."""
+    return max(DEPTH_MIN, DEPTH_FACTOR * count)
+
+
+def merge(empty: SearchIndex, lists: Sequence[Sequence[Entry]], query: Query) -> list[Candidate]:
+    """The best of all lists, without entries that are irrelevant or fail the query's filter."""
+    entries = {entry.delta_id: entry for each in lists for entry in each}
+    ordered = sorted(entries.values(), key=lambda entry: (entry.attributes.hlc, entry.delta_id))
+    empty.feed(replace(entry, row_id=row) for row, entry in enumerate(ordered, 1))
+    namespaces = tuple(sorted({entry.namespace for entry in ordered}))
+    found, _ = empty.query(replace(query, namespaces=namespaces, count=len(entries), is_exact=True))
+    unplaced = {each.delta_id: each for each in found}
+    merged = []
+    for each in lists:
+        hits = [unplaced.pop(entry.delta_id) for entry in each if entry.delta_id in unplaced]
+        for hit, vote in zip(hits, sorted((hit.score for hit in hits), reverse=True), strict=True):
+            merged.append(hit._replace(score=hit.score + (vote - hit.score) * ORDER_PERCENT // 100))
+    return fair_page(sorted(merged, key=lambda hit: (-hit.score, hit.delta_id)), query.count)
