@@ -59,7 +59,7 @@ def say_reach(session: Session, answer: Mapping[str, Any]) -> None:
         if each["reason"] != "ok":
             session.say(f"Incomplete: {each['prefix']}/*: {_explained(each)}.")
     if report["truncated"]:
-        session.say("Incomplete: a size limit was reached.")
+        session.say("Incomplete: an answer was too large to fetch or to verify in time.")
 
 
 def _explained(entry: Mapping[str, str]) -> str:

@@ -123,7 +123,7 @@ class ReachReport(TypedDict):
     """Who contributed to a federation-wide answer, and what it lacks."""
 
     complete: Annotated[bool, "Whether every prefix was answered, with nothing withheld or cut."]
-    truncated: Annotated[bool, "Whether a size limit was reached."]
+    truncated: Annotated[bool, "Whether an answer was too large to fetch or verify in time."]
     prefixes: list[PrefixReport]
     holders: list[HolderReport]
 

@@ -12,6 +12,7 @@ from hive.protocol.reach.asker import Gather
 from hive.protocol.reach.holder import ORG_JOB_COUNT_MAX
 from hive.protocol.reach.kinds import RecallQuestion
 from hive.protocol.reach.messages import SIGNED_LABEL, Question, Request, Response
+from hive.protocol.reach.verification import SLICE_COUNT, Verification
 from hive.wire.schema import label_of_untrusted
 from simulations.invariants.reach import evaluated
 from tests.policy.policy_world import Governed
@@ -104,6 +105,15 @@ def test_the_deadline_holds_when_nobody_answers(world):
     gathered = world.thin.answers[request]
     assert outcomes(gathered) == dict.fromkeys(world.slow, "timeout")
     assert gathered.branches["acme/x"].reason == "timeout"
+
+
+def test_the_verified_part_of_a_long_answer_is_kept_at_the_deadline(world, monkeypatch):
+    world.write(world.eu, "acme/x", *(f"otter {n}" for n in range(40)))
+    step = Verification.step
+    monkeypatch.setattr(Verification, "step", lambda self, now: self.deltas or step(self, now))
+    monkeypatch.setattr("hive.protocol.reach.asker.SLICE_PAUSE_US", 10**6)
+    (outcome,) = world.gather().outcomes
+    assert (len(outcome.findings.deltas), outcome.findings.is_truncated) == (SLICE_COUNT, True)
 
 
 @pytest.mark.parametrize("fault", ["body", "signature", "garbage", "namespace", "prefix"])

@@ -9,6 +9,7 @@ interest does not change.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -269,6 +270,7 @@ class Asker(Extension):
             if check.is_done:
                 self._accept(inquiry, number, check, now)
             elif not check.missing:
+                inquiry.attempts[number].hedge_at_us = now.monotonic_us + inquiry.patience_us
                 self._wake(now.monotonic_us + SLICE_PAUSE_US)
             elif check.missing != requested:
                 return self.send(inquiry.attempts[number].holder.peer, WantRecords(check.missing))
@@ -290,7 +292,7 @@ class Asker(Extension):
         won = {name for name in names if coverage.is_answered_by(peer, name)}
         deltas = tuple(each for each in check.deltas.values() if each.header.namespace in won)
         reason = min(reasons.values(), key=list(STATUS_OF).index, default="failed")
-        findings = Findings(deltas, response.payload, response.is_truncated)
+        findings = Findings(deltas, response.payload, response.is_truncated or not check.is_done)
         self._close(inquiry, number, reason, findings, now)
 
     def _fail(self, inquiry: _Inquiry, number: int, reason: str, now: Now) -> None:
@@ -310,6 +312,11 @@ class Asker(Extension):
     def _conclude(self, inquiry: _Inquiry, now: Now) -> Gathered:
         if not inquiry.signature:
             inquiry.coverage.settle(self.core.own.peer, {"": True}, {"": "timeout"})
+        for number, attempt in list(inquiry.attempts.items()):
+            is_needed = any(is_selected(attempt.selection, x) for x in inquiry.coverage.open())
+            if is_needed and attempt.verification and attempt.verification.deltas:
+                with suppress(MalformedFrame):  # it is then reported as timed out
+                    self._accept(inquiry, number, attempt.verification, now)
         for number in list(inquiry.attempts):
             self._fail(inquiry, number, "timeout", now)
         outcomes = tuple(inquiry.outcomes)

@@ -15,7 +15,7 @@ from hive.wire.ids import Digest, PeerId, digest
 from hive.wire.schema import Part, Record, part, record
 
 PREFIX_COUNT_MAX: Final = 1_024
-DELTA_COUNT_MAX: Final = 4_096
+DELTA_COUNT_MAX: Final = 2_048
 DELTAS_BYTES_MAX: Final = 3 * 1_024 * 1_024
 PAYLOAD_BYTES_MAX: Final = 576 * 1_024
 SIGNED_LABEL: Final = "hive/question"
