@@ -48,7 +48,7 @@ READS: Final = frozenset(
 CUT_OFF: Final = ("no_lease", "not_fresh", "replication_lag")
 """Refusals by a node that has lost contact with the others."""
 
-L = TypeVar("L", HttpLink, AsyncHttpLink)
+L = TypeVar("L")
 
 
 def failover_options(

@@ -14,11 +14,11 @@ from typing import Annotated, Any, Final
 from hive.errors import MalformedFrame
 from hive.memory.bundle import RECORD_COUNT_MAX, admit_all
 from hive.memory.copies import LMDB, Copy, require_class, shortfall
-from hive.trust.capability import NAMESPACE_BYTES_MAX
+from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
 from hive.trust.chain import Chain
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, parse_untrusted
 from hive.trust.keys import verify
-from hive.trust.records import NAME_BYTES_MAX, NodeRecord, RootRecord
+from hive.trust.records import NodeRecord, RootRecord
 from hive.trust.state import TrustConfig, TrustState
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, FederationId, RecordId

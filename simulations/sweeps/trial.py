@@ -297,9 +297,12 @@ class Trial:
                 self.promises.expect_revocations()
             left = self._is_unsettled()
         self.promises.conclude()
-        for workload in filter(None, (self.governance, self.durability)):
+        for workload in self._workloads():
             workload.conclude()
         return None if left else world.now_us - healed_us
+
+    def _workloads(self) -> list[GovernanceWorkload | DurabilityWorkload]:
+        return [each for each in (self.governance, self.durability) if each is not None]
 
     def _is_unsettled(self) -> bool:
         has_recovered = self.governance is None or self.governance.recover()

@@ -18,7 +18,7 @@ from hive.protocol.events import Reply, RequestId
 from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
 from hive.protocol.machine import Sign, Token
-from hive.trust.records import NAME_BYTES_MAX
+from hive.trust.capability import NAME_BYTES_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.codec import Array, Fields, Text
 from hive.wire.ids import DeltaId, PeerId
