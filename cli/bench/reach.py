@@ -17,7 +17,7 @@ from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex
 from hive.search.merging import depth_for, merge
 
-from .fixtures.docstrings import docstrings
+from ..docstrings import docstrings
 from .quality import CUTOFF, known_items
 
 LOSS_GOAL = 3.0

@@ -327,7 +327,9 @@ class Trial:
             actions.append((fault.ends_us, 0, number, self._ending(number, fault)))
         for number, deed in enumerate(self.case.deeds):
             actions.append((deed.at_us, 2, number, self._doing(deed)))
-        for workload in filter(None, (self.governance, self.durability, self.reach)):
+        for workload in (self.governance, self.durability, self.reach):
+            if workload is None:
+                continue
             phases = self.case.scenario.phases
             span = phases.warm_s * SECOND_US, (phases.warm_s + phases.inject_s) * SECOND_US
             planned = enumerate(workload.actions(*span))
