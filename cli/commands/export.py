@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from hive.errors import DeltaTooLarge
+from hive.errors import DeltaTooLarge, StateError
 
 from ..command import command
 from ..files import write_once
@@ -114,6 +114,9 @@ def _export_lines(
                 lines.append(json.dumps(record_of(memory), ensure_ascii=False) + "\n")
                 if name not in bound:
                     bound[name] = client.call("show", id=memory["id"])["residency"]
+    if not lines:
+        holding = f", such as {min(below)}" if below else ": see `hive namespaces`"
+        raise StateError("nothing to export", hint=f"name a namespace that has memories{holding}")
     content = "".join(reversed(lines)).encode("utf-8")
     write_once(output, content, 0o600)
     bound = {name: regions for name, regions in bound.items() if regions}

@@ -14,9 +14,10 @@ from ..session import Session
 
 CUT_OFF_MS: Final = 900_000
 """Recall warns when the node's knowledge of revocations is older than this."""
-_INDEXING: Final = (
-    "Indexing new memories before searching (about 50,000 per minute). It is safe to interrupt."
+_SLOW: Final = (
+    "Still searching; it is safe to interrupt. The first search after a large import is slower."
 )
+_SLOW_REMOTE: Final = "Still searching this node and the federation; it is safe to interrupt."
 
 
 _budget = click.option(
@@ -61,8 +62,9 @@ def search(session: Session, text: str, **options: Any) -> None:
 def _find(session: Session, operation: str, text: str, options: dict[str, Any]) -> None:
     text = checked_text(text, "the query")
     checked_prefix(options.get("prefix", ""))
-    with session.explained(_INDEXING):
-        found = session.call(operation, text=text, **options)
+    notice = _SLOW_REMOTE if options.get("reach") == "federation" else _SLOW
+    with session.client() as client, session.explained(notice):
+        found = client.call(operation, text=text, **options)
     hits = found["hits"]
     session.emit(found, "\n\n".join(shown(hit) for hit in hits))
     if found.get("final") and not session.is_json:

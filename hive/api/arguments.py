@@ -20,8 +20,8 @@ _DIGITS: Final = re.compile("[0-9A-Fa-f]{1,64}")
 _EPOCH: Final = datetime.fromtimestamp(0, UTC)
 
 Id = Annotated[str, Pattern("^[0-9A-Fa-f]{6,64}$"), "An id, or its first 6 or more hex digits."]
-Namespace = Annotated[str | None, "A namespace such as acme/research. Default: the agent's own."]
-Prefix = Annotated[str, "Show only this namespace and its children."]
+Namespace = Annotated[str | None, "A full path: ORGANISATION/TOPIC. Default: the agent's own."]
+Prefix = Annotated[str, "Only this namespace and its children."]
 Time = Annotated[
     str | Annotated[int, Range(0, TIME_MS_MAX)],
     "ISO 8601 (UTC without an offset), or milliseconds since 1970.",

@@ -53,7 +53,7 @@ async def forget_matching(
     """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
     wanted = parse_filter(call, {**filters, "as_of": None, "include_superseded": False})
     if not (prefix or contains.strip()) and wanted == RecallFilter():
-        raise ConfigError("no filter was given", hint="give a prefix, a tag or another condition")
+        raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
     matches: list[list[Held]] = []
     skipped, more = 0, False
     async with call.shared.editing, aclosing(_matching(call, prefix, wanted, contains)) as found:

@@ -85,8 +85,8 @@ async def update(
 ) -> Updated:
     """Write a new version of a memory. Fields left out keep their values; history is kept."""
     if not changes:
-        fields = ", ".join(MemoryChanges.__annotations__)
-        raise ConfigError("update: nothing to change", hint=f"give one of {fields}")
+        fields = ", ".join(name for name in MemoryChanges.__annotations__ if name != "text")
+        raise ConfigError("update: nothing to change", hint=f"give new content or one of {fields}")
     named = call.find(id)
     async with call.shared.editing:
         await call.node.driver.settled()

@@ -281,3 +281,11 @@ def test_recall_finds_thai_words_and_synonyms(space):
     notes = ["กุญแจโกดังอยู่ที่ยาม", "โรงอาหารปิดวันศุกร์", "The car needs new tyres."]
     space.load("a.json", notes)
     assert [space.recall(query)[0]["text"] for query in ("โกดัง", "อาหาร", "automobile")] == notes
+
+
+def test_exporting_a_misspelt_namespace_is_an_error(space):
+    words = ["export", "-n", "home/typo", "-o", "out.jsonl", "--home", str(space.home)]
+    done = CliRunner().invoke(main, words)
+    assert done.exit_code != 0
+    assert "nothing to export" in done.stderr
+    assert not Path("out.jsonl").exists()

@@ -16,6 +16,7 @@ from starlette.datastructures import Headers
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from hive.api.call import Caller
 from hive.api.schema import ECHO_MAX
 from hive.api.service import Api
 from hive.api.tokens import TOKEN_COUNT_MAX
@@ -36,6 +37,10 @@ LINGER_S: Final = 2
 PUBLIC_BODY_BYTES_MAX: Final = 64 * 1_024
 CONCURRENT_COUNT_MAX: Final = 64
 """Requests and streams of one agent, so that it cannot take every connection."""
+FAILURE_BURST_COUNT: Final = 100
+FAILURE_REFILL_US: Final = 100_000
+FAILURE_DELAY_S: Final = 1
+"""A 429 costs the node as much as a 401, so only a delay slows a client that retries in a loop."""
 
 _HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([\w.-]+))(?::\d{1,5})?", re.ASCII)
 _DEFAULT_HEADERS: Final = {
@@ -55,6 +60,7 @@ class Guard:
         self._origins = {f"https://{name}" for name in names}
         self._rate = api.node.settings.http_requests_per_s
         self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, TOKEN_COUNT_MAX)
+        self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, TOKEN_COUNT_MAX)
         self._running = Counter[str]()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -67,7 +73,7 @@ class Guard:
             if scope["path"][1:].partition("/")[0] in self._public:
                 account, limit = scope["client"][0], PUBLIC_BODY_BYTES_MAX
             else:
-                scope["auth"] = self._api.authenticate(_bearer_token(headers))
+                scope["auth"] = await self._authenticate(scope, headers)
                 scope["state"]["connection"].is_authenticated = True
                 account, limit = scope["auth"].agent.hex(), REQUEST_BYTES_MAX
             with self._admitted(account):
@@ -88,6 +94,18 @@ class Guard:
             raise NotPermitted(
                 "the request has a foreign Origin", hint="other sites' pages may not call a node"
             )
+
+    async def _authenticate(self, scope: Scope, headers: Headers) -> Caller:
+        """Limits failures by address. A valid token always passes: clients may share a proxy."""
+        try:
+            return self._api.authenticate(_bearer_token(headers))
+        except Unauthenticated as error:
+            if self._failures.take(scope["client"][0], int(trio.current_time() * 10**6)):
+                raise
+            if not scope["state"]["connection"].is_authenticated:  # the listener can evict it
+                await trio.sleep(FAILURE_DELAY_S)
+            message = f"{error}; too many such requests from this address"
+            raise Rejected(429, Unauthenticated(message, hint=error.hint)) from None
 
     @contextmanager
     def _admitted(self, account: str) -> Iterator[None]:

@@ -158,6 +158,8 @@ def test_schemathesis_finds_no_failure(served, tmp_path, monkeypatch):
         return poll(call, **arguments | {"wait_s": 0})
 
     monkeypatch.setitem(vars(changes), "handler", without_waiting)
+    # Its authentication checks send hundreds of bad tokens and expect 401 for each.
+    monkeypatch.setattr("hive.server.http.guard.TokenBuckets.take", lambda *_: True)
     served.operator.remember("something to list")
     served.operator.link("a", "knows", "b")
     command = [sys.executable, "-m", "schemathesis.cli", "run", f"{served.url}/openapi.json"]

@@ -135,6 +135,17 @@ def test_the_rate_limit_is_per_agent(tmp_path):
         assert served.http.post("/v1/destination", headers=other).is_success
 
 
+def test_invalid_tokens_are_limited_without_locking_out_valid_ones(tmp_path, monkeypatch):
+    monkeypatch.setattr(guard, "FAILURE_BURST_COUNT", 2)
+    monkeypatch.setattr(guard, "FAILURE_REFILL_US", 10**9)
+    with serving(tmp_path) as served:
+        responses = [served.http.post("/v1/list", headers=bearer(n)) for n in range(3)]
+        assert [each.status_code for each in responses] == [401, 401, 429]
+        assert responses[-1].json()["code"] == "Unauthenticated"
+        assert served.http.post("/v1/destination").is_success
+        assert served.http.get("/healthz").is_success
+
+
 def test_plain_http_off_loopback_needs_the_proxy_setting(tmp_path, monkeypatch):
     """The socket is bound to loopback whatever the server asks for."""
     create = socket.create_server
