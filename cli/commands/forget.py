@@ -95,6 +95,8 @@ def _show_status(session: Session, id: str) -> None:
     ]
     session.emit(found, table([("NODE", "ORG", "ERASURE"), *rows]))
     session.say(f"{len(found['confirmed'])} of {len(holders)} known holders have confirmed.")
+    if len(rows) > 1 and not found["from_roster"]:
+        session.say("Without a governance log, holders that this node never met are not listed.")
     if len(rows) > len(found["confirmed"]) and not session.is_node_running():
         session.say("Run `hive up` so that other nodes can be asked.")
 

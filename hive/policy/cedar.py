@@ -38,6 +38,11 @@ SCHEMA: Final = f"""namespace Hive {{
   action {", ".join(each for each in AGENT_ACTIONS if each not in WRITE_ACTIONS)} {_APPLIES};
 }}"""
 _TOKEN: Final = re.compile(r'//[^\r\n]*|"(?:\\.|[^"\\])*"|[A-Za-z_]\w*|\d+|::|&&|\|\||\S', re.A)
+_UNPRINTABLE: Final = re.compile(
+    r"[\0-\x1f\x7f-\xa0\xad\u061c\u180e\u2000-\u200f\u2028-\u202f\u205f-\u206f\ud800-\uf8ff"
+    r"\ufeff\ufff9-\ufffb\U000e0000-\U000e007f]"
+)
+"""Fixed ranges, because voters must agree and `str.isprintable` varies with the Unicode version."""
 _SYNTAX_HINT: Final = (
     'a rule looks like: @id("name") forbid (principal, action, resource) when { ... };'
 )
@@ -113,7 +118,7 @@ def validate(text: str, namespace: str, first_line: int = 1) -> None:
         if errors := cedarpy.validate_policies(rule.text, _schema()).errors:
             raise rule.error(min(each.error for each in errors), _SCHEMA_HINT)
         name = tree.get("annotations", {}).get("id")
-        if not name or name in names or not name.isprintable():
+        if not name or name in names or _UNPRINTABLE.search(name):
             raise rule.error("the rule needs a unique name", 'put @id("some-name") before it')
         names.append(name)
         for named in _namespaces_in(tree):

@@ -81,7 +81,9 @@ def test_holders_erase_while_running_and_confirm_by_receipt(launcher, tmp_path):
         assert key == realm.homes[holder["name"]].open_keyring(None).signer("node").public
         assert (receipt.target.hex(), receipt.node.hex()) == (id, holder["node"])
         assert verify(key, receipt.LABEL, receipt.id, bytes.fromhex(proof["signature"]))
-    assert "2 of 3" in acme.type("forget", "--status", id).stderr, "receipts survive a restart"
+    said = acme.type("forget", "--status", id).stderr
+    assert "2 of 3" in said, "receipts survive a restart"
+    assert "never met are not listed" in said
 
 
 def test_text_and_vectors_leave_the_indexes(home):

@@ -12,6 +12,7 @@ from hive.api.call import Call
 from hive.api.operation import operation
 from hive.api.schema import Range
 from hive.errors import StateError
+from hive.memory.delta import Header
 from hive.memory.log import Held, State
 from hive.node.views import View
 from hive.policy.regions import admits
@@ -59,7 +60,7 @@ async def forget_status(
 
     earlier = saved()
     async with trio.open_nursery() as nursery:
-        for member in _holders(call, namespace):
+        for member in _holders(call, held.delta.header):
             if "receipt" not in earlier.get(member.node.hex(), {}):
                 nursery.start_soon(ask, member)
     async with call.shared.editing:
@@ -78,6 +79,7 @@ async def forget_status(
         "namespace": namespace,
         "confirmed": [row for row in listed if "receipt" in row],
         "unconfirmed": [row for row in listed if "receipt" not in row],
+        "from_roster": call.node.peer.governance.log.is_enabled,
         "orgs_without_known_nodes": sorted(org_names.get(org, org.hex()) for org in unseen),
     }
 
@@ -93,18 +95,20 @@ def _members(call: Call) -> list[Member]:
     return list(found.values())
 
 
-def _holders(call: Call, namespace: str) -> list[Member]:
-    """Includes former holders: they may not have handed the namespace over yet."""
-    core = call.core
-    orgs, regions = core.holders.of(namespace), core.admissible_set(namespace)
+def _holders(call: Call, header: Header) -> list[Member]:
+    """Includes organisations and regions that a policy has since excluded: they may have a copy."""
+    core, name = call.core, header.namespace
+    orgs, policy = core.holders.of(name), core.policies.of(name)
+    epochs = [*header.epochs, *(v.epoch for v in policy.versions if v.epoch > header.epochs[0])]
+    bounds = [policy.at(epoch).regions or header.residency for epoch in epochs]
+    bounds.append(core.admissible_set(name))
     return [
         each
         for each in _members(call)
         if each.node == core.own.inception
         or (
-            admits(regions, each.region)
-            if each.org in orgs
-            else core.policies.of(namespace).was_holder(each.org)
+            (each.org in orgs or policy.was_holder(each.org))
+            and any(admits(regions, each.region) for regions in bounds)
         )
     ]
 
@@ -114,7 +118,8 @@ async def _ask(call: Call, member: Member, held: Held, wait_s: int) -> HolderAns
     if peer != core.own.peer:
         if core.is_known_revoked(RecordId(member.record)):
             return HolderAnswer("revoked")
-        is_holder = member.org in core.holders.of(held.delta.header.namespace)
+        name = held.delta.header.namespace
+        is_holder = member.org in core.holders.of(name) and core.may_be_in((member.region,), name)
         if call.node.address is None or not is_holder:
             return HolderAnswer("not_asked")
         if (contact := core.contact(peer)) and 0 < contact.version < EXTENSIONS:

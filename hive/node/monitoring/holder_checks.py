@@ -1,4 +1,4 @@
-"""Doctor's checks of P15: foreign data in the store, and own nodes that do not enforce it."""
+"""Doctor's checks of what protocol 4 left: foreign data, outdated nodes and disputed forgets."""
 
 from __future__ import annotations
 
@@ -7,9 +7,11 @@ from typing import Final
 from hive.node.views import View
 from hive.protocol.core import Core
 from hive.protocol.peer import Peer
+from hive.protocol.persistence.legacy_forgets import LegacyForgets
 from hive.wire.version import EXTENSIONS
 
 NAMESPACES_SHOWN: Final = 8
+IDS_SHOWN: Final = 32
 
 
 def foreign_data(core: Core) -> dict[str, int]:
@@ -53,6 +55,19 @@ def findings(peer: Peer) -> list[View]:
                 "any member that asks, and obey other organisations' forgets.",
                 "Upgrade these nodes.",
                 ", ".join(outdated),
+            )
+        )
+    legacy = peer.extensions[LegacyForgets.name]
+    assert isinstance(legacy, LegacyForgets)
+    if disputed := legacy.disputed():
+        more = " and more" if len(disputed) > IDS_SHOWN else ""
+        found.append(
+            _warning(
+                "disputed_forget",
+                "Another organisation says that it erased memories of yours under protocol 4. "
+                "This node keeps them, so the replicas differ.",
+                "Remember again those that you want to keep, then run `hive forget` on these ids.",
+                " ".join(id.hex()[:16] for id in disputed[:IDS_SHOWN]) + more,
             )
         )
     return found

@@ -5,19 +5,23 @@ ever. Nothing in the forget proves that it was carried out: its date is its auth
 proof is a witness. A node that serves the erased header says that it erased the body, and is
 believed if it belongs to the organisation that wrote the memory. A node of the receiver's own
 organisation is believed too, but only about a body that the receiver does not have.
+
+Believing any other witness would let it erase foreign memories at will. The author's nodes note
+such a claim for `hive doctor`, so that their operator can decide.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Annotated
+from typing import Annotated, Final
 
 from hive.memory.delta import Delta
 from hive.memory.log import State
 from hive.protocol.core import Core, Effects
 from hive.protocol.extension import Extension
 from hive.protocol.ingress.outcomes import Output, StoreWrites
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.messages import ID_COUNT_MAX, IDS_PER_CHECK
 from hive.protocol.ports import PutForget
 from hive.wire.clock import Now
@@ -25,6 +29,8 @@ from hive.wire.codec import Array, Octets
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import DIGEST_BYTES, DeltaId, PeerId, RecordId
 from hive.wire.schema import Record, record
+
+DISPUTED_COUNT_MAX: Final = 1_024
 
 
 @record("already-erased", 1, bytes_max=FRAME_BYTES_MAX)
@@ -44,6 +50,12 @@ class LegacyForgets(Extension):
     def __init__(self, core: Core, dispatch: Callable[[Sequence[Output], Now], Effects]) -> None:
         super().__init__(core)
         self._dispatch = dispatch
+        self._disputed: BoundedMap[DeltaId, None] = BoundedMap(DISPUTED_COUNT_MAX)
+
+    def disputed(self) -> list[DeltaId]:
+        """This organisation's live deltas that another one claims to have erased."""
+        stored = (self.core.reader.delta(id) for id, _ in self._disputed.items())
+        return [held.delta.id for held in stored if held and held.state is State.LIVE]
 
     def notices(self, peer: PeerId, served: Sequence[Delta]) -> list[bytes]:
         """The frames that accompany forgotten deltas served to a peer."""
@@ -76,8 +88,11 @@ class LegacyForgets(Extension):
         if held is None or held.state is not State.LIVE or witness is None:
             return []
         header = held.delta.header
-        is_owner = witness == core.trust.org_of(RecordId(header.leaf))
-        if not is_owner and (witness != core.own.org or held.delta.body):
-            return []
+        owner = core.trust.org_of(RecordId(header.leaf))
         widened = [replace(forget, org=b"") for forget in core.reader.forgets_of(id)]
-        return [PutForget(forget) for forget in widened if forget.binds(header)][:1]
+        writes = [PutForget(forget) for forget in widened if forget.binds(header)][:1]
+        if witness == owner or (witness == core.own.org and not held.delta.body):
+            return writes
+        if writes and owner == core.own.org:
+            self._disputed.put(id, None)
+        return []

@@ -10,6 +10,7 @@ import pytest
 from hive.memory.authority import has_authority
 from hive.memory.evidence import judge_deltas
 from hive.memory.log import State
+from hive.node.monitoring.holder_checks import findings
 from hive.protocol import events as ev
 from hive.protocol.ingress import batches
 from hive.protocol.messages import Deltas, Records
@@ -114,3 +115,17 @@ def test_a_forget_that_an_older_node_could_not_parse_is_applied_later(monkeypatc
     assert bell.store.delta(target).state is State.LIVE
     world.run(60)
     assert {each.store.delta(target).state for each in (acme, bell, corp)} == {State.FORGOTTEN}
+
+
+def test_doctor_tells_the_author_what_only_others_erased_until_it_is_settled():
+    world, (acme, bell, corp), agents, target = contested()
+    assert not findings(acme.peer)
+    erase_as_protocol_4(world, bell, target)
+    world.run_until(lambda: findings(acme.peer), 90)
+    (finding,) = findings(acme.peer)
+    assert (finding["code"], finding["detail"]) == ("disputed_forget", target.hex()[:16])
+    assert not findings(corp.peer)
+    world.forget(acme, agents[0], target)
+    world.run(1)
+    assert not findings(acme.peer)
+    assert len(set(world.digests())) == 1
