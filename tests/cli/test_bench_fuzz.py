@@ -11,6 +11,7 @@ from cli.bench import fuzz
 from cli.bench.fixtures.mutation import Mutator, decoded
 from cli.bench.fixtures.random_messages import RandomMessages
 from hive.protocol.dissemination.messages import Push
+from hive.protocol.extension import Extension
 from hive.protocol.refusals import REASONS
 from hive.wire.codec import encode
 from hive.wire.randomness import Stream
@@ -32,14 +33,15 @@ def test_damage_is_the_same_for_the_same_seed_and_reaches_every_depth() -> None:
     assert len({one.raw(good, b"other") for _ in range(300)}) > 100
 
 
-def test_nonsense_is_of_every_type_of_message_and_fits_its_shape() -> None:
+def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
     known = {
         each.LABEL: each
         for name, module in sys.modules.items()
-        if name.startswith("hive.") and name.endswith(("messages", "paperwork"))
+        if name.startswith("hive.") and name.endswith("messages")
         for each in vars(module).values()
         if isinstance(each, type) and issubclass(each, Record) and each.__module__ == name
     }
+    known |= {each.LABEL: each for cls in Extension.__subclasses__() for each in cls.frames}
     nonsense = RandomMessages(damage(), b"")
     made = [decoded(nonsense.datagram()[1]) for _ in range(2_000)]
     labelled = [each for each in made if isinstance(each[0], str)]
