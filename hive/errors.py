@@ -1,4 +1,4 @@
-"""Floor 0: the error family; whose fault it is comes first.
+"""The exception hierarchy, grouped by who is at fault.
 
     HiveError
     ├── LocalError      our caller's fault

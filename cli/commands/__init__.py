@@ -1,5 +1,4 @@
-"""One file a command or noun; what they share is in `cli.command` and `cli.session`.
+"""One module per command or command group; shared code is in `cli.command` and `cli.session`.
 
-Modules are named as their commands (`import` is `import_`) and import only what the help needs;
-everything else is imported where it is used.
+To keep start-up fast, a module imports at the top only what its help text needs.
 """

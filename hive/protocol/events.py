@@ -33,7 +33,7 @@ REGION_RING = 25
 RING_ASIDE = 26
 SMALL_TALK = 27
 STREAM_WANTED = 28
-"""Kinds of sealed datagrams. Small talk: see `smalltalk`."""
+"""Kinds of sealed datagrams."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,12 +1,4 @@
-"""Floor 1: bytes and vocabulary. Imports `hive.errors` only.
+"""Canonical encoding, identifiers, clocks and framing: the lowest layer.
 
-`codec`       canonical msgpack with typed shapes (the only importer of msgpack)
-`schema`      labelled, versioned records declared as dataclasses
-`ids`         SHA-256 identifiers with type labels
-`clock`       monotonic and wall time, the hybrid logical clock
-`merkle`      RFC 6962 trees and inclusion proofs
-`interning`   one object for equal values
-`version`     which protocol versions two sides speak
-`framing`     length-prefixed frames
-`randomness`  keyed integer streams
+Start at `schema`, which declares labelled, versioned records on top of the msgpack `codec`.
 """

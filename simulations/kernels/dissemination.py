@@ -1,4 +1,4 @@
-"""The twin of `trees`: the same cell, the same history, without the machines."""
+"""A compiled kernel that produces the same trace as `gossip_trace`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Events, messages and marks of the kernel: what `engine`, `network` and `settled` do.
+"""Events, messages and marks of the kernel: what `engine`, `network` and `membership_trace` do.
 
 A message is laid down word by word in the arena, its mark folded meanwhile, then sent or lost. The
 arena is a ring; a reader finds its own serial or the run ends.

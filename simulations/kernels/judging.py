@@ -36,7 +36,7 @@ ACCUSATIONS_KEPT: Final = 8
 
 @compiled
 def signed(c: Cell, i: Any, told: Any) -> None:
-    """`Judge.signed`: nacks go to their requesters, then what still is true is published."""
+    """`StatementHandler.signed`: sends nacks, then publishes the statements that still hold."""
     count, first = told[t.P_COUNT], c.g[t.G_POOL]
     root = fold_begin()
     for k in range(count):
@@ -86,12 +86,12 @@ def _publish_death(c: Cell, i: Any, row: Any) -> None:
         enqueue(c, i, row)
 
 
-# What a member hears: `Judge` and `Verifier`.
+# What a member hears: `StatementHandler` and `Verifier`.
 
 
 @compiled
 def is_news(c: Cell, i: Any, row: Any) -> Any:
-    """`Judge._is_news`."""
+    """`StatementHandler._is_news`."""
     about, says, at = c.pool[row, t.ABOUT], c.pool[row, t.SAYS], c.pool[row, t.AT]
     author = c.pool[row, t.AUTHOR]
     is_accusation = says == t.SAYS_SUSPECT or says == t.SAYS_DEAD
@@ -168,7 +168,7 @@ def _signer_root(c: Cell, row: Any) -> Any:
 
 @compiled
 def hear(c: Cell, i: Any, sender: Any, rows: Any, count: Any) -> None:
-    """`Judge.receive`."""
+    """`StatementHandler.receive`."""
     fresh, found = c.ranks[1], 0
     for k in range(count):
         row = rows[k]
@@ -231,7 +231,7 @@ def may_answer(c: Cell, i: Any, sender: Any) -> Any:
 
 @compiled
 def verified(c: Cell, i: Any, told: Any) -> None:
-    """`Judge.verified`: every signature holds; the roots asked for are remembered."""
+    """`StatementHandler.verified`: every signature holds; the roots asked for are remembered."""
     count = told[t.P_COUNT]
     for k in range(count):
         _keep_genuine(c, i, _signer_root(c, told[t.P_ROWS + k]))
@@ -295,7 +295,7 @@ def _renew(c: Cell, i: Any, row: Any) -> None:
 
 @compiled
 def _weight(c: Cell, i: Any, subject: Any) -> Any:
-    """`Judge._weight`: of each organisation no more than its share."""
+    """`StatementHandler._weight`: of each organisation no more than its share."""
     wanted, weight = c.s[t.S_CONFIRMATIONS] + 1, 0
     orgs = max(1, c.m[i, t.ORGS_LIVE])
     share = max(c.s[t.S_PER_ORG], (wanted + orgs - 1) // orgs)
@@ -340,7 +340,7 @@ def _begin(c: Cell, i: Any, row: Any) -> None:
 
 @compiled
 def expire(c: Cell, i: Any) -> None:
-    """`Judge.expire`: declares dead whom nobody cleared."""
+    """`StatementHandler.expire`: declares dead whom nobody cleared."""
     due = c.ranks[1]
     for k in range(take_due(c, i, due)):
         peer = due[k]
@@ -357,7 +357,7 @@ def expire(c: Cell, i: Any) -> None:
 
 @compiled
 def release(c: Cell, i: Any) -> None:
-    """`Judge.release`: tells of members that flapped and have been quiet since."""
+    """`StatementHandler.release`: tells of members that flapped and have been quiet since."""
     if c.m[i, t.FLAP_COUNT] == 0:
         return
     released = c.ranks[1]

@@ -95,7 +95,7 @@ TOLD_VERIFIED, TOLD_SIGNED = range(2)
 # Who a member is.
 NUMBER, ORG, ZONE, BUCKET = range(4)
 
-# Happenings, as `settled` marks them.
+# Happenings, as `membership_trace` marks them.
 MESSAGE, TICK, STALL, CRASH, LIE = range(1, 6)
 SAW_ALIVE, SAW_SUSPECTED, SAW_DIED, SAW_REFUTED = range(1, 5)
 

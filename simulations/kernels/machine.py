@@ -1,4 +1,4 @@
-"""The door of a member and the run of a cell: `hive.protocol.membership.swim` and `settled`."""
+"""Runs one cell; mirrors `hive.protocol.membership.swim` and `membership_trace`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The twin of `settled`: the same cells, the same history, without the machines.
+"""A compiled kernel that produces the same trace as `membership_trace`.
 
 Cells do not talk to each other, so they run one after another in one set of tables; what a cell of
 512 members takes is all the memory that a million need.

@@ -1,4 +1,4 @@
-"""Events and frames of a cell with its trees: what `engine`, `network` and `trees` do.
+"""Events and frames of a cell with its trees: what `engine`, `network` and `gossip_trace` do.
 
 An event is one number: its kind, the slot that it comes from (one higher; 0: from the node itself),
 how many deltas it names, and where these lie in the arena with the hops that it tells of each.
@@ -21,7 +21,7 @@ POSTED_BITS: Final = 23
 NODE_BITS: Final = 20
 
 PUSH, IHAVE, GRAFT, PRUNE, TICK, STORE, WRITE, ASIDE = range(1, 9)
-"""As `trees` marks them; a delta that is written here is stored like one that came, and a push
+"""As `gossip_trace` marks them; a local delta is stored like a received one, and a push
 aside from the tree is a push."""
 
 
@@ -141,6 +141,6 @@ def trace_event(c: Tables, i: Any, order: Any, mark: Any) -> None:
 
 @compiled
 def trace_delivery(c: Tables, i: Any, delta: Any, slot: Any, hops: Any) -> None:
-    """What `trees` folds when a delta is stored."""
+    """What `gossip_trace` folds when a delta is stored."""
     trace, source = c.m[i, t.TRACE], _source_of(c, i, slot)
     c.m[i, t.TRACE] = traced(trace, c.g[t.G_NOW], delta, source, hops)

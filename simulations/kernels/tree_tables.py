@@ -177,7 +177,7 @@ def _link(c: Tables, one: Any, other: Any) -> None:
 
 @compiled
 def link_neighbours(c: Tables, pairs: Array) -> None:
-    """As `groves.grove` does; the same two twice count once."""
+    """As `overlay.grove` does; the same two twice count once."""
     for at in range(pairs.shape[0]):
         if not _is_linked(c, pairs[at, 0], pairs[at, 1]):
             _link(c, pairs[at, 0], pairs[at, 1])

@@ -1,4 +1,4 @@
-"""Membership in the virtual world: small runs of what `cell_figures` measures, and the attacks."""
+"""Simulated membership: small runs of `membership_figures`, and attacks."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Operator operations on identities: agents, invites, rotation and revocation."""
+"""Operations that only the operator may call."""

@@ -16,7 +16,7 @@ bring it to its shortest at once. Shortly before it runs out each node asks the 
 and somebody else what is known of it, for the refutation may have been lost on its way; then it
 declares the member dead by itself: nobody's word kills, a "dead" of others is one more accuser.
 
-What keeps insiders harmless (`judge`): statements count by their own signature, whoever passes
+Insider defences (`statements`): statements count by their own signature, whoever passes
 them on; an accusation holds only at the incarnation that its subject signed last, so a number
 can neither be inflated nor wrapped; accusers have budgets and orgs have shares; answers go to
 the authenticated sender of a question, never to an address named in it.

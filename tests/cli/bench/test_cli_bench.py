@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from cli.commands.bench import BENCHES, LEAST
 from cli.main import main
 
-FOLDER = Path(__file__).resolve().parents[2] / "cli" / "bench"
+FOLDER = Path(__file__).resolve().parents[3] / "cli" / "bench"
 
 
 def measures(path: Path) -> bool:

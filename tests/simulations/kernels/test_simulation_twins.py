@@ -1,6 +1,6 @@
 """Twins: the kernel's history is the real machines', to the bit, and a changed line shows.
 
-The trace covers the order of events, the content of every message and every verdict (`settled`).
+The trace covers event order, every message and every verdict (`membership_trace`).
 Mutants run in processes without the compiler, in which kernels are plain Python.
 """
 
@@ -35,11 +35,11 @@ from simulations.kernels import layout, streams
 from simulations.kernels.compiled import Overflow
 from simulations.kernels.membership import Twin, settings_of, stream_key
 from tests.cli import shell
-from tests.simulations.changed_lines import Change, interpreted
+from tests.simulations.kernels.changed_lines import Change, interpreted
 
 pytestmark = pytest.mark.slow  # compiling the kernel takes about a minute
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 SMALL = SettledConfig(
     peer_count=12,
     cell_size=12,

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from importlib.util import cache_from_source
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 _BEGINNING = "import numpy\nnumpy.seterr(over='ignore')\n"
 
 

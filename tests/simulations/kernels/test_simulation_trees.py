@@ -1,6 +1,6 @@
 """Trees: the kernel's history is the real machines', to the bit, and a changed line shows.
 
-The trace covers the order of events, every field of every frame and every delivery (`trees`).
+The trace covers event order, every field of every frame and every delivery (`gossip_trace`).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from simulations.kernels.dissemination import COUNTED, TreesTwin, run_trees
 from simulations.kernels.tree_frames import NODE_BITS, POSTED_BITS
 from simulations.report.document import report_of
 from simulations.runs.rows import read
-from tests.simulations.changed_lines import Change, interpreted
+from tests.simulations.kernels.changed_lines import Change, interpreted
 
 pytestmark = pytest.mark.slow  # compiling the kernel takes about a minute
 
