@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from hive.errors import StateError
+from hive.errors import ConfigError, NotFound, StateError
 
 from ..command import command, group
 from ..files import write_once
@@ -23,6 +23,7 @@ from ..session import Session
 F = TypeVar("F", bound=Callable[..., Any])
 
 _PAGE_COUNTS: Final = {"links": 1_000, "paths": 100, "contradictions": 100}
+_JSONL: Final = (".jsonl", ".ndjson")
 _WORK_LIMIT: Final = "the query reached its work limit"
 _NARROW: Final = "narrow it with --depth, --relation, --valid-at or --prefix"
 
@@ -37,7 +38,15 @@ def _options(*options: Callable[[Any], Any]) -> Callable[[F], F]:
 
 
 _agent = click.option("-a", "--agent", help="Act as this agent instead of the default one.")
-_prefix = click.option("-p", "--prefix", default="", help="Only namespaces at or below this one.")
+_prefix = click.option(
+    "-p",
+    "--prefix",
+    "-n",
+    "--namespace",
+    "prefix",
+    default="",
+    help="Only namespaces at or below this one.",
+)
 _as_of = click.option("--as-of", metavar="TIME", help="Use only what had been written by then.")
 _invalidated = click.option("--include-invalidated", is_flag=True, help="Keep invalidated links.")
 _writing = _options(
@@ -106,16 +115,44 @@ def link(session: Session, **arguments: Any) -> None:
 
 
 @command("invalidate", example="hive kg invalidate 3f9a1c2b --valid-until 2025-06-30")
-@click.argument("id", type=DELTA_ID)
+@click.argument("target", nargs=-1, required=True, metavar="ID | SUBJECT RELATION OBJECT")
 @click.option("--valid-until", metavar="TIME", help="When it stopped being true.  [default: now]")
 @click.option("--reason", default="", help="Why; it is stored with the invalidation.")
 @_agent
-def invalidate(session: Session, **arguments: Any) -> None:
+def invalidate(session: Session, target: Sequence[str], **arguments: Any) -> None:
     """Record that a link or memory is no longer true.
 
     Nothing is erased: the timeline, --valid-at and --as-of still show it.
     """
-    _write(session, "kg_invalidate", arguments)
+    if len(target) == 1:
+        id = DELTA_ID.convert(target[0], None, None)
+    elif len(target) == 3:
+        id = _link_id(session, target, arguments["valid_until"] or "now", arguments["agent"])
+    else:
+        raise click.UsageError("give an id, or a link's subject, relation and object")
+    _write(session, "kg_invalidate", {"id": id, **arguments})
+
+
+def _link_id(session: Session, names: Sequence[str], valid_at: str, agent: str | None) -> str:
+    """The id of the only link with these names that is true at a time."""
+    subject, relation, object = names
+    found = session.call(
+        "find_paths",
+        source=subject,
+        target=object,
+        relation=relation,
+        depth=1,
+        direction="out",
+        valid_at=valid_at,
+        agent=agent,
+    )
+    ids: list[str] = [path["links"][0]["id"] for path in found["paths"]]
+    hint = "give the link's id; `hive kg timeline SUBJECT` lists them"
+    if not ids:
+        raise NotFound(f"found no such link that is true at {found['valid_at']}", hint=hint)
+    if len(ids) > 1:
+        raise ConfigError(f"several links match: {', '.join(id[:12] for id in ids)}", hint=hint)
+    return ids[0]
 
 
 @command("entity", example='hive kg entity Acme --alias "Acme Ltd"')
@@ -162,13 +199,20 @@ def import_(
     The fields are subject, relation and object, and optionally valid_from, valid_until and
     observed_by. The whole file is checked first. Links that the agent already wrote in the
     namespace are skipped, so an interrupted import can be repeated. FILE `-` reads stdin.
+    An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
     """
-    from hive.importers.links import FILE_BYTES_MAX, LinkFile
+    from hive.importers.links import FILE_BYTES_MAX, LinkFile, MemoryExport
 
     from ..progress import bar
 
     source = LinkFile(str(file), read_file_bounded(file, FILE_BYTES_MAX), encoding)
-    count, written = source.check(), 0
+    try:
+        count, written = source.check(), 0
+    except MemoryExport:
+        if file.suffix.lower() not in (".json", *_JSONL):
+            raise
+        _import_export(session, file, encoding, dry_run, where)
+        return
     ignored = sorted(source.ignored_fields)
     if ignored:
         session.say(f"Ignoring these fields: {', '.join(map(repr, ignored))}")
@@ -177,10 +221,38 @@ def import_(
             for batch in source.batches():
                 written += client.call("link_many", links=batch, **where)["written"]
                 advance(len(batch))
-    skipped = 0 if dry_run else count - written
+    _report_import(session, count, written, 0 if dry_run else count - written, ignored)
+
+
+def _import_export(
+    session: Session, file: Path, encoding: str | None, dry_run: bool, where: Mapping[str, Any]
+) -> None:
+    from hive.importers.files import read
+    from hive.importers.marks import Marks, marks_file
+    from hive.importers.writing import Importer
+
+    document = read(file, file.name, encoding)
+    count = len(document.links) + len(document.memory_links)
+    if dry_run:
+        _report_import(session, count, 0, 0)
+        return
+    with session.client() as client, Marks(marks_file(session.home)) as marks:
+        report = Importer(client, marks, [document], **where).run()
+    session.say(
+        f"Memories: {report.imported:,} imported, {report.known:,} already known, "
+        f"{report.updated + report.removed:,} superseded"
+    )
+    for reason, times in report.left_out.items():
+        session.say(f"Left out: {reason} ({times:,})")
+    _report_import(session, count, report.links, count - report.links)
+
+
+def _report_import(
+    session: Session, count: int, written: int, skipped: int, ignored: Sequence[str] = ()
+) -> None:
     session.emit(
         {"count": count, "written": written, "skipped": skipped, "ignored_fields": ignored},
-        f"Links: {count:,} read, {written:,} written, {skipped:,} already present",
+        f"Links: {count:,} read, {written:,} written, {skipped:,} skipped",
     )
 
 
@@ -253,6 +325,8 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
     """Export the whole graph, or the part around ENTITY, as GraphML or JSONL."""
     from hive.graph.graphml import graphml_lines
 
+    if not format and output.suffix.lower() in (".csv", ".tsv", ".json", ".dot", ".gexf"):
+        raise click.UsageError(f"cannot write {output.suffix}: name a .graphml or .jsonl file")
     if arguments["entity"] is None:
         del arguments["entity"], arguments["depth"], arguments["direction"]
     operation = "kg_query" if "entity" in arguments else "kg_links"
@@ -265,7 +339,7 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
             summary.update(count=summary["count"] + len(page["links"]), digest=page["digest"])
             yield from page["links"]
 
-    is_jsonl = format == "jsonl" if format else output.suffix.lower() == ".jsonl"
+    is_jsonl = format == "jsonl" if format else output.suffix.lower() in _JSONL
     lines = map(json.dumps, links()) if is_jsonl else graphml_lines(links())
     write_once(output, b"".join(f"{line}\n".encode() for line in lines))
     session.emit(summary, f"Links exported: {summary['count']:,}")

@@ -161,6 +161,11 @@ def parse_time(value: str | int, field: str) -> int:
     return value
 
 
+def is_ambiguous_ms(value: int) -> bool:
+    """Whether a number is more likely a year or Unix seconds than milliseconds in early 1970."""
+    return 0 < value < 10**10
+
+
 @lru_cache(maxsize=4_096)
 def format_time(at_ms: int) -> str | None:
     """ISO 8601 in UTC; None for an open bound."""

@@ -13,7 +13,9 @@ from itertools import islice
 from typing import Final, Literal
 
 from hive.errors import ConfigError, LocalError
-from hive.graph.model import OPEN_END, OPEN_START, Fact, checked_fact
+from hive.graph.model import OPEN_END, OPEN_START, Fact, checked_fact, format_time, is_ambiguous_ms
+from hive.importers import ai_memory, mcp_memory
+from hive.importers.text import unfenced
 from hive.importers.values import MISSING, iso_date
 
 FILE_BYTES_MAX: Final = 512 * 1_024 * 1_024
@@ -34,12 +36,22 @@ _FIELDS: Final = {
 }
 _FIELDS_HINT: Final = (
     "each link needs subject, relation and object, and may have valid_from, valid_until and "
-    "observed_by; `hive import` reads ai-memory and MCP memory exports"
+    "observed_by; a table names them in its first row"
 )
+_OPEN: Final = {
+    "valid_from": (*MISSING, "-infinity"),
+    "valid_until": (*MISSING, "infinity", "present", "ongoing"),
+}
+_FLOAT_YEAR: Final = re.compile(r"\d{4}\.0")
+"""How pandas writes a column of years that has gaps."""
 _SPACE: Final = re.compile(r"[\s\ufeff]*")
 
 _Row = tuple[str, Sequence[tuple[str, object]]]
 """Where a record is, and its keys and values."""
+
+
+class MemoryExport(ConfigError):
+    """The file is an ai-memory or MCP memory export, whose links come with memories."""
 
 
 class LinkFile:
@@ -47,7 +59,7 @@ class LinkFile:
 
     def __init__(self, name: str, content: bytes, encoding: str | None = None) -> None:
         self._name = name
-        self._text = _decode(name, content, encoding)
+        self._text = unfenced(_decode(name, content, encoding))
         self.ignored_fields: set[str] = set()
         """The keys or columns seen so far that are not part of a link."""
 
@@ -83,21 +95,23 @@ class LinkFile:
                 raise ConfigError(f"{field} is given twice", hint="keep one of them")
             elif isinstance(value, str):
                 fields[field] = value.strip()
+            elif isinstance(value, bool) and field == "object":
+                fields[field] = json.dumps(value)
             elif value is not None:
                 raise ConfigError(f"{field} must be text", hint=_FIELDS_HINT)
         if missing := [field for field in _REQUIRED if field not in fields]:
             raise ConfigError(f"{missing[0]} is missing", hint=_FIELDS_HINT)
-        for field in ("valid_from", "valid_until"):
-            if fields.get(field, "").lower() in MISSING:
-                fields.pop(field, None)
-            else:
-                fields[field] = iso_date(fields[field])
+        for field, open_bounds in _OPEN.items():
+            time = fields.pop(field, "").removesuffix(" UTC")
+            if time.lower() not in open_bounds:
+                fields[field] = time[:4] if _FLOAT_YEAR.fullmatch(time) else iso_date(time)
         return checked_fact(**fields)
 
     def _json_rows(self) -> Iterator[_Row]:
         """A sequence of JSON values: links, arrays of links, or `hive kg query --json` output."""
         decoder = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=lambda _: None)
         text, start, end, line = self._text, 0, 0, 1
+        is_first = True
         while (space := _SPACE.match(text, end)) and space.end() < len(text):
             line += text.count("\n", start, space.end())
             start = space.end()
@@ -105,6 +119,12 @@ class LinkFile:
                 value, end = decoder.raw_decode(text, start)
             except (json.JSONDecodeError, RecursionError) as error:
                 raise self._error(f"line {line}", f"invalid JSON ({error})") from None
+            if is_first and _is_export(value):
+                raise MemoryExport(
+                    f"{self._name} is an ai-memory or MCP memory export",
+                    hint="save it as a .json or .jsonl file and import that",
+                )
+            is_first = False
             if isinstance(value, Mapping) and "subject" not in value:
                 value = value.get("links", value)
             is_array = isinstance(value, list)
@@ -130,7 +150,8 @@ class LinkFile:
                     cells = [_unquoted(cell) for cell in cells]
                 if "".join(cells[len(header) :]).strip():
                     raise self._error(place, f"more than {len(header)} columns", hint)
-                if "".join(cells).strip() and cells != header:
+                is_comment = len(cells) == 1 and cells[0].startswith("# ")
+                if "".join(cells).strip() and cells != header and not is_comment:
                     yield place, [pair for pair in zip(header, cells, strict=False) if any(pair)]
                 place = f"line {offset + reader.line_num + 1}"
         except csv.Error as error:
@@ -148,7 +169,20 @@ class LinkFile:
 
 def link_argument(fact: Fact) -> dict[str, object]:
     pairs = zip((*_REQUIRED, "valid_from", "valid_until", "observed_by"), fact, strict=True)
-    return {field: value for field, value in pairs if value not in ("", OPEN_START, OPEN_END)}
+    return {
+        field: format_time(value) if isinstance(value, int) and is_ambiguous_ms(value) else value
+        for field, value in pairs
+        if value not in ("", OPEN_START, OPEN_END)
+    }
+
+
+def _is_export(value: object) -> bool:
+    record = value[0] if isinstance(value, list) and value else value
+    return (
+        isinstance(record, Mapping)
+        and "subject" not in map(_field, record)
+        and (ai_memory.matches(record) or mcp_memory.matches(record))
+    )
 
 
 @lru_cache(maxsize=256)

@@ -23,6 +23,9 @@ OBJECT = '{"subject": "Zoë", "relation": "runs", "object": 1.10, "valid_from": 
         'Export\r\n\r\nObject; Subject; Predicate; Valid From\r\n1.10; "Zoe\u0308"; runs; 2020-01',
         HEADER.replace(",", "\t") + '"Zoë"\truns\t1.10\t2020-01-01 02:00+02:00\tNULL\n',
         HEADER + "Zoë\xa0,runs,1.10,1 Jan 2020",
+        HEADER + "# from the register\nZoë,runs,1.10,2020.0,Present",
+        HEADER + "Zoë,runs,1.10,2020-01-01 00:00:00 UTC,infinity",
+        f"```json\n{OBJECT}\n```\n",
         f"\n{OBJECT}\r\n",
         f"[\n{OBJECT}\n]",
         f'{{"links": [{OBJECT}], "cursor": null}}',
@@ -31,6 +34,11 @@ OBJECT = '{"subject": "Zoë", "relation": "runs", "object": 1.10, "valid_from": 
 def test_ordinary_variations_give_the_same_link(text, encoding):
     found = list(LinkFile("links", text.encode(encoding)))
     assert found == [Fact("Zoë", "runs", "1.10", 1_577_836_800_000)]
+
+
+def test_a_boolean_object_is_text():
+    file = LinkFile("f", b'{"subject": "a", "relation": "active", "object": true}')
+    assert list(file) == [Fact("a", "active", "true")]
 
 
 def test_a_quote_in_tsv_is_text_and_unknown_columns_are_reported():

@@ -9,8 +9,8 @@ from typing import Annotated, Final
 import trio
 
 from hive.api.call import Call
-from hive.errors import NotFound, NotPermitted
-from hive.graph.model import Scope, checked_name, parse_time
+from hive.errors import ConfigError, NotFound, NotPermitted
+from hive.graph.model import Scope, checked_name, is_ambiguous_ms, parse_time
 from hive.memory.authoring import Draft
 from hive.memory.bodies import EntityBody
 from hive.memory.delta import Kind
@@ -30,13 +30,18 @@ _ID_PREFIX: Final = re.compile("[0-9a-f]{8,64}")
 def time_of(value: str | int | None, field: str) -> int | None:
     if value == "now":
         return clocks.read().wall_us // 1_000
+    if isinstance(value, int) and is_ambiguous_ms(value):
+        raise ConfigError(
+            f"{field} {value} is ambiguous: as Unix milliseconds it is in 1970",
+            hint='give ISO 8601 text, such as "2026" or "2026-05-17"',
+        )
     return None if value is None else parse_time(value, field)
 
 
 def scope_of(
     call: Call,
     namespaces: Iterable[str],
-    as_of: str | int | None = None,
+    as_of_ms: int | None = None,
     valid_at: str | int | None = None,
     relation: str | None = None,
     include_invalidated: bool = False,
@@ -45,7 +50,7 @@ def scope_of(
     expiry = call.node.peer.stores.expiry
     return Scope(
         tuple((name, expiry.expired_up_to_ms(name)) for name in namespaces if call.may_read(name)),
-        time_of(as_of, "as_of"),
+        as_of_ms,
         time_of(valid_at, "valid_at"),
         None if relation is None else checked_name(relation, "relation"),
         include_invalidated,

@@ -108,7 +108,14 @@ def _checked_facts(links: Sequence[LinkItem], agent: str) -> list[Fact]:
     facts = []
     for position, item in enumerate(links):
         try:
-            fact = checked_fact(**item)
+            fact = checked_fact(
+                item["subject"],
+                item["relation"],
+                item["object"],
+                time_of(item.get("valid_from"), "valid_from"),
+                time_of(item.get("valid_until"), "valid_until"),
+                item.get("observed_by", ""),
+            )
         except LocalError as error:
             raise type(error)(f"links[{position}]: {error}", hint=error.hint) from None
         facts.append(fact if fact.observed_by else fact._replace(observed_by=agent))

@@ -186,8 +186,11 @@ async def past_scope(
     include_invalidated: bool = False,
 ) -> tuple[Scope, PastView]:
     """The scope of a query, without the deltas that were anchored too late for `as_of`."""
-    then = await past(call, prefix, time_of(as_of, "as_of"))
-    scope = scope_of(call, call.namespaces(prefix), as_of, valid_at, relation, include_invalidated)
+    as_of_ms = time_of(as_of, "as_of")  # once, so that `final` and the answer use the same `now`
+    then = await past(call, prefix, as_of_ms)
+    scope = scope_of(
+        call, call.namespaces(prefix), as_of_ms, valid_at, relation, include_invalidated
+    )
     return replace(scope, hidden=then.hidden), then
 
 
