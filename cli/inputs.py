@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import sys
 import unicodedata
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -73,17 +72,16 @@ class Moment(_Checked):
 
     def convert(self, value: str | int, param: Any, ctx: Any) -> int:
         """Wall milliseconds."""
+        from hive.graph.model import parse_time
+
         if isinstance(value, int):
             return value
         try:
-            parsed = datetime.fromisoformat(value)
-        except ValueError:
+            moment_ms = parse_time(value, "time")
+        except ConfigError:
             self.fail(
                 f"{value!r}: use the form 2026-05-17 or 2026-05-17T10:30:00+02:00", param, ctx
             )
-        if parsed.tzinfo is None:
-            parsed = parsed.replace(tzinfo=UTC)
-        moment_ms = int(parsed.timestamp() * 1_000)
         if moment_ms < 0:
             self._refuse(value, "times before 1970 cannot be stored", param, ctx)
         return moment_ms

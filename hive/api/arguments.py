@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime, timedelta
-from typing import Annotated, Any, Final, Required, TypedDict, overload
+from typing import Annotated, Any, Final, Required, TypedDict
 
 from hive.api.schema import ECHO_MAX, Pattern, Range
 from hive.errors import ConfigError
@@ -17,14 +16,13 @@ ITEM_COUNT_MAX: Final = 4_096
 TIME_MS_MAX: Final = 253_402_300_799_999
 """The end of the year 9999."""
 _DIGITS: Final = re.compile("[0-9A-Fa-f]{1,64}")
-_EPOCH: Final = datetime.fromtimestamp(0, UTC)
 
 Id = Annotated[str, Pattern("^[0-9A-Fa-f]{6,64}$"), "An id, or its first 6 or more hex digits."]
 Namespace = Annotated[str | None, "A full path: ORGANISATION/TOPIC. Default: the agent's own."]
 Prefix = Annotated[str, "Only this namespace and its children."]
 Time = Annotated[
     str | Annotated[int, Range(0, TIME_MS_MAX)],
-    "ISO 8601 (UTC without an offset), or milliseconds since 1970.",
+    "ISO 8601 (UTC without an offset), 'now', or milliseconds since 1970.",
 ]
 Cursor = Annotated[str, Range(0, 1_024), "The `cursor` of the previous result, to continue."]
 DURABILITY_TIMEOUT_S: Final = 10
@@ -92,24 +90,6 @@ class HistoryFilters(Filters, total=False):
 
     as_of: Annotated[Time | None, "Answer from what had been written by this time."]
     include_superseded: Annotated[bool, "Include versions that an update replaced."]
-
-
-@overload
-def time_ms(value: str | int) -> int: ...
-@overload
-def time_ms(value: None) -> None: ...
-def time_ms(value: str | int | None) -> int | None:
-    """A `Time` in milliseconds since 1970, negative for earlier dates; raises `ConfigError`."""
-    if not isinstance(value, str):
-        return value
-    try:
-        parsed = datetime.fromisoformat(value.strip().upper())
-    except ValueError:
-        raise ConfigError(
-            f"{value[:ECHO_MAX]!r} is not an ISO 8601 time",
-            hint="write 2026-05-17 or 2026-05-17T10:30:00+02:00",
-        ) from None
-    return (parsed.replace(tzinfo=parsed.tzinfo or UTC) - _EPOCH) // timedelta(milliseconds=1)
 
 
 def require_namespace(name: str) -> None:

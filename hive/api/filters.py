@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from hive.api.arguments import HistoryFilters, time_ms
+from dataclasses import replace
+from typing import Any
+
+from hive.api.arguments import HistoryFilters
 from hive.api.call import Call
 from hive.api.drafts import normalised
+from hive.api.graph.arguments import time_of
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, NotFound
 from hive.memory.filters import RecallFilter
@@ -15,7 +19,10 @@ from hive.wire.ids import Inception
 
 def parse_filter(call: Call, given: HistoryFilters) -> RecallFilter:
     """Resolves names and parses times. A name that nobody has is an error, not an empty result."""
-    since_ms, until_ms = time_ms(given.get("since")), time_ms(given.get("until"))
+    since_ms, until_ms = (
+        _time_ms(given.get("since"), "since"),
+        _time_ms(given.get("until"), "until"),
+    )
     if since_ms is not None and until_ms is not None and until_ms < since_ms:
         raise ConfigError("`until` is before `since`", hint="swap them")
     org, author = given.get("org"), given.get("author")
@@ -27,10 +34,21 @@ def parse_filter(call: Call, given: HistoryFilters) -> RecallFilter:
         source=normalised(given.get("source", "")) or None,
         since_ms=since_ms,
         until_ms=until_ms,
-        as_of_ms=time_ms(given.get("as_of")),
-        valid_at_ms=time_ms(given.get("valid_at")),
+        as_of_ms=_time_ms(given.get("as_of"), "as_of"),
+        valid_at_ms=_time_ms(given.get("valid_at"), "valid_at"),
         include_superseded=given.get("include_superseded", False),
     )
+
+
+def _time_ms(value: str | int | None, field: str) -> int | None:
+    return time_of(value, field) if isinstance(value, str) else value
+
+
+def cursor_scope(given: HistoryFilters, parsed: RecallFilter) -> RecallFilter:
+    """What must be equal on every page: the filter without its times that are `now`."""
+    times = ("since", "until", "as_of", "valid_at")
+    moving: dict[str, Any] = {f"{name}_ms": None for name in times if given.get(name) == "now"}
+    return replace(parsed, **moving)
 
 
 def _orgs(call: Call, name: str) -> tuple[Inception, ...]:

@@ -11,7 +11,7 @@ from hive.api.arguments import Cursor, HistoryFilters, Prefix, require_namespace
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import question, refused
-from hive.api.filters import parse_filter
+from hive.api.filters import cursor_scope, parse_filter
 from hive.api.governance import past
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
@@ -128,7 +128,9 @@ async def list_memories(
     node, wanted = call.node, parse_filter(call, filters)
     then = await past(call, prefix, wanted.as_of_ms)
     namespaces = call.namespaces(prefix)
-    key = await call.shared.cursors.key(node, "list", call.caller.agent, prefix, wanted)
+    key = await call.shared.cursors.key(
+        node, "list", call.caller.agent, prefix, cursor_scope(filters, wanted)
+    )
     before = None
     if cursor:
         position = open_cursor(key, cursor)

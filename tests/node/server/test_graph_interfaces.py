@@ -98,3 +98,18 @@ def test_invalidate_by_names_needs_exactly_one_link(run):
 def test_export_does_not_write_graphml_into_a_csv_file(run, tmp_path):
     assert "cannot write .csv" in run(f"kg export -o {tmp_path}/links.csv", 2)
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("command", ["recall pump", "list"])
+def test_memories_take_the_same_times_as_links(run, command):
+    where, key = f"-n home/{command[:4]}", "memories" if command == "list" else "hits"
+    run(f"remember pump {where} --valid-from 2020 --valid-until 2021-06")
+    for time, count in (("2019", 0), ("2020", 1), ("2021-05", 1), ("2021-06", 0), ("now", 0)):
+        assert len(run(f"{command} {where} --valid-at {time} --as-of now")[key]) == count
+    assert "not a valid time" in run(f"{command} --as-of 1701010101010", 2)
+
+
+def test_a_list_at_now_can_be_paged(run):
+    older, _ = (run(f"remember {text} -n home/paged")["id"] for text in "ab")
+    line = "list -n home/paged --valid-at now --count 1"
+    assert run(f"{line} --cursor {run(line)['cursor']}")["memories"][0]["id"] == older
