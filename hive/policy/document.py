@@ -40,6 +40,8 @@ _INVISIBLE: Final = re.compile(
     r"[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]"
 )
 """Characters that could show an approver something other than what the file says."""
+_PASTED: Final = re.compile(r"[\xa0\u2000-\u200b\u202f\u3000\u2018-\u201e]")
+"""Spaces and quotes from web pages and word processors."""
 _NAME: Final = r"[^\s/*]{1,64}"
 
 
@@ -226,6 +228,11 @@ def _toml(source: str) -> dict[str, Any]:
         problem, _, position = str(error).partition(" (at ")
         found = re.match(r"line (\d+)", position)
         line = int(found[1]) if found else source.rstrip().count("\n") + 1
+        text = source.split("\n")[line - 1]
+        if pasted := _PASTED.search(text):
+            hint = f"replace the {unicodedata.name(pasted[0]).lower()} with a plain space or quote"
+        elif text.startswith("```"):
+            hint = "remove the Markdown fences"
         raise PolicyError(problem[:200], line, hint=hint) from None
 
 

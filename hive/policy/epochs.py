@@ -9,17 +9,24 @@ from hive.wire.ids import Digest, digest
 
 FIRST_EPOCH: Final = 1
 NO_LEASE: Final = 0
+UNKNOWN_EPOCH: Final = 0
+"""Announced by an issuer that is still fetching the governance log."""
 _ROOT_TAG: Final = digest("hive/epochs", b"newest")[:24]
 
 
 def epoch_root(newest: int) -> Digest:
-    """The `epoch_root` of a freshness statement once policies exist."""
+    """The `epoch_root` of a freshness statement once the governance log is enabled."""
     return Digest(_ROOT_TAG + newest.to_bytes(8))
+
+
+def announces_log(root: bytes) -> bool:
+    """Whether the issuer of a freshness statement knew of the governance log."""
+    return root.startswith(_ROOT_TAG)
 
 
 def epoch_in(root: bytes) -> int:
     """The newest epoch that a freshness statement announces."""
-    return int.from_bytes(root[len(_ROOT_TAG) :]) if root.startswith(_ROOT_TAG) else FIRST_EPOCH
+    return int.from_bytes(root[len(_ROOT_TAG) :]) if announces_log(root) else FIRST_EPOCH
 
 
 class OneEpoch:

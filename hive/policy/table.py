@@ -129,6 +129,7 @@ class PolicyTable:
         "_by_namespace",
         "_by_prefix",
         "approved",
+        "has_log",
         "is_incomplete",
         "is_syncing",
         "prefixes",
@@ -140,6 +141,8 @@ class PolicyTable:
         self.revision = 0
         self.approved: dict[bytes, None] = {}
         """The `WriteRef.approval_key` of every approved write."""
+        self.has_log: Callable[[], bool] = bool
+        """Whether this node knows that the governance log is enabled."""
         self.is_syncing: Callable[[], bool] = bool
         """Whether the log is still being fetched, after joining or after a reset."""
         self.is_incomplete: Callable[[], bool] = bool

@@ -1,5 +1,7 @@
 """Epochs, leases, grants and handover on real peers."""
 
+from unittest import mock
+
 import pytest
 
 from hive.memory.log import State
@@ -8,12 +10,16 @@ from hive.node.monitoring.policy import handovers
 from hive.policy.actions import VOTE
 from hive.policy.rules import CapabilityRules
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus.service import Propose
-from hive.protocol.events import Stored
+from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.service import Propose, RequestClose
+from hive.protocol.events import FrameReceived, Stored
+from hive.protocol.messages import Deltas
 from hive.protocol.policy.leases import LEASE_US
 from hive.trust.envelope import parse_untrusted, sign_record
 from hive.trust.revocation import make_revocation
 from tests.policy.policy_world import Governed, holds
+from tests.protocol.peer.peer_history import EU as PLACE
+from tests.protocol.peer.peer_history import pen
 
 FROZEN = (
     """rules = '@id("frozen") forbid (principal, action in Hive::Action::"write", resource);'"""
@@ -229,6 +235,63 @@ def test_a_joiner_that_is_denied_the_log_learns_from_the_issuers_not_to_write(wo
     world.run(12)
     assert not late.peer.governance.log.is_enabled
     assert code(world.write(late, "acme/x")) == "no_lease"
+
+
+def enrol_now(world):
+    """Starts a node whose record is new, and which has no issuer key."""
+    acme = world.federation.orgs["acme"]
+    agent = world.agents["acme-new"] = acme.agent("acme-new-agent")
+    record = acme.node("acme-new", PLACE, world.now(world.eu).wall_us // 1000)
+    with mock.patch.object(type(acme), "node", return_value=record):
+        node = world.add("acme", "acme-new", PLACE.region, (agent,))
+    world.join_all(world.us, node)
+    return node
+
+
+def test_a_joiner_does_not_rely_on_statements_from_before_it_was_enrolled(world):
+    world.run(21 - world.now(world.eu).wall_us / 10**6 % 10)  # just after the issuers signed
+    world.enact("acme/x", FROZEN)
+    new = enrol_now(world)
+    new.peer.governance.log.receive = lambda *arguments: None
+    world.until(lambda: new.peer.core.freshness.is_fresh(world.now(new)), 5)
+    assert code(world.write(new, "acme/x")) == "no_lease"
+
+
+def test_a_node_that_joins_without_a_quorum_writes_where_there_is_no_policy(world):
+    world.enact("acme/x")
+    world.stop(world.eu)
+    new = enrol_now(world)
+    world.run(16)
+    assert world.write(new, "acme/y").ids
+    assert code(world.write(new, "acme/x")) == "no_lease"
+
+
+def test_a_second_receipt_adds_nothing_to_a_final_answer(world):
+    def now_ms():
+        return world.now(world.eu).wall_us // 1000
+
+    def send(delta):
+        arrival = Deltas((delta.to_bytes(),)).to_body()
+        world._put(
+            0, world.eu.peer.core.own.peer, FrameReceived(world.us.peer.core.own.peer, arrival)
+        )
+        world.run(30)
+
+    def past(at_ms):
+        world.ask(world.eu, RequestClose(at_ms))
+        world.run(1)
+        return world.eu.peer.governance.anchoring.finality.past("acme", at_ms, bool)
+
+    writer = pen(world.federation, world.agents["acme-us"], parse_untrusted(world.us.records[0]))
+    void = writer.write("otter", admitted_at_ms=now_ms(), receipt_changes={"epochs": (1, 2)})
+    live, at_ms = writer.write("otter", admitted_at_ms=now_ms()), now_ms() + 15_000
+    send(void)
+    assert world.eu.store.delta(live.id).state is State.VOID
+    assert past(at_ms) == Past(True)
+    send(live)
+    assert holds(world.eu, [live.id])
+    assert past(at_ms) == Past(True, {live.id})
+    assert past(now_ms() - 15_000) == Past(True)
 
 
 def test_a_node_of_protocol_4_is_sent_nothing_under_a_policy(world):

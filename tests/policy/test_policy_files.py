@@ -135,3 +135,17 @@ def test_policies_are_inherited_and_history_keeps_its_epoch():
     assert policy.is_stale(1, 6 + STALE_AFTER_MS)
     assert not policy.is_stale(1, 5 + STALE_AFTER_MS)
     assert not policy.is_stale(2, 2**40)
+
+
+@pytest.mark.parametrize(
+    ("line", "cause"),
+    [
+        ('regions\xa0= ["eu-*"]', "no-break space"),
+        ("regions = [\u201ceu-*\u201d]", "quotation mark"),
+        ("```", "Markdown"),
+    ],
+)
+def test_the_error_for_pasted_text_names_its_cause(line, cause):
+    with pytest.raises(PolicyError, match="line 2") as raised:
+        document.check(f'namespace = "acme"\n{line}\n')
+    assert cause in raised.value.hint

@@ -11,6 +11,7 @@ from hive.policy.actions import Proposal
 from hive.policy.approvals import policy_of
 from hive.policy.model import Policy
 from hive.policy.regions import admits
+from hive.policy.table import overlaps
 from hive.trust.capability import covers_namespace
 from hive.trust.records import DAY_MS
 
@@ -47,7 +48,7 @@ def changes(call: Call, proposal: Proposal) -> Changes:
             if before.get(key) != after.get(key)
         ],
         "diff": "\n".join(unified_diff(*lines, "active", "proposed", lineterm="")),
-        "warnings": list(_warnings(call, new)),
+        "warnings": [*_warnings(call, new), *_asserted(call, new)],
     }
 
 
@@ -78,3 +79,17 @@ def _warnings(call: Call, new: Policy) -> Iterator[str]:
     life_ms, former_ms = after.active.retention_ms, core.law.life_ms(name)
     if life_ms and (not former_ms or life_ms < former_ms):
         yield f"memories older than {life_ms // DAY_MS} days will be erased permanently"
+
+
+def _asserted(call: Call, new: Policy) -> Iterator[str]:
+    """Release 0.1.0 gave assertions by default, so an agent may pass a rule by accident."""
+    holders: dict[str, set[str]] = {}
+    for name, signed in call.node.upkeep.agents().items() if call.caller.is_operator else ():
+        if call.core.is_known_revoked(signed.id):
+            continue
+        for capability in signed.record.capabilities:
+            for assertion in capability.assertions:
+                if f'"{assertion}"' in new.rules and overlaps(capability.prefix, new.namespace):
+                    holders.setdefault(assertion, set()).add(name)
+    for assertion, names in sorted(holders.items()):
+        yield f"these agents of this node already have {assertion}: {', '.join(sorted(names))}"

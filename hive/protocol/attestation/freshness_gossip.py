@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
-from hive.policy.epochs import epoch_root
+from hive.policy.epochs import UNKNOWN_EPOCH, epoch_root
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import SMALL_TALK_BYTES_MAX, SendDatagram, SendFrame, SignAs, small_talk
 from hive.protocol.machine import Token, earliest
@@ -128,7 +128,9 @@ class FreshnessGossip:
 
     def _epoch_root(self) -> Digest:
         table = self._core.policies
-        return epoch_root(table.newest_epoch) if table.versions else self._core.epochs.root()
+        if not table.has_log():
+            return self._core.epochs.root()
+        return epoch_root(UNKNOWN_EPOCH if table.is_syncing() else table.newest_epoch)
 
     def signed(self, token: Token, signature: bytes) -> bytes | None:
         """The envelope of an own statement once its signature is made; to be taken like any."""

@@ -25,6 +25,7 @@ from hive.protocol.consensus.anchors import (
 )
 from hive.protocol.consensus.members import Members
 from hive.protocol.core import Core
+from hive.protocol.state.revivals import revived_at_ms
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.records import RevocationRecord, chain_digest
@@ -69,6 +70,9 @@ class Finality:
             is_final &= is_held
             if is_held:
                 hidden += self._late(head, sequence + 1, at_ms)
+            if revived_at_ms(core.reader, head.chain):  # rare, so the whole log may be scanned
+                stamped = self._late(head, 1, at_ms)
+                hidden += [id for id in stamped if revived_at_ms(core.reader, id) >= at_ms]
         for chain, listings in self._index.chains.items():
             for log, listing in listings.items() if is_final and chain not in heads else ():
                 name = held.get(log.path)

@@ -24,6 +24,7 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Token
 from hive.protocol.ports import Forget, PutDelta, PutForget, PutRun, Write
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.revivals import note_revival
 from hive.trust.capability import FORGET_ANY
 from hive.trust.chain import Chain
 from hive.wire import merkle
@@ -162,11 +163,17 @@ class Committer:
         """Lays a run over the store, counts what a peer brought, and gives its writes."""
         if not judgement.is_own and judgement.leaf is not None:
             self._count(run, state, judgement.leaf.org)
-        self.view.store.admit(run, state)
+        store = self.view.store
+        was_void = (
+            not judgement.is_own and store.holds(run) and store.state(run.ids[0]) is State.VOID
+        )
+        store.admit(run, state)
         if run.count > 1:
             return [PutRun(run)]
         delta, leaf = run.opening, judgement.leaf
         writes: list[Write] = [PutDelta(delta, state)]
+        if state is State.LIVE and was_void:
+            writes += note_revival(delta, judgement.now)
         if state is State.LIVE and leaf is not None:
             region = judgement.writer.region if judgement.writer else ""
             writes += forgets_in(delta, leaf, region, judgement.admitted_at_ms)

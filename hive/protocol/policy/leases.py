@@ -11,12 +11,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from hive.policy.epochs import epoch_in
+from hive.policy.epochs import FIRST_EPOCH, announces_log, epoch_in
 from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
 from hive.trust.records import FreshnessRecord
-from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
+from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now
 
 LEASE_US: Final = 10 * SECOND_US
 LEASE_WAIT_US: Final = LEASE_US * 111 // 100
@@ -37,15 +37,25 @@ class Leases:
     def _is_behind(self, now: Now) -> bool:
         """No first policy waits for a node that is not on the roster, so it asks the issuers.
 
-        It takes as many as freshness does, so that one of them cannot stop all writes.
+        It takes as many as freshness does, so that one of them cannot stop all writes. Only
+        statements made after this node's record clear it: they announce every policy that was
+        prepared before, and its issuer confirms no later one until the roster has this node.
         """
         member = self._log.members.nodes.get(self._core.own.inception)
         if member is not None and now.wall_us // MILLISECOND_US <= member.not_after_ms:
             return False
-        newest = self._core.policies.newest_epoch
-        return self._core.trust.freshness_threshold <= sum(
-            isinstance(each.record, FreshnessRecord) and epoch_in(each.record.epoch_root) > newest
-            for each in self._core.trust.records_of(FreshnessRecord)
+        trust, newest = self._core.trust, self._core.policies.newest_epoch
+        records = (each.record for each in trust.records_of(FreshnessRecord))
+        statements = [each for each in records if isinstance(each, FreshnessRecord)]
+        if not self._log.is_enabled and not any(announces_log(s.epoch_root) for s in statements):
+            return False
+        if sum(epoch_in(s.epoch_root) > newest for s in statements) >= trust.freshness_threshold:
+            return True
+        own = trust.chain_of(self._core.own.record)
+        return own is None or trust.freshness_threshold > sum(
+            each.at_ms > own.not_before_ms + HLC_AHEAD_MS_MAX
+            and FIRST_EPOCH <= epoch_in(each.epoch_root) <= newest
+            for each in statements
         )
 
     def lease_start(self, sent_at_us: int, now: Now) -> int:

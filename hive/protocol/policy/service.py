@@ -44,6 +44,7 @@ class PolicyService(Extension):
         self.handover = Handover(core, log.members, parts.stores, wants)
         self.held_writes = HeldWrites(core, self.approvals, parts.stores, parts.authorship)
         log.register(PolicyApplication(self.approvals, self.activation, self._wake))
+        core.policies.has_log = lambda: log.is_enabled
         core.policies.is_syncing = lambda: log.is_catching_up
         core.policies.is_incomplete = self._is_incomplete
         self._due_us = self._review_at_us = 0

@@ -1,0 +1,22 @@
+"""Notes when a void delta became live, so that it joins no answer that was already final (P10).
+
+An anchor commits to a delta but not to its receipt. A dishonest writer can anchor a delta under a
+receipt that voids it, and send a good receipt after the time is closed.
+"""
+
+from __future__ import annotations
+
+from hive.memory.delta import Delta
+from hive.protocol.ports import PutMeta, StoreReader
+from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
+
+
+def note_revival(delta: Delta, now: Now) -> list[PutMeta]:
+    """To be stored with the delta. The time allows for a clock that is behind the voters'."""
+    value = (now.wall_us // MILLISECOND_US + HLC_AHEAD_MS_MAX).to_bytes(8)
+    return [PutMeta(f"revived/{id.hex()}", value) for id in (delta.id, delta.header.chain)]
+
+
+def revived_at_ms(reader: StoreReader, id: bytes) -> int:
+    """When a delta was revived or, for an author log, the last of its deltas; 0 if never."""
+    return int.from_bytes(reader.meta(f"revived/{id.hex()}") or b"")

@@ -1,0 +1,84 @@
+"""Policy changes, writes and forgets that need approval, over HTTP and MCP."""
+
+import anyio
+import pytest
+from server_world import bearer
+from test_mcp import error_of, over_http, use
+
+POLICY = """namespace = "home/clerk"
+[approval]
+approvers = ["home/legal", "home/privacy"]
+actions = ["write", "forget"]
+"""
+
+
+@pytest.fixture(scope="module")
+def tokens(served):
+    made = {name: served.token_of(name) for name in ("clerk", "legal", "privacy", "stranger")}
+    assert served.operator.policy_propose(source=POLICY, approve=True)["state"] == "active"
+    return made
+
+
+@pytest.fixture
+def post(served, tokens):
+    def post(caller, operation, **arguments):
+        return served.http.post(f"/v1/{operation}", json=arguments, headers=bearer(tokens[caller]))
+
+    return post
+
+
+def test_a_write_over_http_waits_for_both_approvers(post):
+    held = post("clerk", "remember", text="an otter", namespace="home/clerk")
+    (action,) = post("legal", "policy_pending").json()["actions"]
+    id = action["id"]
+    assert "approval_required" in held.text
+    assert id[:12] in held.text
+    assert post("clerk", "policy_approve", id=id).status_code == 403
+    assert post("clerk", "policy_approve", id=id, agent="legal").status_code == 403
+    assert post("stranger", "policy_approve", id=id).status_code == 404
+    assert post("legal", "policy_action", id=id).json()["content"] is None  # it may not recall
+    assert post("legal", "policy_approve", id=id).json()["state"] == "pending"
+    assert "already voted" in post("legal", "policy_approve", id=id).text
+    assert not post("clerk", "recall", text="otter").json()["hits"]
+    assert post("privacy", "policy_approve", id=id).json()["state"] == "done"
+    assert len(post("clerk", "recall", text="otter").json()["hits"]) == 1
+
+
+def test_an_agent_token_cannot_lift_a_policy(served, post):
+    assert post("clerk", "policy_propose", source='namespace = "home/clerk"', approve=True).is_error
+    id = served.operator.policy_propose(source='namespace = "home/clerk"', approve=True)["id"]
+    assert post("clerk", "policy_withdraw", id=id).status_code == 403
+    assert post("legal", "policy_reject", id=id).json()["state"] == "rejected"
+
+
+def test_a_write_and_a_forget_over_mcp(served, tokens):
+    async def main():
+        async with (
+            over_http(served, tokens["clerk"]) as clerk,
+            over_http(served, tokens["legal"], "?profile=full") as legal,
+            over_http(served, tokens["privacy"], "?profile=full") as privacy,
+        ):
+
+            async def decide(error, verdict):
+                (action,) = (await use(legal, "pending_list"))["actions"]
+                assert action["id"][:12] in error
+                await use(legal, "pending_approve", id=action["id"])
+                return (await use(privacy, f"pending_{verdict}", id=action["id"]))["state"]
+
+            async def hits():
+                return (await use(clerk, "search", query="heron"))["hits"]
+
+            error = await error_of(clerk, "store", content="a heron", namespace="home/clerk")
+            assert await decide(error, "approve") == "done"
+            (hit,) = await hits()
+            error = await error_of(clerk, "delete", id=hit["id"])
+            assert await decide(error, "reject") == "rejected"
+            assert await hits()
+            error = await error_of(clerk, "update", id=hit["id"], content="a grey heron")
+            assert await decide(error, "approve") == "done"
+            assert (
+                await decide(await error_of(clerk, "forget", pattern="heron"), "approve") == "done"
+            )
+            assert not await hits()
+
+    anyio.run(main)
