@@ -198,9 +198,9 @@ def show(session: Session, namespace: str) -> None:
 @click.option("--action", default="recall", show_default=True, help="Or remember, forget, link...")
 @click.option("--agent", help="The agent to ask about.  [default: the node's default agent]")
 @click.option("--region", default="", help="Suppose that the agent is in this region.")
-def explain(session: Session, **arguments: Any) -> None:
+def explain(session: Session, namespace: str, **arguments: Any) -> None:
     """Say whether an agent may do something in a namespace, and why."""
-    found = session.call("policy_explain", **arguments)
+    found = session.call("policy_explain", namespace=namespace.removesuffix("/*"), **arguments)
     session.emit(found, outline(found))
 
 

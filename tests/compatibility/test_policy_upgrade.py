@@ -52,7 +52,7 @@ def test_agents_keep_the_assertions_of_the_release_and_a_proposal_names_them(
 ):
     monkeypatch.chdir(tmp_path)
     for line in (
-        "found card --org org --assertion hipaa_compliant=true --dir founder -o card",
+        "found card --org org -n org --assertion hipaa_compliant=true --dir founder -o card",
         "found propose --name world --threshold 1 card -o proposal",
         "found sign proposal --yes --dir founder -o signature",
         "found combine proposal signature -o root",

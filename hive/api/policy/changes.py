@@ -7,13 +7,14 @@ from difflib import unified_diff
 from typing import Any, TypedDict
 
 from hive.api.call import Call
-from hive.policy.actions import Proposal
+from hive.memory.copies import copies_needed
+from hive.policy.actions import Proposal, approver_of
 from hive.policy.approvals import policy_of
 from hive.policy.model import Policy
 from hive.policy.regions import admits
 from hive.policy.table import overlaps
 from hive.trust.capability import covers_namespace
-from hive.trust.records import DAY_MS
+from hive.trust.records import DAY_MS, AgentRecord
 
 
 class Change(TypedDict):
@@ -48,7 +49,7 @@ def changes(call: Call, proposal: Proposal) -> Changes:
             if before.get(key) != after.get(key)
         ],
         "diff": "\n".join(unified_diff(*lines, "active", "proposed", lineterm="")),
-        "warnings": [*_warnings(call, new), *_asserted(call, new)],
+        "warnings": [*_warnings(call, new), *_asserted(call, new), *_unknown_approvers(call, new)],
     }
 
 
@@ -72,6 +73,9 @@ def _warnings(call: Call, new: Policy) -> Iterator[str]:
         yield f"no current node may hold {name}: it will be kept, but cannot be read or written"
     elif leaving := sorted(holding - remaining):
         yield f"these nodes will hand over and erase {name}: {', '.join(leaving)}"
+    for durability in after.active.durability:
+        if 0 < len(remaining) < (needed := copies_needed(durability)):
+            yield f"{durability} needs {needed} nodes, but only {len(remaining)} may hold {name}"
     signed = (each for each in core.signed_regions if covers_namespace(name, each))
     for each in dict.fromkeys((name, *filter(call.may_read, signed))):
         if table.of(each).sets_residency and not core.may_be_in(table.of(each).regions, each):
@@ -93,3 +97,15 @@ def _asserted(call: Call, new: Policy) -> Iterator[str]:
                     holders.setdefault(assertion, set()).add(name)
     for assertion, names in sorted(holders.items()):
         yield f"these agents of this node already have {assertion}: {', '.join(sorted(names))}"
+
+
+def _unknown_approvers(call: Call, new: Policy) -> Iterator[str]:
+    """A misspelt approver can block every later change, including its own correction."""
+    if new.approval is None or not call.caller.is_operator:
+        return
+    trust = call.core.trust
+    chains = (trust.chain_of(each.id) for each in trust.records_of(AgentRecord))
+    known = {str(approver_of(each)) for each in chains if each and not trust.is_revoked(each)}
+    for name in new.approval.approvers:
+        if "/" in name and name not in known:
+            yield f"this node knows no agent {name} that can approve: check the name"

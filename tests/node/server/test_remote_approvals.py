@@ -82,3 +82,27 @@ def test_a_write_and_a_forget_over_mcp(served, tokens):
             assert not await hits()
 
     anyio.run(main)
+
+
+def test_a_policy_that_would_block_its_namespace_gets_warnings(served, tokens):
+    source = 'durability = "quorum:2"\n' + POLICY.replace("legal", "legl")
+    durability, approver = served.operator.policy_diff(source=source)["warnings"]
+    assert "needs 2 nodes" in durability
+    assert "home/legl" in approver
+
+
+def test_a_recall_rule_binds_the_other_reads_too(served, post):
+    id = post("stranger", "remember", text="a sick marten", namespace="home/stranger").json()["id"]
+    reads = {name: {} for name in ("list", "log")}
+    reads |= {name: {"text": "sick"} for name in ("recall", "search")}
+    reads |= {name: {"id": id} for name in ("get", "show", "history", "lineage")}
+
+    def revealing():
+        return [name for name in reads if "marten" in post("stranger", name, **reads[name]).text]
+
+    assert revealing() == list(reads)
+    rule = '@id("no") forbid (principal, action == Hive::Action::"recall", resource);'
+    source = f"namespace = 'home/stranger'\nrules = '{rule}'"
+    assert served.operator.policy_propose(source=source, approve=True)["state"] == "active"
+    assert revealing() == []
+    assert post("stranger", "lineage_bundle", id=id).status_code == 404
