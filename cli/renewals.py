@@ -8,16 +8,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hive.errors import NotPermitted, StateError
-from hive.federation.cards import make_succession_card, read_card, write_card
+from hive.federation.cards import ISSUER_KEY, make_succession_card, read_card, write_card
 from hive.federation.file import Founded, founded_of, remedy_of, write_federation
 from hive.federation.renewal import (
     ENROL_ANEW,
+    postdated_issuers,
     propose_issuers,
     propose_renewal,
     propose_succession,
     renewed_issuer,
 )
 from hive.node import clocks
+from hive.node.home import software_key
 from hive.trust.armour import ARMOUR_BYTES_MAX
 from hive.trust.envelope import Signed
 from hive.trust.records import IssuerRecord
@@ -40,7 +42,9 @@ if TYPE_CHECKING:
     from hive.client.client import Client
 
 
-def renew_at_node(session: Session, directory: Path, descriptor: int | None) -> None:
+def renew_at_node(
+    session: Session, directory: Path, descriptor: int | None, *, is_unattended: bool = False
+) -> None:
     """A new issuer record, made from what the node knows, admitted there."""
     keyring = opened(session, directory, descriptor)
     with session.client() as client:
@@ -52,8 +56,25 @@ def renew_at_node(session: Session, directory: Path, descriptor: int | None) -> 
         if issuer.record.inception.hex() in known.get("revoked", ()):  # an older node does not say
             raise NotPermitted("this issuer was revoked", hint=ENROL_ANEW)
         _admit(client, [issuer.to_bytes()])
-    data = _issuer_shown(issuer, founded)
-    session.emit(data, f"renewed until {data['until']}")
+        data = _issuer_shown(issuer, founded)
+        text = f"renewed until {data['until']}"
+        if is_unattended:
+            later = postdated_issuers(founded, keyring, issuer)
+            records = [base64.b64encode(each.to_bytes()).decode("ascii") for each in later]
+            client.call("issuer_schedule", records=records)
+            data["unattended_until"] = _issuer_shown([issuer, *later][-1], founded)["until"]
+            text += f"; this node keeps it valid until {data['unattended_until']}"
+    session.emit(data, text)
+
+
+def make_standby(session: Session, directory: Path, descriptor: int | None) -> None:
+    """Copies the issuer key from the founder's keyring to the node."""
+    seed = software_key(opened(session, directory, descriptor).signer(ISSUER_KEY)).seed
+    with session.client() as client:
+        done = client.call("issuer_standby", key=base64.b64encode(seed).decode("ascii"))
+    session.emit(done, f"{done['node']} holds the issuer key")
+    if not done["issues"]:
+        session.say("It cannot issue yet: see `hive doctor`.")
 
 
 def renew_in_file(

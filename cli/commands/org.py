@@ -11,6 +11,13 @@ from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
 from ..session import Session
 from .found import FEDERATION, FOUNDER, OUTPUT, sign_of
 
+FOUNDER_PASSPHRASE = click.option(
+    "--founder-passphrase-fd",
+    type=click.IntRange(min=0),
+    metavar="FD",
+    help="Read the founder's passphrase from this file descriptor.",
+)
+
 
 @group("org", example="hive org propose dora.card --federation federation.root -o dora.proposal")
 def org() -> None:
@@ -94,11 +101,11 @@ def combine(
 
 @command("renew", example="hive org renew --dir acme-founder --home acme-1")
 @FOUNDER
+@FOUNDER_PASSPHRASE
 @click.option(
-    "--founder-passphrase-fd",
-    type=click.IntRange(min=0),
-    metavar="FD",
-    help="Read the founder's passphrase from this file descriptor.",
+    "--unattended",
+    is_flag=True,
+    help="Also sign renewals in advance, until the organisation's record expires.",
 )
 @click.option("--federation", type=OLD_FILE, help="Renew offline from this federation file.")
 @click.option("-o", "--output", type=NEW_FILE, help="With --federation: the file to create.")
@@ -108,6 +115,7 @@ def renew(
     founder_passphrase_fd: int | None,
     federation: Path | None,
     output: Path | None,
+    unattended: bool = False,
 ) -> None:
     """Renew the organisation's issuer on this node, using the founder's keys.
 
@@ -118,10 +126,26 @@ def renew(
 
     if (federation is None) != (output is None):
         raise click.UsageError("--federation and --output must be used together")
+    if unattended and federation is not None:
+        raise click.UsageError("--unattended needs a node and cannot be used with --federation")
     if federation is None or output is None:
-        renew_at_node(session, directory, founder_passphrase_fd)
+        renew_at_node(session, directory, founder_passphrase_fd, is_unattended=unattended)
     else:
         renew_in_file(session, directory, founder_passphrase_fd, federation, output)
+
+
+@command("standby", example="hive org standby --dir acme-founder --home acme-2")
+@FOUNDER
+@FOUNDER_PASSPHRASE
+def standby(session: Session, directory: Path, founder_passphrase_fd: int | None) -> None:
+    """Make this node a standby issuer, using the founder's keys.
+
+    The node receives the issuer key. It can then renew, invite and revoke for the whole
+    organisation, so protect it like the first node.
+    """
+    from ..renewals import make_standby
+
+    make_standby(session, directory, founder_passphrase_fd)
 
 
 @command("revoke", example="hive org revoke scribe --home acme-1 -o scribe.proposal")
@@ -180,5 +204,5 @@ def admit(session: Session, file: Path) -> None:
     admit_file(session, file)
 
 
-for _command in (propose, sign_of("org"), combine, renew, revoke, admit):
+for _command in (propose, sign_of("org"), combine, renew, standby, revoke, admit):
     org.add_command(_command)

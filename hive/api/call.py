@@ -33,6 +33,7 @@ from hive.node.pending_writes import request_approval
 from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
+from hive.protocol.recall import reading_chain
 from hive.protocol.refusals import APPROVAL_REQUIRED, Refusal
 from hive.store.errors import DAMAGED_HINT
 from hive.trust.capability import RECALL, covers_namespace
@@ -107,6 +108,7 @@ class Call:
         self.sees_everything = caller.is_operator and not (agent and read_only)
         self.acts_as_agent = bool(agent) or not caller.is_operator
         self._named = agent
+        self._read_only = read_only
         self._chain: Chain | None = None
         self.durability = ""
         self.timeout_s: float = DURABILITY_TIMEOUT_S
@@ -138,7 +140,10 @@ class Call:
         """The acting agent's verified chain; raises `Refused` if it is revoked or expired."""
         if self._chain is None:
             record = self.node.peer.recordkeeping.agents.get(self.agent)
-            self._chain = self.core.live_chain(record, self._now) if record else None
+            if record and self._read_only:
+                self._chain = reading_chain(self.core, record, self._now)
+            elif record:
+                self._chain = self.core.live_chain(record, self._now)
             if self._chain is None:
                 raise refused(Declined(self.core.lack_of_leaf([record] if record else [])))
         return self._chain

@@ -15,6 +15,8 @@ from hive.api.results import Capabilities
 from hive.errors import NotFound, Refused
 from hive.memory.bodies import TAG_COUNT_MAX, TEXT_BYTES_MAX
 from hive.memory.metadata import METADATA_BYTES_MAX
+from hive.node import clocks
+from hive.protocol.attestation.private_writes import may_write_stale
 from hive.trust.capability import REMEMBER
 from hive.trust.issuing import names_of
 
@@ -67,6 +69,11 @@ async def _write_block(call: Call) -> str:
         return "the store was restored or copied and has no identity yet"
     if call.node.store.usage().is_full:
         return "the store is full"
+    now = clocks.read()
+    if call.core.live_chain(call.chain.leaf, now) is None:
+        return "the agent's record is overdue for renewal"
+    if may_write_stale(call.core, call.default_namespace, now):
+        return ""
     return "" if await becomes_fresh(call) else "the node's knowledge of revocations is stale"
 
 

@@ -27,7 +27,7 @@ from hive.federation.file import (
 from hive.trust.capability import FOREVER_MS
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import renew_issuer
-from hive.trust.records import IssuerRecord, OrgRecord, RootKey, RootRecord
+from hive.trust.records import ISSUER_LIFE_MS, IssuerRecord, OrgRecord, RootKey, RootRecord
 from hive.trust.roots import Proposable, next_root
 from hive.trust.rotation import renew_org
 from hive.trust.state import TrustState
@@ -107,6 +107,16 @@ def renewed_issuer(founded: Founded, keyring: Keyring, now_ms: int) -> Signed[Is
             return renew_issuer(org, (own,), issuer, not_before_ms=now_ms)
     successor = keyring.next_signer(ISSUER_KEY).public.digest
     return issuer_of(org, (own,), key, successor, now_ms)
+
+
+def postdated_issuers(
+    founded: Founded, keyring: Keyring, current: Signed[IssuerRecord]
+) -> list[Signed[IssuerRecord]]:
+    """Renewals of `current`, half a lifetime apart, until its organisation's record expires."""
+    org = founded.state.chain_of(RecordId(current.record.org_record))
+    step_ms, end_ms = ISSUER_LIFE_MS // 2, org.not_after_ms if org else 0
+    starts = range(current.record.not_before_ms + step_ms, end_ms - step_ms, step_ms)
+    return [renewed_issuer(founded, keyring, at_ms) for at_ms in starts]
 
 
 def propose_renewal(founded: Founded, names: Sequence[str], now_ms: int) -> bytes:

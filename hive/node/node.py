@@ -264,7 +264,10 @@ class Node:
         if not is_online:
             return None, refusals
         renews = partial(self.renews, letter)
-        granted, heard = await ask_for_renewal(self.kin_addresses(), letter, renews)
+        chain = self.desk.path_to(RecordId(letter.record_id)) if any(letter.record_id) else ()
+        granted, heard = await ask_for_renewal(
+            self.kin_addresses(), letter, renews, chain=chain, on_evidence=self.admit
+        )
         return granted, refusals + heard
 
     def kin_addresses(self) -> list[str]:

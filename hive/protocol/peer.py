@@ -27,6 +27,7 @@ from hive.memory.fork import parse_fork_untrusted
 from hive.protocol import refusals
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.attestation.private_writes import may_write_stale
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.authoring import Authoring
 from hive.protocol.commands import (
@@ -259,6 +260,7 @@ class Peer:
             epochs=ports.epochs,
             law=core.law,
             gate=core.gate,
+            may_write_stale=lambda namespace, now: may_write_stale(core, namespace, now),
             durability=ports.durability,
             sessions=lambda peer: peer in core.connected or peer == core.own.peer,
             writer_record=lambda: core.own.record,

@@ -15,9 +15,11 @@ from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.chain import Chain
+from hive.trust.records import AGENT_LIFE_MS, DAY_MS, AgentRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import Inception, RecordId
 
+READ_GRACE_MS = 7 * DAY_MS
 PENDING_COUNT_MAX = 1_024
 SOUGHT_COUNT_MAX = 4_096
 """How many the index is asked for at most where much of what it names has ended already."""
@@ -47,7 +49,7 @@ class RecallHandler:
     def ask(self, request: RequestId, command: Recall, now: Now) -> Effects:
         """Restricts the question to what the agent may read, then searches."""
         record = self._agents.get(command.agent)
-        leaf = self._core.live_chain(record, now) if record else None
+        leaf = reading_chain(self._core, record, now) if record else None
         if leaf is None:
             lack = self._core.lack_of_leaf([record] if record else [])
             return [Reply(request, Declined(lack))]
@@ -120,3 +122,31 @@ class RecallHandler:
             return [wider]
         answer = Recalled(tuple(hits), search.namespaces, event.is_exact)
         return [*changed, Reply(event.request, answer)]
+
+
+def reading_chain(core: Core, agent: RecordId, now: Now) -> Chain | None:
+    """A local agent's chain for reads, extended by the grace if only its renewal is overdue.
+
+    Other expiries are decisions and get no grace: an agent record issued with a short lifetime,
+    a capability's own end, and the issuer, organisation and root records.
+    """
+    if live := core.live_chain(agent, now):
+        return live
+    chain = core.trust.chain_of(agent)
+    if chain is None or core.trust.is_revoked(chain) or core.is_known_revoked(core.own.record):
+        return None
+    end_ms = chain.not_after_ms + READ_GRACE_MS
+    for signed in map(core.trust.recalled, chain.record_ids):
+        if signed is None:
+            return None
+        record = signed.record
+        if isinstance(record, IssuerRecord) and core.live_chain(signed.id, now) is None:
+            return None
+        if isinstance(record, AgentRecord) and _life_ms(record) < AGENT_LIFE_MS:
+            end_ms = min(end_ms, record.not_after_ms)
+    extended = replace(chain, not_after_ms=end_ms)
+    return extended if extended.is_valid_at(now.wall_us // MILLISECOND_US) else None
+
+
+def _life_ms(record: AgentRecord) -> int:
+    return record.not_after_ms - record.not_before_ms

@@ -18,6 +18,7 @@ from hive.federation.file import issuers_of, newest, orgs_of, what_rests_under
 from hive.memory.log import Head
 from hive.node import clocks
 from hive.node.issuer.seals import all_heads, heads_signed_by, seal_of
+from hive.node.issuer.standby import STANDBY_META
 from hive.node.node import Node
 from hive.node.views import View
 from hive.trust.envelope import Signed, sign_record
@@ -84,7 +85,8 @@ async def revoke(node: Node, name: str, reason: str, *, is_dry_run: bool) -> Vie
 def _unseen(node: Node) -> list[str]:
     """A seal keeps only what this node has seen, so the operator must confirm the loss."""
     core = node.peer.core
-    return [
+    lagging = "lost for good on every node: what it wrote that has not reached this standby issuer"
+    return ([lagging] if node.store.meta(STANDBY_META) else []) + [
         f"lost for good on every node: what it wrote in {name} that never reached this region"
         for name in core.policies.prefixes
         if core.own.org in core.holders.owners(name) and not core.may_reside(core.own.peer, name)

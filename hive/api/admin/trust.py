@@ -6,6 +6,8 @@ import base64
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
 
+import trio
+
 from hive.api.admin import agents, identities, revocations
 from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import Call
@@ -14,9 +16,14 @@ from hive.api.operation import operation
 from hive.errors import ConfigError
 from hive.federation.file import lineage
 from hive.federation.renewal import revoked_issuers
-from hive.node.home import NODE
+from hive.node import clocks
+from hive.node.home import ISSUER, NODE
+from hive.node.issuer.schedule import verified_schedule
+from hive.node.issuer.standby import STANDBY_META, require_own_issuer_key
 from hive.node.views import View
+from hive.protocol.ports import PutMeta
 from hive.trust.envelope import parse_untrusted
+from hive.trust.keys import SEED_BYTES
 
 Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]
 
@@ -87,14 +94,39 @@ async def admit_records(call: Call, records: Sequence[str]) -> View:
         raise ConfigError(
             f"{len(records)} records", hint=f"at most {ITEM_COUNT_MAX} items per request"
         )
-    try:
-        envelopes = [base64.b64decode(record, validate=True) for record in records]
-    except ValueError:
-        raise ConfigError("a record is not base64", hint="see `hive --help`") from None
+    envelopes = [_decoded(record, "a record") for record in records]
     new = sum(call.core.trust.signed(parse_untrusted(each).id) is None for each in envelopes)
     outcomes = await call.node.admit(envelopes)
     await call.node.renew_what_is_due()
     return {"outcomes": list(outcomes), "new": new}
+
+
+@operation()
+async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
+    """Replace the post-dated issuer records that this node admits when they are due."""
+    write = verified_schedule(call.core, [_decoded(record, "a record") for record in records])
+    await trio.to_thread.run_sync(call.node.store.apply, [write])
+    return {"scheduled": len(records)}
+
+
+@operation()
+async def issuer_standby(call: Call, key: str) -> View:
+    """Make this node a standby issuer, given the issuer's secret key in base64."""
+    node, seed = call.node, _decoded(key, "the key")
+    require_own_issuer_key(call.core, seed)
+    if ISSUER not in node.keyring.names():
+        await trio.to_thread.run_sync(node.store.apply, [PutMeta(STANDBY_META, b"1")])
+        # The issuer's real successor key is not needed here.
+        node.keyring.create(ISSUER, seed, clocks.entropy(SEED_BYTES))
+    await node.renew_what_is_due()
+    return {"node": call.core.own.name, "issues": node.desk.is_open}
+
+
+def _decoded(text: str, what: str) -> bytes:
+    try:
+        return base64.b64decode(text, validate=True)
+    except ValueError:
+        raise ConfigError(f"{what} is not base64", hint="see `hive --help`") from None
 
 
 @operation(destructive=True)

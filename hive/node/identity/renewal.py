@@ -24,6 +24,7 @@ from hive.node import clocks
 from hive.node.home import AGENT_PREFIX, ISSUER, ORG, ROOT, software_key
 from hive.node.identity.records import agent_renewal, agent_search, is_deaf, is_due, node_renewal
 from hive.node.issuer.messages import RenewalLetter
+from hive.node.issuer.schedule import due_renewal
 from hive.node.signers import Signers
 from hive.protocol.core import Core
 from hive.trust.checks import has_begun
@@ -288,8 +289,9 @@ class RecordRenewal:
         self._signers.refresh()
 
     def renew_household(self) -> list[bytes]:
-        """New root, org and issuer records where this keyring alone may make them, once due."""
-        return self._household.renewed(clocks.read().wall_us // 1_000)
+        """New root, org and issuer records that are due: signed by this keyring, or in advance."""
+        now_ms = clocks.read().wall_us // 1_000
+        return self._household.renewed(now_ms) or due_renewal(self._core, now_ms)
 
     def warnings(self) -> list[tuple[str, int]]:
         """What people have to renew, by its kind, and in how many days it ends; once a day."""

@@ -12,7 +12,13 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
-from hive.node.issuer.messages import RenewalLetter, RenewalReply, RotationLetter
+from hive.node.issuer.messages import (
+    UNKNOWN_RECORD,
+    RenewalLetter,
+    RenewalReply,
+    RenewalWithChain,
+    RotationLetter,
+)
 from hive.transport.addresses import parse_address
 from hive.transport.contexts import TlsContexts
 from hive.transport.stream_config import StreamConfig
@@ -60,22 +66,32 @@ async def ask_for_renewal(
     letter: RenewalLetter | RotationLetter,
     admits: Callable[[Sequence[bytes]], Awaitable[bool]],
     deadline_s: float = DEADLINE_S,
+    *,
+    chain: Sequence[bytes] = (),
+    on_evidence: Callable[[Sequence[bytes]], Awaitable[object]] | None = None,
 ) -> tuple[RenewalReply | None, list[HiveError]]:
     """The first reply that grants something, and why those asked before it did not.
 
     What is not what the letter asks for, or does not verify (`admits`), grants nothing: so whoever
-    answers first with other things keeps nobody from the issuer.
+    answers first with other things keeps nobody from the issuer. `on_evidence` receives the
+    untrusted records that come with a refusal. `chain` is sent to an issuer that lacks it.
     """
     heard: list[HiveError] = []
     for address in addresses:
         try:
             untrusted = await exchange(address, letter.to_body(), deadline_s)
             reply = RenewalReply.from_body_untrusted(untrusted)
+            if chain and reply.refusal.startswith(UNKNOWN_RECORD):
+                retry = RenewalWithChain(letter.to_body(), tuple(chain))
+                untrusted = await exchange(address, retry.to_body(), deadline_s)
+                reply = RenewalReply.from_body_untrusted(untrusted)
         except (TransportError, MalformedFrame) as error:
             heard.append(error)
             continue
         if _grants(reply, letter) and await admits(reply.records):
             return reply, heard
+        if reply.refusal and reply.records and on_evidence:
+            await on_evidence(reply.records)
         heard.append(NotPermitted(f"{address}: {reply.refusal or 'no record of the key'}"))
     return None, heard
 

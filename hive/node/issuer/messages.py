@@ -24,6 +24,8 @@ from hive.wire.schema import Record, label_of_untrusted, record
 
 ANSWER_BYTES_MAX: Final = SEAL_BYTES_MAX + 256 * 1024
 LEAF_BYTES_MAX: Final = 8_192
+UNKNOWN_RECORD: Final = "the record is unknown to this node"
+"""The refusal that makes a client retry with `RenewalWithChain`."""
 RENEW_NODE, RENEW_AGENT, REBIRTH = "renew-node", "renew-agent", "rebirth"
 FIND_AGENT: Final = "find-agent"
 
@@ -73,6 +75,15 @@ class RenewalLetter(Record):
     def is_granted_by(self, last: Signed[Record]) -> bool:
         """Whether a reply that ends so brings another record of the letter's key."""
         return last.id != self.record_id and _is_of_key(last.record, self.key)
+
+
+@record("renewal-with-chain", 1, bytes_max=SEAL_BYTES_MAX + 1_024)
+@dataclass(frozen=True, slots=True)
+class RenewalWithChain(Record):
+    """A renewal request with the sender's records, for an issuer that has not seen them."""
+
+    letter: Annotated[bytes, Octets(1, RECORD_BYTES_MAX)]
+    records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 64)]
 
 
 @record("rotation", 1, bytes_max=SEAL_BYTES_MAX + 1_024)

@@ -8,11 +8,18 @@ import trio
 
 from hive.errors import MalformedFrame
 from hive.node.issuer.cosigning import countersigned
-from hive.node.issuer.messages import EnrolmentLetter, RenewalLetter, RenewalReply, RotationLetter
+from hive.node.issuer.messages import (
+    EnrolmentLetter,
+    RenewalLetter,
+    RenewalReply,
+    RenewalWithChain,
+    RotationLetter,
+)
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.frames import FrameStream
+from hive.trust.envelope import parse_untrusted
 from hive.wire.schema import label_of_untrusted
 
 
@@ -42,6 +49,12 @@ class IssuerServer:
                 case RenewalLetter.LABEL:
                     renewal = RenewalLetter.from_body_untrusted(untrusted)
                     await self._reply(stream, *self._desk.renew(renewal))
+                case RenewalWithChain.LABEL:
+                    request = RenewalWithChain.from_body_untrusted(untrusted)
+                    renewal = RenewalLetter.from_body_untrusted(request.letter)
+                    if self._desk.may_renew(renewal.kind):
+                        await self._admit_chain(request.records)
+                    await self._reply(stream, *self._desk.renew(renewal))
                 case RotationLetter.LABEL:
                     rotation = RotationLetter.from_body_untrusted(untrusted)
                     await self._reply(stream, *countersigned(self._desk, rotation))
@@ -50,6 +63,15 @@ class IssuerServer:
         except MalformedFrame as error:
             self._log.write("info", "paperwork_malformed", reason=str(error))
         return True
+
+    async def _admit_chain(self, untrusted: Sequence[bytes]) -> None:
+        """Stops at the first record that fails, which bounds the work that a stranger can cause."""
+        for envelope in untrusted:
+            id = parse_untrusted(envelope).id
+            if self._desk.trust.recalled(id) is None:
+                await self._admit([envelope])
+            if self._desk.trust.recalled(id) is None:
+                return
 
     async def _reply(self, stream: FrameStream, reply: RenewalReply, record: bytes) -> None:
         self._tell_refusals("renewal_letter_refused")

@@ -21,6 +21,7 @@ from hive.node.issuer.messages import (
     REBIRTH,
     RENEW_AGENT,
     RENEW_NODE,
+    UNKNOWN_RECORD,
     EnrolmentLetter,
     EnrolmentReply,
     RenewalLetter,
@@ -46,7 +47,7 @@ from hive.trust.invite import (
 )
 from hive.trust.issuing import NodePlace, issue_agent, issue_node, narrowed, renew_agent, renew_node
 from hive.trust.keys import PublicKey, is_sound, verify
-from hive.trust.links import issuable_of
+from hive.trust.links import issuable_of, signer_id_of
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 from hive.trust.sealing import NONCE_BYTES
 from hive.trust.state import TrustState
@@ -403,7 +404,22 @@ class IssuerService:
         Only the newest of an identity: a letter said again, by whoever overheard it, is answered
         with what it earned before and mints nothing.
         """
-        return self.answer(letter.kind, lambda: self._renew(letter))
+        reply, made = self.answer(letter.kind, lambda: self._renew(letter))
+        if reply.refusal:
+            reply = RenewalReply(self._revocation_of(letter), b"", reply.refusal)
+        return reply, made
+
+    def _revocation_of(self, letter: RenewalLetter) -> tuple[bytes, ...]:
+        """Proof that the sender was revoked, to end its read grace: expired nodes get no gossip."""
+        chain = self.trust.chain_of(RecordId(letter.record_id))
+        ended = self.trust.ended_by(chain) if chain else None
+        signed = self.trust.signed(ended.revocation) if ended else None
+        if chain is None or signed is None:
+            return ()
+        signer = signer_id_of(signed.record)
+        if not signer or not verify(chain.key, "renewal", letter.subject(), letter.signature):
+            return ()
+        return *self.path_to(signer), signed.to_bytes()
 
     def answer(
         self, kind: str, make: Callable[[], tuple[RenewalReply, bytes]]
@@ -426,7 +442,7 @@ class IssuerService:
         old = self.trust.recalled(RecordId(letter.record_id))
         chain = self.trust.chain_of(RecordId(letter.record_id))
         if old is None or chain is None:
-            raise StateError("the record is unknown to this node")
+            raise StateError(UNKNOWN_RECORD)
         if chain.org != parent.record.org:
             raise NotPermitted("the record belongs to another organisation")
         if self.trust.is_revoked(chain):

@@ -301,6 +301,11 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
         record.LABEL: (end_ms * 1_000 - now.wall_us) // 1_000_000
         for record, end_ms in ends_of(core.trust, core.own.record, now.wall_us // 1_000)
     }
+    agents = tuple(node.peer.recordkeeping.agents.values())
+    for label, records in (("node", (core.own.record,)), ("agent", agents)):
+        chains = filter(None, map(core.trust.chain_of, records))
+        if ends := [each.not_after_ms for each in chains if not core.trust.is_revoked(each)]:
+            left[label] = (min(ends) * 1_000 - now.wall_us) // 1_000_000
     yield by(
         "hive_trust_left_seconds", "gauge", "Time until the trust record expires.", "record", left
     )

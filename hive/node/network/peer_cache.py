@@ -139,6 +139,7 @@ def parsed(lines: Iterable[str]) -> list[Address]:
 
 KIN_META: Final = "kin"
 ADDRESS_COUNT_MAX: Final = 64
+GUESS_COUNT_MAX: Final = 16
 
 
 class OrgPeers:
@@ -150,7 +151,26 @@ class OrgPeers:
         self._acquaintances = acquaintances
 
     def addresses(self, own: tuple[str, int] | None) -> list[str]:
-        """Where nodes of this organisation answer streams; where they were last, and bootstrap."""
+        """Where to ask for a renewal: this organisation's nodes, then the bootstrap peers."""
+        return list(dict.fromkeys((*self._known(), *self._unconfirmed(), *self._confirmed(own))))
+
+    def _unconfirmed(self) -> list[str]:
+        """Guesses for nodes that greeted us; an expired node cannot finish the handshake.
+
+        The TLS port is either the UDP port or one used before. A wrong guess is harmless, because
+        replies are verified, and guesses are never stored.
+        """
+        ports = [port for _, port in parsed(self._lines(KIN_META))]
+        endpoints = [
+            each.endpoint
+            for _, each in self._peer.introductions.known.items()
+            if each.record is None and each.chain.org == self._peer.core.own.org
+        ]
+        guesses = [(at.host, at.port) for at in endpoints]
+        guesses += [(at.host, port) for port in ports for at in endpoints]
+        return [format_address(each) for each in dict.fromkeys(guesses)][:GUESS_COUNT_MAX]
+
+    def _confirmed(self, own: tuple[str, int] | None) -> list[str]:
         seeds = map(format_address, self._acquaintances.seeds)
         found = dict.fromkeys((*self._known(), *self._lines(KIN_META), *seeds))
         left_out = format_address(own) if own else ""
@@ -161,7 +181,7 @@ class OrgPeers:
         met = (each.endpoint for each in self._contacts())
         former = self._peer.neighbours.greetings.former
         self._acquaintances.remember((at.host, at.port) for at in (*met, *former))
-        kin = list(dict.fromkeys((*self._known(), *self.addresses(own))))
+        kin = list(dict.fromkeys((*self._known(), *self._confirmed(own))))
         return [PutMeta(KIN_META, "\n".join(kin[:ADDRESS_COUNT_MAX]).encode())]
 
     def _known(self) -> list[str]:

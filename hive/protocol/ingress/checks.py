@@ -375,6 +375,8 @@ def epochs_are_in_force(judgement: Judgement, view: View) -> Verdict | None:
 def is_fresh(judgement: Judgement, view: View) -> Verdict | None:
     if not judgement.is_own or view.freshness.is_fresh(judgement.now):
         return None
+    if view.may_write_stale(judgement.header.namespace, judgement.now):
+        return None
     return Refusal(refusals.NOT_FRESH, view.freshness.described(judgement.now))
 
 

@@ -191,6 +191,7 @@ class View:
     sessions: Callable[[PeerId], bool]
     writer_record: Callable[[], RecordId]
     gate: WriteGate = field(default_factory=lambda: WriteGate(PolicyTable()))
+    may_write_stale: Callable[[str, Now], bool] = lambda namespace, now: False
     proven: BoundedMap[Check, None] = field(init=False)
     refused_leaves: BoundedMap[tuple[PeerId, RecordId], None] = field(init=False)
 

@@ -1,0 +1,66 @@
+"""Unattended issuer renewal, from records that the organisation's key signed in advance.
+
+The organisation's key stays offline. The node stores the post-dated records and admits each when
+its validity begins.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from hive.errors import ConfigError, NotPermitted
+from hive.federation.file import what_rests_under
+from hive.federation.renewal import ends_of
+from hive.protocol.core import Core
+from hive.protocol.ports import PutMeta, noted
+from hive.trust.envelope import parse_untrusted
+from hive.trust.records import IssuerRecord
+from hive.trust.state import TrustConfig, TrustState
+from hive.trust.verdicts import Admitted
+from hive.wire.codec import Array, Octets, decode_untrusted, encode
+from hive.wire.ids import RecordId
+
+SCHEDULE_META: Final = "issuer-schedule"
+RECORD_COUNT_MAX: Final = 16
+_BYTES_MAX: Final = 1 << 22
+_SCHEDULE: Final = Array(Octets(1, _BYTES_MAX), RECORD_COUNT_MAX)
+
+
+def verified_schedule(core: Core, envelopes: Sequence[bytes]) -> PutMeta:
+    """The write that replaces the schedule. Verifies now, while the operator can still react."""
+    if len(envelopes) > RECORD_COUNT_MAX:
+        raise ConfigError(f"{len(envelopes)} records", hint=f"give at most {RECORD_COUNT_MAX}")
+    own = core.trust.chain_of(core.own.record)
+    hint = "use the founder's directory of this node's organisation"
+    for envelope in envelopes:
+        record = parse_untrusted(envelope).record
+        if own is None or not isinstance(record, IssuerRecord) or record.inception != own.issuer:
+            raise NotPermitted("the record does not renew this node's issuer", hint=hint)
+        future = TrustState(core.federation, TrustConfig())
+        for each in what_rests_under(core.trust, [own.leaf, RecordId(record.org_record)]):
+            future.readmit(each, record.not_before_ms)
+        if not isinstance(future.admit(envelope, record.not_before_ms), Admitted):
+            raise NotPermitted("the issuer record does not verify", hint=hint)
+    return PutMeta(SCHEDULE_META, encode(tuple(envelopes)))
+
+
+def due_renewal(core: Core, now_ms: int) -> list[bytes]:
+    """The scheduled record that extends the issuer's validity furthest now, if any does."""
+    ends = ends_of(core.trust, core.own.record, now_ms)
+    best_ms = max([now_ms, *(end for record, end in ends if isinstance(record, IssuerRecord))])
+    due = []
+    for envelope, record in noted(core.reader, SCHEDULE_META, _parse) or ():
+        org = core.trust.chain_of(RecordId(record.org_record))
+        end_ms = min(record.not_after_ms, org.not_after_ms if org else 0)
+        if record.not_before_ms <= now_ms and end_ms > best_ms:
+            due, best_ms = [envelope], end_ms
+    return due
+
+
+def _parse(note: bytes) -> list[tuple[bytes, IssuerRecord]]:
+    return [
+        (envelope, record)
+        for envelope in decode_untrusted(note, _SCHEDULE, bytes_max=_BYTES_MAX)
+        if isinstance(record := parse_untrusted(envelope).record, IssuerRecord)
+    ]
