@@ -35,6 +35,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "restore",
         "compact",
         "purge",
+        "postgres",
         "bench",
     ),
     "Simulate": ("simulate",),

@@ -11,9 +11,11 @@ from pathlib import Path
 
 import pytest
 
+from cli.bench.fixtures.postgres import find_programs, temporary_server
 from hive.custody.file import create_keyring
 from hive.trust.secrets_at_rest import INTERACTIVE, RANDOM_PASSPHRASE
 from tests.compatibility import release as releases
+from tests.postgres.postgres_world import sql
 
 Interpret = Callable[[str], str]
 Script = Callable[[Path, Interpret], None]
@@ -77,3 +79,22 @@ def cheap_keyrings(request):
             assert create_keyring.__defaults__ == (INTERACTIVE,)
             patch.setattr(create_keyring, "__defaults__", (RANDOM_PASSPHRASE,))
         yield
+
+
+@pytest.fixture(scope="session")
+def postgres_server():
+    """A real Postgres with pgvector, so mark the test as slow."""
+    pytest.importorskip("psycopg")
+    if find_programs() is None:
+        pytest.skip(
+            "no Postgres with pgvector is on PATH; `.ci/run tools slow` installs and uses it"
+        )
+    with temporary_server() as server:
+        yield server
+
+
+@pytest.fixture
+def postgres_url(postgres_server):
+    """The URL of a database without hive's schema."""
+    sql(postgres_server.url(), "DROP SCHEMA IF EXISTS hive CASCADE")
+    return postgres_server.url()

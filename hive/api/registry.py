@@ -23,6 +23,7 @@ TOPICS: Final = (
     "admin.monitoring",
     "admin.data",
     "admin.erasure",
+    "admin.postgres",
     "admin.trust",
     "admin.tokens",
     "admin.governance",

@@ -20,6 +20,7 @@ from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.policy.rules import CapabilityRules
 from hive.search.models import EMBEDDERS, RERANK_COUNT_MAX, WORDLLAMA, cache_directory
 from hive.transport.addresses import parse_address, parse_seed
+from hive.trust.capability import NAME_BYTES_MAX
 
 PRESETS: Final = ("lan", "internet")
 LEVELS: Final = ("debug", "info", "warning", "error")
@@ -109,6 +110,16 @@ class NodeConfig:
     model_directory: str = ""
     """A directory with the optional models, absolute or relative to the home. If empty, they are
     downloaded from the Hugging Face hub on first use."""
+    search_memory_mib_max: int = 4_096
+    """The estimated memory in MiB at which the embedded search index stops growing. Searches then
+    fail with an error, while writes go on."""
+    postgres_url: str = dataclasses.field(default="", repr=False)
+    """`postgresql://USER@HOST/DATABASE` of this node's second durable copy and search index; empty
+    for none. Needs the `[postgres]` extra and a server in the node's region."""
+    postgres_zone: str = ""
+    """The zone of the Postgres server. If empty, the node's. `audit` needs two distinct zones."""
+    postgres_search: bool = True
+    """Search in Postgres if `postgres_url` is set. If false, search stays embedded."""
     http: str = ""
     """The numeric `host:port` for the HTTP API and MCP endpoint; empty for none. Port 0 picks a
     free port. An address other than loopback needs `http_cert_file` or `http_behind_proxy`."""
@@ -142,6 +153,14 @@ class NodeConfig:
             raise ConfigError(
                 f"rerank_count is {self.rerank_count}", hint=f"use 0 to {RERANK_COUNT_MAX}"
             )
+        if self.search_memory_mib_max < 1:
+            raise ConfigError("search_memory_mib_max is too small", hint="use at least 1")
+        if (
+            not self.postgres_zone.isprintable()
+            or len(self.postgres_zone.encode()) > NAME_BYTES_MAX
+        ):
+            hint = f"use a name of up to {NAME_BYTES_MAX} bytes"
+            raise ConfigError(f"{self.postgres_zone!r} is not a valid postgres_zone", hint=hint)
         if self.log_level not in LEVELS:
             raise ConfigError(f"unknown log_level {self.log_level!r}", hint=f"one of {LEVELS}")
         for port in (self.udp_port, self.tls_port):
@@ -335,7 +354,8 @@ def _fitting(name: str, value: object, source: str) -> object:
         return value
     if name in _LISTS and isinstance(value, list) and all(isinstance(v, str) for v in value):
         return tuple(value)
-    raise ConfigError(f"{name} in {source} is {value!r}", hint=f"it must be of type {expected}")
+    shown = "not a string" if name == "postgres_url" else repr(value)
+    raise ConfigError(f"{name} in {source} is {shown}", hint=f"it must be of type {expected}")
 
 
 def write(path: Path, config: NodeConfig) -> None:

@@ -12,6 +12,7 @@ import signal
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final
 
@@ -64,9 +65,11 @@ from hive.protocol.consensus.service import TransferLeadership
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import Address
 from hive.protocol.peer import Peer
+from hive.search.backend import SearchBackend
 from hive.search.models import make_embedder, make_reranker, require_installed
 from hive.store.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
+from hive.store.postgres.url import require_usable
 from hive.transport.contexts import TlsContexts
 from hive.transport.datagram import DatagramMachine
 from hive.transport.events import IdentityRenewed, OwnIdentity
@@ -81,6 +84,7 @@ from hive.wire.ids import RecordId
 from hive.wire.randomness import Stream
 
 if TYPE_CHECKING:
+    from hive.node.runtime.postgres_follower import PostgresFollower
     from hive.search.embedders.static import Embedder
     from hive.search.index import SearchIndex, SearchIndexConfig
 
@@ -136,8 +140,11 @@ class Node:
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
         self.graph = GraphIndexer(home.graph, store, core.trust, log)
-        self.driver.store_changed = self.graph.store_changed
-        self.eraser = Eraser(home, store, self.driver, self.graph, settings.erase_within_s)
+        self.postgres = self._make_postgres() if settings.postgres_url else None
+        self.driver.store_changed = self._store_changed
+        self.eraser = Eraser(
+            home, store, self.driver, self.graph, settings.erase_within_s, self.postgres
+        )
         self.peer.erasure.on_disk = self.eraser.progress
         self.questions = Questions(self.driver, self.graph)
         self.driver.evaluate = self.questions.serve
@@ -154,7 +161,8 @@ class Node:
     @cached_property
     def _embedding(self) -> tuple[Embedder, SearchIndexConfig]:
         folder = self.settings.model_folder(self.home.path)
-        return make_embedder(self.settings.embedder, cache_folder(), folder)
+        embedder, config = make_embedder(self.settings.embedder, cache_folder(), folder)
+        return embedder, replace(config, memory_mib_max=self.settings.search_memory_mib_max)
 
     def empty_index(self) -> SearchIndex:
         """An index in memory with this node's embedder. Call it in a worker thread."""
@@ -162,8 +170,23 @@ class Node:
 
         return SearchIndex(None, *self._embedding)
 
-    def _open_projection(self) -> SearchIndex:
+    def _make_postgres(self) -> PostgresFollower:
+        require_usable(self.settings.postgres_url)
+        from hive.node.runtime.postgres_follower import PostgresFollower
+
+        return PostgresFollower(
+            self.home, self.settings, self.store, self.driver, is_copy=self.is_copy
+        )
+
+    def _store_changed(self, erased_rows: Sequence[int]) -> None:
+        self.graph.store_changed(erased_rows)
+        if self.postgres:
+            self.postgres.store_changed(erased_rows)
+
+    def _open_projection(self) -> SearchBackend:
         """Vectors and words, loaded only where something is searched or a daemon runs."""
+        if self.postgres and self.postgres.searches:
+            return self.postgres.open_index(*self._embedding)
         from hive.search.index import SearchIndex
 
         made = self._embedding
@@ -458,7 +481,10 @@ async def running(
                 await copy.renew_what_is_due()
                 await be_reborn(copy, is_online=is_online)
         async with _driven(Node(home, settings, keyring, store, log)) as node:
-            await node.projector.forget_erased()
+            if node.postgres:
+                await node.nursery.start(node.postgres.run)
+            if not (node.postgres and node.postgres.searches):
+                await node.projector.forget_erased()
             await node.renew_what_is_due()
             if is_online:
                 node.projector.start()
@@ -466,6 +492,8 @@ async def running(
             node.nursery.start_soon(node.eraser.run)
             try:
                 yield node
+                if node.postgres:
+                    await node.postgres.finish()
                 await node.eraser.finish(is_daemon=is_online)
             finally:
                 with trio.CancelScope(shield=True):
@@ -489,6 +517,8 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(node.projector.close)
             await node.graph.close()
+            if node.postgres:
+                node.postgres.database.close()
 
 
 async def _say_goodbye(node: Node, is_online: bool) -> None:

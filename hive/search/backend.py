@@ -13,10 +13,15 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final, Protocol
 
+from hive.errors import StoreError
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate
 
 _NUMBERED_SOURCE: Final = re.compile(r"(.+)[:#]([0-9]{1,18})", re.DOTALL)
+
+
+class IndexFull(StoreError):
+    """The embedded index reached its memory limit."""
 
 
 class Role(IntEnum):
@@ -88,6 +93,10 @@ class SearchBackend(Protocol):
     @property
     def last_row(self) -> int:
         """The newest row indexed. After opening, the indexer feeds every row above it."""
+
+    @property
+    def last_delta(self) -> bytes | None:
+        """The id in `last_row`, which identifies the store that the index was built from."""
 
     @property
     def unsaved_count(self) -> int:

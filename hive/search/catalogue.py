@@ -80,14 +80,12 @@ class Catalogue:
             min(row.valid_from_ms or -FOREVER, FOREVER),
             min(row.valid_until_ms or FOREVER, FOREVER),
             # The author is part of the key, so nobody can insert rows into another's document.
-            _hash((row.org + row.author).hex(), name) if is_threaded else NONE,
+            label_hash((row.org + row.author).hex(), name) if is_threaded else NONE,
             NONE if position is None else position,
             NONE,
         )
         self._count += 1
-        labels = [_hash("tag", tag) for tag in row.tags]
-        labels += [_hash("source", each) for each in dict.fromkeys((row.source, name)) if each]
-        labels += [_hash("kind", row.kind)] if row.kind else []
+        labels = labels_of(row)
         self._labels.extend(labels)
         self._label_slots.extend([slot] * len(labels))
         for revision in self._revisions.get(delta_id, ()):
@@ -227,7 +225,7 @@ class Catalogue:
         ]
 
     def _labelled(self, field: str, values: Iterable[str]) -> Mask:
-        is_wanted = np.isin(np.array(self._labels), [_hash(field, value) for value in values])
+        is_wanted = np.isin(np.array(self._labels), [label_hash(field, value) for value in values])
         found = np.zeros(self._count, dtype=np.bool_)
         found[np.array(self._label_slots)[is_wanted]] = True
         return found
@@ -251,6 +249,16 @@ class Catalogue:
             self._order = np.concatenate((self._order[:at], [slot], self._order[at:]))
 
 
-def _hash(field: str, value: str) -> int:
+def labels_of(row: Attributes) -> list[int]:
+    """The hashes of a row's tags, source and kind."""
+    name, _ = split_source(row.source)
+    labels = [label_hash("tag", tag) for tag in row.tags]
+    labels += [label_hash("source", each) for each in dict.fromkeys((row.source, name)) if each]
+    labels += [label_hash("kind", row.kind)] if row.kind else []
+    return labels
+
+
+def label_hash(field: str, value: str) -> int:
+    """A signed 64-bit hash."""
     content = f"{field}:{value}".encode("utf-8", "replace")
     return int.from_bytes(hashlib.blake2b(content, digest_size=8).digest(), signed=True)

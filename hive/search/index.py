@@ -24,7 +24,7 @@ from hive.errors import ConfigError, StateError
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate, RankingConfig
 from hive.search.analysis import ANALYSER_VERSION, analyse_query, terms
-from hive.search.backend import Entry, Query, split_source
+from hive.search.backend import Entry, IndexFull, Query, split_source
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.hnsw import VectorsConfig
 from hive.search.scoring import STRONG_SIMILARITY, UNIT, Corpus, Part, WordScores
@@ -36,6 +36,8 @@ FORGOTTEN_LOG = "forgotten"
 VECTORS_DIRECTORY = "vectors"
 WORDS_DIRECTORY = "words"
 """The full-text index of snapshot formats 1 and 2. It is deleted on opening."""
+# For the memory estimate: a row without its vector, a term with its posting, a node of a graph.
+ROW_BYTES, TERM_BYTES, GRAPH_LINK_BYTES = 200, 10, 250
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,6 +71,8 @@ class SearchIndexConfig:
     """Rows in the allowed namespaces up to which every search is exact. 0..10^7 rows."""
     feed_rows_max: int = 32
     """Rows added while the lock is held once; more is faster and delays a search. 1..4096."""
+    memory_mib_max: int = 4_096
+    """The estimated size at which `feed` raises `IndexFull`."""
 
     def __post_init__(self) -> None:
         if not 0 <= self.exact_rows_max <= 10**7:
@@ -110,6 +114,7 @@ class SearchIndex:
         self._lock = threading.Lock()
         self._notices: list[str] = []
         self._unsaved_count = 0
+        self._headroom_bytes = 0
         self._closed = False
         self._cached: tuple[object, Corpus] | None = None
         if directory is None:
@@ -145,9 +150,10 @@ class SearchIndex:
         added_count = 0
         while batch := list(islice(remaining, self._config.feed_rows_max)):
             vectors = self._embedder.embed([entry.text for entry in batch])
-            row_terms = [terms(_keyword_text(entry)) for entry in batch]
+            row_terms = [terms(keyword_text(entry)) for entry in batch]
             with self._lock:
                 self._require_open()
+                self._reserve(row_terms)
                 added_count += sum(map(self._add, batch, vectors, row_terms))
         return added_count
 
@@ -202,7 +208,8 @@ class SearchIndex:
                 eligible = words.has_all
             else:
                 similarities, is_exact = self._similarities(corpus, query, vector, words)
-                is_similar = corpus.visible & (similarities >= self._similarity_min(query.text))
+                threshold = similarity_min(self._embedder, self._config.ranking, query.text)
+                is_similar = corpus.visible & (similarities >= threshold)
                 eligible = is_similar | (words.scores > 0) | (words.matched > 0)
             return corpus.candidates(words, similarities, eligible, query.count), is_exact
 
@@ -341,10 +348,29 @@ class SearchIndex:
             self._cached = (namespaces, filter), Corpus(parts, self._config.ranking)
         return self._cached[1]
 
-    def _similarity_min(self, text: str) -> int:
-        if isinstance(self._embedder, StaticEmbedder) and not self._embedder.recognises(text):
-            return STRONG_SIMILARITY
-        return max(1, UNIT * self._config.ranking.similarity_percent_min // 100)
+    def _reserve(self, row_terms: Sequence[NDArray[np.uint32]]) -> None:
+        """Raises `IndexFull` if these rows do not fit. Recounts only when the headroom is used."""
+        needed = self._estimate(len(row_terms), sum(map(len, row_terms)), has_graph=True)
+        if needed > self._headroom_bytes:
+            graph_min = self._config.vectors.exact_items_max
+            self._headroom_bytes = (self._config.memory_mib_max << 20) - sum(
+                self._estimate(each.count, len(each.terms), has_graph=each.count > graph_min)
+                for each in map(self._vectors.columns, self._vectors.namespaces)
+                if each is not None
+            )
+        if needed > self._headroom_bytes:
+            raise IndexFull(
+                f"the search index reached its memory limit of {self._config.memory_mib_max} MiB; "
+                "all memories are still stored",
+                hint="raise search_memory_mib_max, or set postgres_url to search in Postgres "
+                "(docs/postgres.md), then restart the node",
+            )
+        self._headroom_bytes -= needed
+
+    def _estimate(self, row_count: int, term_count: int, *, has_graph: bool) -> int:
+        dimensions = self._embedder.dimensions
+        graph_bytes = 4 * dimensions + GRAPH_LINK_BYTES if has_graph else 0
+        return row_count * (dimensions + ROW_BYTES + graph_bytes) + term_count * TERM_BYTES
 
     def _similarities(
         self, corpus: Corpus, query: Query, vector: NDArray[np.int8], words: WordScores
@@ -376,6 +402,14 @@ def index_version(embedder: Embedder) -> str:
     return f"{embedder.name}, {ANALYSER_VERSION}"
 
 
-def _keyword_text(entry: Entry) -> str:
+def similarity_min(embedder: Embedder, ranking: RankingConfig, text: str) -> int:
+    """The similarity to this query that a hit needs if no word matches."""
+    if isinstance(embedder, StaticEmbedder) and not embedder.recognises(text):
+        return STRONG_SIMILARITY
+    return max(1, UNIT * ranking.similarity_percent_min // 100)
+
+
+def keyword_text(entry: Entry) -> str:
+    """The text whose words find an entry."""
     name, _ = split_source(entry.attributes.source)
     return " ".join((entry.text, name, *entry.attributes.tags))

@@ -65,6 +65,16 @@ class WordScores:
         return self.matched >= max(1, len(self.query.terms))
 
 
+@dataclass(frozen=True, slots=True)
+class Statistics:
+    """The inputs of BM25, for a corpus that is only a shortlist of a larger one."""
+
+    count: int
+    total_length: int
+    frequencies: Sequence[int]
+    """How many rows contain each term of the query."""
+
+
 class Corpus:
     """Several namespaces laid end to end; a *position* is an index into the whole.
 
@@ -104,20 +114,25 @@ class Corpus:
         number = bisect_right(self.offsets, position) - 1
         return self.parts[number], position - self.offsets[number]
 
-    def score_words(self, query: QueryTerms, *, with_context: bool) -> WordScores:
+    def score_words(
+        self, query: QueryTerms, *, with_context: bool, statistics: Statistics | None = None
+    ) -> WordScores:
         """BM25 of every visible row."""
         scores = np.zeros(self._size, dtype=np.int64)
         matched, identifiers = np.zeros((2, self._size), dtype=np.int16)
-        slope = (K1 * B_PERCENT * self._count << UNIT_BITS) // (100 * self._total_length)
+        count = statistics.count if statistics else self._count
+        total_length = statistics.total_length if statistics else self._total_length
+        slope = (K1 * B_PERCENT * count << UNIT_BITS) // (100 * total_length)
         for number, own, counts in self._postings(query.terms):
             matched[own] += 1
-            weight = max(1, inverse_document_frequency(self._count, len(own)))
+            containing = statistics.frequencies[number] if statistics else len(own)
+            weight = max(1, inverse_document_frequency(count, containing))
             if number < query.identifier_count:
                 identifiers[own] += 1
             # Normalised by the row that contains the term: a short neighbour gains no advantage.
             norms = K1 * (100 - B_PERCENT) // 100 + (self._lengths.take(own) * slope >> UNIT_BITS)
             positions, frequencies = own, counts * (OCCURRENCE * K1) // norms + 1
-            is_common = len(own) > max(COMMON_COUNT_MIN, self._count * COMMON_PERCENT // 100)
+            is_common = containing > max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
             if with_context and self._has_context and not is_common:
                 positions, frequencies = self._spread(own, frequencies)
             np.add.at(scores, positions, (weight << 12) * frequencies // (frequencies + K1))

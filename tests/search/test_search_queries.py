@@ -1,9 +1,10 @@
-"""What a query finds: terms, filters, versions, context and fairness."""
+"""The contract of `SearchBackend`. Tests marked `contract` also run on Postgres."""
 
 import hashlib
 import itertools
 import zlib
 from collections import Counter
+from contextlib import closing
 
 import numpy as np
 import pytest
@@ -44,15 +45,19 @@ def update(text, old, at, **attributes):
 class Memories:
     """An index whose memories are named by their text."""
 
+    open_index = SearchIndex
+
     def __init__(self, items, directory=None, config=None):
-        self.index, self.texts, self.rows = SearchIndex(directory, EMBEDDER, config), {}, {}
+        self.index, self.texts, self.rows = Memories.open_index(directory, EMBEDDER, config), {}, {}
         self.add(*items)
 
     def add(self, *items):
-        for item in items:
+        entries = []
+        for row, item in enumerate(items, self.index.last_row + 1):
             namespace, text, attributes = memory(item) if isinstance(item, str) else item
-            self.texts[id_of(text)], self.rows[text] = text, self.index.last_row + 1
-            self.index.feed([Entry(self.rows[text], id_of(text), namespace, text, attributes)])
+            self.texts[id_of(text)], self.rows[text] = text, row
+            entries.append(Entry(row, id_of(text), namespace, text, attributes))
+        self.index.feed(entries)
 
     def scored(self, text, is_keyword=False, **filter):
         query = Query(text, ("n",), 10, False, RecallFilter(**filter), is_keyword)
@@ -64,6 +69,60 @@ class Memories:
 
     def versions(self, text):
         return [self.texts[id] for id in self.index.versions(self.rows[text])]
+
+
+class Reference(Memories):
+    """The same, always in the embedded index."""
+
+    def __init__(self, items):
+        self.index, self.texts, self.rows = SearchIndex(None, EMBEDDER), {}, {}
+        self.add(*items)
+
+
+ON_POSTGRES = [pytest.param(name, marks=pytest.mark.slow) for name in ("postgres", "shortlisted")]
+contract = pytest.mark.usefixtures("backend")
+
+
+@pytest.fixture(params=["embedded", *ON_POSTGRES])
+def backend(request, monkeypatch):
+    """`shortlisted` is Postgres on the path of large namespaces, with HNSW preferred to sorting."""
+    if request.param == "embedded":
+        yield request.param
+        return
+    url = request.getfixturevalue("postgres_url")
+    from hive.search.postgres import index, shortlist
+    from hive.store.postgres.database import Database
+
+    if request.param == "shortlisted":
+        monkeypatch.setattr(index, "LOADED_ROWS_MAX", 0)
+        monkeypatch.setattr(shortlist, "SCANNED_ROWS_MAX", 0)
+        url += "?options=-cenable_sort%3Doff%20-chnsw.max_scan_tuples%3D200"
+    with closing(Database(url, b"org", b"node")) as database:
+        monkeypatch.setattr(
+            Memories, "open_index", lambda _, *model: index.PostgresIndex(database, *model)
+        )
+        yield request.param
+
+
+@contract
+def test_known_and_forgotten_rows_are_skipped(tmp_path):
+    index = Memories(["a", "b"], tmp_path).index
+    index.forget([1, 4])
+    index.close()
+    index = Memories([], tmp_path).index
+    assert index.feed(Entry(row, id_of(str(row)), "n", "c") for row in range(1, 6)) == 2
+    assert (index.still_found(range(9)), index.last_row) == ([2, 3, 5], 5)
+
+
+@contract
+def test_a_filter_that_one_in_a_hundred_passes_fills_the_page():
+    tag = "it's 100%\0"
+    rare = [memory(f"The doctor comes on day {n}", tags=(tag,)) for n in range(10)]
+    items = [*(f"physician {n}" for n in range(990)), *rare]
+    memories = Memories(items, config=GRAPHED)
+    assert sorted(memories.find("physician", tags=(tag,))) == [text for _, text, _ in rare]
+    exact = Query("physician 7", ("n",), 10, is_exact=True)
+    assert memories.index.query(exact) == Reference(items).index.query(exact)
 
 
 @pytest.mark.parametrize("is_keyword", [False, True])
@@ -90,6 +149,7 @@ class Memories:
         ("to be", "To be continued", []),
     ],
 )
+@contract
 def test_the_memory_with_the_exact_term_ranks_first(query, wanted, decoys, is_keyword):
     texts = enumerate([*decoys, wanted, *FILLER])
     memories = Memories(memory(text, source=f"notes:{n}") for n, text in texts)
@@ -97,17 +157,20 @@ def test_the_memory_with_the_exact_term_ranks_first(query, wanted, decoys, is_ke
     assert (found if is_keyword else found[:1]) == [wanted]
 
 
+@contract
 def test_an_identifier_counts_inside_a_question():
     wanted = "OPS-3812 is about the crane" + LONG
     memories = Memories([*FILLER, wanted, "OPS-3821 closed", "OPS-1832 closed"])
     assert memories.find("why was OPS-3812 closed?")[0] == wanted
 
 
+@contract
 def test_an_acronym_is_not_a_stop_word():
     memories = Memories(["IT budget", "A budget"])
     assert memories.find("the IT budget", is_keyword=True) == ["IT budget"]
 
 
+@contract
 def test_tags_and_source_names_are_searchable():
     notes = [memory("Call Jo", tags=("pension",)), memory("Vegan", source="staff/Mara Lind.md:3")]
     memories = Memories([*FILLER, *notes])
@@ -115,6 +178,7 @@ def test_tags_and_source_names_are_searchable():
     assert memories.find("Mara Lind")[0] == "Vegan"
 
 
+@contract
 def test_nonsense_finds_nothing_but_a_synonym_does():
     memories = Memories([*FILLER, "The doctor comes on Monday"])
     assert memories.find("zzkw brrp") == memories.find("?!") == []
@@ -164,10 +228,11 @@ def test_postings_equal_a_scan_across_segment_merges(monkeypatch):
         ({"valid_at_ms": 5}, {"valid_until_ms": 2**64 - 1}, {"valid_from_ms": 2**64 - 1}),
     ],
 )
+@contract
 def test_filtered_out_memories_have_no_influence(filter, wanted, others):
     one = memory("We replaced the pump" + LONG, **wanted)
     memories = Memories([one, *(memory(f"pump {n}", **others) for n in range(30))])
-    assert memories.scored("pump", **filter) == Memories([one]).scored("pump") != []
+    assert memories.scored("pump", **filter) == Reference([one]).scored("pump") != []
     assert memories.index.counts(["n", "x"], RecallFilter(**filter)) == {"n": 1, "x": 0}
 
 
@@ -175,12 +240,13 @@ VERSIONS = [memory("bus 1", 10), update("bus 2", "bus 1", 20), update("bus 3", "
 
 
 @pytest.mark.parametrize("items", list(itertools.permutations(VERSIONS)))
+@contract
 def test_updates_hide_old_versions_in_any_order_across_compaction(items, tmp_path, monkeypatch):
     monkeypatch.setattr(vectors, "FORGOTTEN_MIN", 0)
     memories = Memories([*FILLER[:5], *items[:2]], tmp_path)
     memories.index.forget(range(1, 6))
     memories.index.close()
-    memories.index = SearchIndex(tmp_path, EMBEDDER)
+    memories.index = Memories.open_index(tmp_path, EMBEDDER)
     memories.add(items[2])
     assert memories.find("bus") == ["bus 3"]
     assert [memories.find("bus", as_of_ms=at) for at in (9, 19, 20)] == [[], ["bus 1"], ["bus 2"]]
@@ -194,6 +260,7 @@ def test_updates_hide_old_versions_in_any_order_across_compaction(items, tmp_pat
 @pytest.mark.parametrize("step", [1, -1])
 @pytest.mark.parametrize("role", [Role.SUPERSEDE, Role.INVALIDATE])
 @pytest.mark.parametrize("where", [{}, {"org": b"bell"}, {"namespace": "other"}])
+@contract
 def test_only_the_same_organisation_and_namespace_may_amend(step, role, where):
     change = memory("", 20, role=role, target=id_of("bus"), valid_until_ms=15, **where)
     memories = Memories([memory("bus", 10, author=b"colleague"), change][::step])
@@ -201,6 +268,7 @@ def test_only_the_same_organisation_and_namespace_may_amend(step, role, where):
     assert memories.find("bus", valid_at_ms=15, as_of_ms=19) == ["bus"]
 
 
+@contract
 def test_select_pages_through_equal_timestamps():
     stamps = {id_of(text): n // 9 << 16 for n, text in enumerate(FILLER)}
     index = Memories(memory(t, n // 9, namespace="ab"[n % 2]) for n, t in enumerate(FILLER)).index
@@ -226,12 +294,14 @@ QUESTION, ANSWER = "Which vendor handles the quarterly audit?", "Norvik, since s
         ({}, {}, False),
     ],
 )
+@contract
 def test_only_neighbours_of_one_source_help(question, answer, helps):
     memories = Memories([memory(QUESTION, **question), *FILLER, memory(ANSWER, **answer)])
     found = memories.find("audit vendor")
     assert found[:2] == [QUESTION, ANSWER] if helps else ANSWER not in found
 
 
+@contract
 def test_a_forgotten_neighbour_is_as_if_never_written_in_any_order():
     texts = [*FILLER, QUESTION, ANSWER, *HASHES]
     items = [memory(text, source=f"chat:{n}") for n, text in enumerate(texts)]
@@ -239,15 +309,16 @@ def test_a_forgotten_neighbour_is_as_if_never_written_in_any_order():
     for item in sorted(items, key=lambda item: id_of(item[1])):
         memories.add(item)
         memories.find(query)
-    assert memories.scored(query) == Memories(items).scored(query)
+    assert memories.scored(query) == Reference(items).scored(query)
     memories.index.forget([memories.rows[QUESTION]])
-    assert memories.scored(query) == Memories(i for i in items if i[1] != QUESTION).scored(query)
+    assert memories.scored(query) == Reference(i for i in items if i[1] != QUESTION).scored(query)
 
 
 @pytest.mark.parametrize("config", [None, GRAPHED])
 @pytest.mark.parametrize(
     ("answer", "rank"), [("The audit vendor is Norvik", 2), ("Norvik sent an audit" + LONG, 10)]
 )
+@contract
 def test_a_flood_does_not_bury_another_organisation(config, answer, rank):
     flood = [memory(f"{QUESTION} {n}", org=b"bell") for n in range(300)]
     memories = Memories([answer, *FILLER, *flood], config=config)

@@ -12,7 +12,7 @@ from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_is
 from hive.memory.delta import DELTA_BYTES_MAX, Kind
 from hive.memory.fork import ForkProof
 from hive.node import clocks
-from hive.node.monitoring import erasure, holder_checks, network_checks
+from hive.node.monitoring import erasure, holder_checks, network_checks, postgres
 from hive.node.monitoring.policy import policy_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
@@ -116,6 +116,7 @@ def status(node: Node, held: Digest) -> View:
             "shares": _shares(core),
         },
         "erasure": erasure.status(node),
+        **({"postgres": postgres.status(node)} if node.postgres else {}),
         "policy": policy_status(node.peer, now),
         "recall": {"row": node.projector.followed_row},
         "peers": {"connected": len(core.connected), "known": len(node.peer.introductions.known)},
@@ -226,6 +227,7 @@ def doctor(node: Node) -> View:
         *_write_findings(node),
         *_store_findings(node),
         *erasure.findings(node),
+        *postgres.findings(node),
         *holder_checks.findings(node.peer),
         *_other_findings(node),
     ]

@@ -1,7 +1,7 @@
 """Removes erased text from the files of the store and the indexes, on demand and on a schedule.
 
 The indexes are purged after the store's snapshot is taken and before its file is replaced. The
-rename is thus the only commit point: a row marked as scrubbed is gone from every file.
+rename is thus the only commit point: a row marked as scrubbed is gone from every file of the home.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import shutil
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -29,6 +29,9 @@ from hive.store.lmdb.rewrite import is_scrubbed, rewrite, unscrubbed_count
 from hive.store.lmdb.store import LmdbStore
 from hive.wire.clock import SECOND_US
 
+if TYPE_CHECKING:
+    from hive.node.runtime.postgres_follower import PostgresFollower
+
 POLL_S_MAX: Final = 60
 SHUTDOWN_S: Final = 5
 """How long a stopping daemon tries to erase; service managers kill one that takes much longer."""
@@ -40,8 +43,15 @@ class Eraser:
     """The erasure passes of one node."""
 
     def __init__(
-        self, home: Home, store: LmdbStore, driver: Driver, graph: GraphIndexer, within_s: int
+        self,
+        home: Home,
+        store: LmdbStore,
+        driver: Driver,
+        graph: GraphIndexer,
+        within_s: int,
+        postgres: PostgresFollower | None = None,
     ) -> None:
+        self._postgres = postgres
         self._home, self._store, self._driver, self._graph = home, store, driver, graph
         self._poll_s = min(POLL_S_MAX, within_s / 10)
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
@@ -53,11 +63,13 @@ class Eraser:
     @property
     def pending_count(self) -> int:
         """How many erased deltas may still have bytes in the files."""
-        return unscrubbed_count(self._store)
+        remote = self._postgres.unscrubbed_count if self._postgres else 0
+        return max(remote, unscrubbed_count(self._store))
 
     def progress(self, held: Held) -> Progress:
-        """Whether a forgotten or expired body has left the home's files."""
-        if not is_scrubbed(self._store, held.row):
+        """Whether a forgotten or expired body has left the home's files and Postgres."""
+        is_postgres_behind = self.pending_count > unscrubbed_count(self._store)
+        if is_postgres_behind or not is_scrubbed(self._store, held.row):
             return Progress.PENDING
         return Progress.OLD_STORE if self._home.replaced_stores else Progress.ERASED
 
@@ -88,8 +100,10 @@ class Eraser:
             if sweeps:
                 await self._sweep_expired()
             async with self._lock:
-                if self.pending_count:
+                if unscrubbed_count(self._store):
                     await self._erase()
+                else:
+                    await self._scrub_postgres()
         except HiveError as error:
             self.failure = error
             self._driver.log.write("error", "erasure_failed", reason=str(error), hint=error.hint)
@@ -97,9 +111,16 @@ class Eraser:
     async def _erase(self) -> tuple[int, int]:
         began_us = clocks.read().monotonic_us
         before, after = await trio.to_thread.run_sync(self._rewrite)
-        self._due_us, self.failure = began_us + self._delay_us, None
         self._driver.log.write("info", "store_rewritten", bytes_before=before, bytes=after)
+        await self._scrub_postgres()
+        self._due_us, self.failure = began_us + self._delay_us, None
         return before, after
+
+    async def _scrub_postgres(self) -> None:
+        """Comes after the store's rewrite, which an outage must not delay."""
+        if self._postgres and self._postgres.unscrubbed_count:
+            await self._postgres.scrub()
+            self.failure = None
 
     def _rewrite(self) -> tuple[int, int]:
         abandoned = self._home.store.with_suffix(".compact")  # by a killed offline compaction
@@ -116,7 +137,8 @@ class Eraser:
         )
 
     async def _purge_indexes(self) -> None:
-        await self._driver.projector.purge()
+        if not (self._postgres and self._postgres.searches):
+            await self._driver.projector.purge()
         await self._graph.scrub()
 
     def _place(self, data: Path) -> list[Write]:

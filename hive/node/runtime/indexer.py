@@ -10,7 +10,7 @@ import sys
 import threading
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar
 
 import trio
 
@@ -20,14 +20,12 @@ from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import fair_page
 from hive.node import clocks
 from hive.protocol.ports import Row, StoreReader
-from hive.search.backend import Query, SearchBackend
+from hive.search.backend import IndexFull, Query, SearchBackend
 from hive.search.entries import entry_of
 from hive.search.reranking import Reranker, rerank
+from hive.search.version_scan import VersionScan
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
-
-if TYPE_CHECKING:
-    from hive.search.index import SearchIndex
 
 FEED_ROWS: Final = 256
 ERASED_ROWS: Final = 4_096
@@ -70,6 +68,7 @@ class Indexer:
         self._reranker = reranker
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
         self._reader = reader
+        self._version_scan = VersionScan(reader, self._org_of)
         self._make = make
         self._failed = failed
         self._unforgotten: list[int] = []
@@ -127,7 +126,9 @@ class Indexer:
                 await self._follow(is_awaited)
             except (OSError, StoreError, ConfigError) as error:
                 self._failed(str(error))
-                await trio.sleep(UNSAVED_S if isinstance(error, ConfigError) else RETRY_S)
+                self.is_behind = False  # slowing replication down would not help
+                is_lasting = isinstance(error, ConfigError | IndexFull)
+                await trio.sleep(UNSAVED_S if is_lasting else RETRY_S)
                 continue
             await self._wake.wait()
             await trio.sleep(GATHER_S)
@@ -135,11 +136,20 @@ class Indexer:
     async def catch_up(self) -> None:
         """Indexes up to the store's current last row; later writes do not prolong it."""
         self.start()
-        async with self._lock:
-            projection = await trio.to_thread.run_sync(lambda: self.projection)
-            last = self._reader.last_row()
-            while self._row < last:
+        projection = await trio.to_thread.run_sync(lambda: self.projection)
+        last = self._reader.last_row()
+        while self._row < last:
+            async with self._lock:
                 await self._advance(projection, FEED_ROWS)
+
+    async def reopen(self) -> None:
+        """Resumes where a remote index really is, and removes the erased rows that it still has."""
+        async with self._lock:
+            if self._projection is not None:
+                self._projection = await trio.to_thread.run_sync(self._make)
+                self._row = Row(self._projection.last_row)
+                self.wake()
+            await self.forget_erased()
 
     async def _follow(self, is_awaited: Callable[[], bool]) -> None:
         """Works off pending removals, new rows and graph building, in that order."""
@@ -309,7 +319,11 @@ class Indexer:
         """The versions of a memory that are not erased, oldest first and current last."""
         if (held := self._reader.delta(id)) is None:
             return []
-        return list(map(DeltaId, await self._read(lambda index: index.versions(held.row))))
+        try:
+            ids = await self._read(lambda index: index.versions(held.row))
+        except StoreError:  # `run` reports it
+            ids = await trio.to_thread.run_sync(self._version_scan.versions, id)
+        return list(map(DeltaId, ids))
 
     async def _read(
         self, read: Callable[[SearchBackend], Result], removals_max: int = sys.maxsize
@@ -349,7 +363,7 @@ def _unwritable(error: OSError) -> StoreError:
     return StoreError(f"cannot write the search index: {error}", hint="check the free disk space")
 
 
-def is_made_from(projection: SearchIndex, reader: StoreReader) -> bool:
+def is_made_from(projection: SearchBackend, reader: StoreReader) -> bool:
     """Whether a saved index was built from this store.
 
     A restored, older store reuses row numbers, and the index would skip those rows.

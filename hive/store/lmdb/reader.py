@@ -273,7 +273,7 @@ class LmdbReader:
 
     def records(self) -> Iterator[bytes]:
         after = 0
-        while page := self._record_page(after):
+        while page := self.record_page(after):
             for number, envelope in page:
                 after = number
                 yield envelope
@@ -289,7 +289,8 @@ class LmdbReader:
             orders = sorted((order, id) for id, order in cursor)
             return [(RecordId(id), txn.get(key, db=tables.records)) for key, id in orders]
 
-    def _record_page(self, after: int) -> list[tuple[int, bytes]]:
+    def record_page(self, after: int) -> list[tuple[int, bytes]]:
+        """The next trust records after this position, each with its own."""
         with View(self._file) as (txn, tables), txn.cursor(db=tables.records) as cursor:
             if not cursor.set_range(number_key(after + 1)):
                 return []

@@ -46,6 +46,12 @@ _PROGRESS: Final = Struct(">QQ")
 """The number of erased rows and the last row in the snapshot of the last rewrite."""
 
 
+def erased_count(store: LmdbReader) -> int:
+    """How many rows were ever erased."""
+    with store.view() as (txn, tables):
+        return int(txn.stat(tables.erased)["entries"])
+
+
 def unscrubbed_count(store: LmdbReader) -> int:
     """How many erased rows may still have bytes in the file."""
     with store.view() as (txn, tables):

@@ -1,0 +1,102 @@
+"""Operator operations for the Postgres backend."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated
+
+import trio
+
+from hive.api.call import Call
+from hive.api.drafts import refused
+from hive.api.operation import operation
+from hive.api.schema import Range
+from hive.errors import ConfigError, StateError
+from hive.memory.log import State
+from hive.node.monitoring.postgres import status
+from hive.node.views import View
+from hive.protocol.commands import Import, Imported
+from hive.protocol.ports import StoreReader, is_dropped
+from hive.wire.ids import DeltaId
+
+if TYPE_CHECKING:
+    from hive.node.runtime.postgres_follower import PostgresFollower
+    from hive.store.postgres.mirror import Position
+
+
+@operation()
+async def postgres_sync(
+    call: Call, wait_s: Annotated[int, Range(1, 3_600), "When to return with the progress."] = 60
+) -> View:
+    """Wait until Postgres has copied and indexed everything that is stored now."""
+    follower = _follower(call)
+    with trio.move_on_after(wait_s) as scope:
+        await follower.catch_up()
+        if follower.searches:
+            await call.node.indexer.catch_up()
+    return {**(status(call.node) or {}), "is_synced": not scope.cancelled_caught}
+
+
+@operation(destructive=True)
+async def postgres_restore(
+    call: Call,
+    discard_refused: Annotated[bool, "Take over even if that deletes refused deltas."] = False,
+) -> View:
+    """Run the database's records and deltas through ingress, then make this node its owner."""
+    follower, node = _follower(call), call.node
+    from hive.store.postgres.mirror import record_pages
+
+    if node.is_copy:
+        raise StateError(
+            "this node needs a new identity before it can restore its memories",
+            hint="run `hive up` while your organisation's issuer is reachable, then try again",
+        )
+    async with follower.paused():
+        count, last_row = await trio.to_thread.run_sync(follower.mirror.begin_restore)
+        pages = record_pages(follower.database)
+        while records := await trio.to_thread.run_sync(lambda: next(pages, None)):
+            await node.admit(records)
+        before = absent = await _import_missing(call, follower)
+        while absent and (left := await _import_missing(call, follower)) < absent:
+            absent = left  # a delta may depend on one that comes later
+        if absent and not discard_refused:
+            raise StateError(
+                f"{absent} of the {count} deltas in Postgres were not admitted; the others are "
+                "restored, and the database is unchanged",
+                hint="start the node, let it reach its peers and try again; `hive doctor` then "
+                "lists the refusals, and --discard-refused gives those deltas up",
+            )
+        await trio.to_thread.run_sync(follower.mirror.take_over, last_row)
+    await follower.catch_up()
+    return {"deltas": count, "admitted": before - absent, "discarded": absent}
+
+
+async def _import_missing(call: Call, follower: PostgresFollower) -> int:
+    """Offers ingress every delta that the store lacks, and returns how many those were."""
+    position: Position = (-1, b"")
+    count, store = 0, call.node.store
+    while page := await trio.to_thread.run_sync(follower.mirror.deltas_after, position):
+        if missing := await trio.to_thread.run_sync(_missing, store, page):
+            answer = await call.node.driver.ask(Import(missing))
+            if not isinstance(answer, Imported):
+                raise refused(answer)
+        position, count = page[-1][0], count + len(missing)
+    return count
+
+
+def _missing(store: StoreReader, page: list[tuple[Position, bool, bytes]]) -> tuple[bytes, ...]:
+    def is_stored(id: bytes, has_body: bool) -> bool:
+        if (held := store.delta(DeltaId(id))) is None:
+            return False
+        is_erased = held.state is State.FORGOTTEN or is_dropped(store, held)
+        return bool(held.delta.body) or is_erased or not has_body
+
+    return tuple(envelope for (_, id), has_body, envelope in page if not is_stored(id, has_body))
+
+
+def _follower(call: Call) -> PostgresFollower:
+    if call.node.postgres is None:
+        raise ConfigError(
+            "this node does not use Postgres",
+            hint="set postgres_url in config.toml or HIVE_POSTGRES_URL, and restart the node",
+        )
+    return call.node.postgres

@@ -1,0 +1,52 @@
+"""Creates the store of a node that has only its keys and settings left."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable
+
+from hive.errors import StateError
+from hive.node import clocks
+from hive.node.home import Home
+from hive.protocol.ports import PutMeta, PutRecord
+from hive.store.backup import RESTORED
+from hive.store.lmdb.store import LmdbStore
+from hive.trust.envelope import parse_untrusted
+from hive.trust.state import TrustConfig, TrustState
+from hive.trust.verdicts import Admitted
+from hive.wire.codec import encode
+from hive.wire.ids import FederationId
+
+
+def reseed(home: Home, untrusted_records: Iterable[bytes]) -> None:
+    """Replaces an empty store by one with the trust records that verify in its federation.
+
+    The store is marked as restored, so the node takes a new identity before it writes.
+    """
+    hint = "check `federation` and `postgres_url` in config.toml"
+    try:
+        trust = TrustState(FederationId(bytes.fromhex(home.settings().federation)), TrustConfig())
+    except ValueError:
+        raise StateError("the federation id is not hexadecimal", hint=hint) from None
+    now_ms = clocks.read().wall_us // 1_000
+    writes = [
+        PutRecord(parse_untrusted(each).id, each)
+        for each in untrusted_records
+        if isinstance(trust.admit(each, now_ms), Admitted)
+    ]
+    if not writes:
+        raise StateError("the database has no records of this federation", hint=hint)
+    fresh = home.store.with_suffix(".restored")
+    for stale in (fresh, home.recall, home.graph):
+        if stale.exists():
+            shutil.rmtree(stale)
+    with LmdbStore(fresh) as store:
+        store.apply([*writes, PutMeta(RESTORED, encode((0, 0)))])
+    shutil.rmtree(home.store)
+    fresh.rename(home.store)
+
+
+def is_store_empty(home: Home) -> bool:
+    """Whether the store has no records and no deltas. Creates a missing one."""
+    with home.open_store(home.settings()) as store:
+        return not store.last_row() and next(store.records(), None) is None

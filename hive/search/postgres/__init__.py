@@ -1,0 +1,1 @@
+"""Search in Postgres with pgvector. Needs the `[postgres]` extra."""

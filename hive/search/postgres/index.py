@@ -1,0 +1,236 @@
+"""The `SearchBackend` that keeps vectors, terms and attributes in Postgres.
+
+Postgres filters and shortlists; the node scores the shortlist with the embedded index's code. Terms
+come from hive's analyser rather than `tsvector`, so both backends match the same words.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import islice
+from typing import Final
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.errors import StoreError
+from hive.memory.filters import RecallFilter
+from hive.memory.ranking import Candidate
+from hive.search.analysis import analyse_query, terms
+from hive.search.backend import Entry, Query, Role, split_source
+from hive.search.catalogue import FOREVER, GENERIC_SOURCES, NONE, label_hash, labels_of
+from hive.search.embedders.static import Embedder
+from hive.search.index import SearchIndexConfig, index_version, keyword_text, similarity_min
+from hive.search.postgres.conditions import visible
+from hive.search.postgres.shortlist import Shortlist, vector_text
+from hive.search.scoring import Corpus, Part
+from hive.store.postgres.database import Database
+from hive.store.postgres.schema import CLEAR_SEARCH, SEARCH_TABLES, Connection
+
+FEED_ROWS: Final = 256
+LOADED_ROWS_MAX: Final = 256
+"""If no more rows pass the filter, the node scores all of them and the answer is exact."""
+EXACT_ROWS_MAX: Final = 50_000
+"""The same for a query that asks for an exact answer."""
+
+_COUNT_ROWS: Final = """
+    WITH changed AS (SELECT * FROM entries WHERE row_id = ANY(%(rows)s::bigint[])), sizes AS (
+        INSERT INTO scopes AS s
+        SELECT namespace, org, %(sign)s * count(*), %(sign)s * sum(cardinality(terms))
+        FROM changed GROUP BY 1, 2 ON CONFLICT (namespace, org)
+        DO UPDATE SET count = s.count + excluded.count, length = s.length + excluded.length)
+    INSERT INTO frequencies AS f
+    SELECT term, namespace, org, %(sign)s * count(DISTINCT row_id)
+    FROM changed, unnest(terms) term GROUP BY 1, 2, 3
+    ON CONFLICT (term, namespace, org) DO UPDATE SET count = f.count + excluded.count
+"""
+_DELETE_ROWS: Final = """
+    WITH gone AS (DELETE FROM entries WHERE row_id = ANY(%(rows)s::bigint[]) RETURNING terms),
+    emptied AS (DELETE FROM scopes WHERE count = 0),
+    early AS (
+        INSERT INTO forgotten SELECT each FROM unnest(%(rows)s::bigint[]) each, search_state
+        WHERE each > last_row ON CONFLICT DO NOTHING)
+    DELETE FROM frequencies WHERE count = 0 AND term IN (SELECT unnest(terms) FROM gone)
+"""
+_VERSIONS: Final = f"""
+    WITH RECURSIVE family AS (
+        SELECT id, target, namespace, org, hlc FROM entries
+        WHERE row_id = %s AND role <> {Role.INVALIDATE.value}
+        UNION
+        SELECT e.id, e.target, e.namespace, e.org, e.hlc FROM family f, LATERAL (
+            SELECT * FROM entries WHERE id = f.target OR target IN (f.id, f.target) OFFSET 0) e
+        WHERE e.namespace = f.namespace AND e.org = f.org AND e.org <> ''
+            AND e.role <> {Role.INVALIDATE.value})
+    SELECT id FROM family f
+    ORDER BY NOT EXISTS (SELECT FROM family newer WHERE newer.target = f.id), hlc, id
+"""
+
+
+class PostgresIndex:
+    """Implements `SearchBackend`, which documents the methods."""
+
+    unsaved_count = 0
+
+    def __init__(
+        self, database: Database, embedder: Embedder, config: SearchIndexConfig | None = None
+    ) -> None:
+        """Opens the index, and empties it if another model or analyser built it."""
+        self._database, self._embedder = database, embedder
+        self._config = config or SearchIndexConfig()
+        with database.transaction() as connection:
+            [(model, row, id)] = connection.execute("TABLE search_state")
+        self.last_row: int = row
+        self.last_delta: bytes | None = id
+        if model != index_version(embedder):
+            self.clear()
+
+    def clear(self) -> None:
+        """Empties the index, so that it is rebuilt from the store."""
+        with self._database.transaction(writes=True) as connection:
+            connection.execute(CLEAR_SEARCH)
+            connection.execute(
+                f"""DROP INDEX entries_hnsw;
+                ALTER TABLE entries ALTER embedding TYPE halfvec({self._embedder.dimensions});
+                CREATE INDEX entries_hnsw ON entries USING hnsw (embedding halfvec_ip_ops)"""
+            )
+            model = index_version(self._embedder)
+            connection.execute("UPDATE search_state SET model = %s", [model])
+        self.last_row, self.last_delta = 0, None
+
+    def feed(self, entries: Iterable[Entry]) -> int:
+        remaining, added_count = iter(entries), 0
+        while batch := list(islice(remaining, FEED_ROWS)):
+            added_count += self._add(batch)
+        return added_count
+
+    def forget(self, row_ids: Sequence[int]) -> None:
+        with self._transaction(writes=True) as connection:
+            connection.execute(_COUNT_ROWS, {"rows": list(row_ids), "sign": -1})
+            connection.execute(_DELETE_ROWS, {"rows": list(row_ids)})
+
+    def still_found(self, row_ids: Sequence[int]) -> list[int]:
+        with self._transaction() as connection:
+            sql = "SELECT row_id FROM entries WHERE row_id = ANY(%s::bigint[]) ORDER BY 1"
+            return [row for (row,) in connection.execute(sql, [list(row_ids)])]
+
+    def query(self, query: Query) -> tuple[list[Candidate], bool]:
+        ranking = self._config.ranking
+        wanted = analyse_query(query.text, self._config.words.query_terms_max)
+        vector = None if query.is_keyword else self._embedder.embed([query.text])[0]
+        with self._transaction() as connection:
+            shortlist = Shortlist(connection, visible(query.namespaces, query.filter))
+            rows = shortlist.everything(EXACT_ROWS_MAX if query.is_exact else LOADED_ROWS_MAX)
+            statistics = pairs = None
+            if rows is None:
+                depth = max(query.count, ranking.candidates_count)
+                rows, statistics = shortlist.best(wanted.terms, vector, depth, scans=query.is_exact)
+                pairs = shortlist.neighbours(rows)
+            columns = shortlist.load(rows, pairs, self._embedder.dimensions)
+        is_exact = statistics is None and (vector is None or self._embedder.is_reproducible)
+        if not columns.count or query.count < 1:
+            return [], is_exact
+        corpus = Corpus([Part("", columns, columns.live)], ranking)
+        words = corpus.score_words(wanted, with_context=vector is not None, statistics=statistics)
+        if vector is None:
+            similarities, eligible = np.zeros(columns.count, dtype=np.int32), words.has_all
+        else:
+            similarities = columns.dots(vector)
+            is_similar = similarities >= similarity_min(self._embedder, ranking, query.text)
+            eligible = is_similar | (words.scores > 0) | (words.matched > 0)
+        return corpus.candidates(words, similarities, eligible, query.count), is_exact
+
+    def select(
+        self,
+        namespaces: Sequence[str],
+        filter: RecallFilter,
+        count: int,
+        before: tuple[int, bytes] | None = None,
+    ) -> list[bytes]:
+        where, values = visible(namespaces, filter)
+        if before is not None:
+            where += " AND (hlc, id) < (%(hlc)s, %(id)s)"
+            values |= {"hlc": before[0], "id": before[1]}
+        sql = f"SELECT id FROM entries e WHERE {where} ORDER BY hlc DESC, id DESC LIMIT %(count)s"
+        with self._transaction() as connection:
+            return [id for (id,) in connection.execute(sql, values | {"count": count})]
+
+    def counts(self, namespaces: Sequence[str], filter: RecallFilter) -> dict[str, int]:
+        where, values = visible(namespaces, filter)
+        sql = f"SELECT namespace, count(*) FROM entries e WHERE {where} GROUP BY 1"
+        with self._transaction() as connection:
+            return dict.fromkeys(namespaces, 0) | dict(connection.execute(sql, values).fetchall())
+
+    def versions(self, row_id: int) -> list[bytes]:
+        with self._transaction() as connection:
+            return [id for (id,) in connection.execute(_VERSIONS, [row_id])]
+
+    def grow_graphs(self, count_max: int) -> int:
+        """Postgres updates its graph with each insert."""
+        return 0
+
+    def snapshot(self) -> None:
+        """Every change is already committed."""
+
+    def purge(self) -> None:
+        self._database.rewrite(SEARCH_TABLES)
+
+    def close(self) -> None:
+        """The connections belong to the `Database`."""
+
+    @contextmanager
+    def _transaction(self, *, writes: bool = False) -> Iterator[Connection]:
+        """Refuses a database that lost rows, as after a failover: feeding it would leave a gap."""
+        expected = self.last_row
+        with self._database.transaction(writes=writes) as connection:
+            sql = "SELECT model, last_row FROM search_state" + (" FOR UPDATE" if writes else "")
+            [(model, row)] = connection.execute(sql)
+            if row < expected or model != index_version(self._embedder):
+                connection.close()  # a lost connection makes the node reopen the index
+                raise StoreError("the search index in Postgres is being rebuilt", hint="try again")
+            yield connection
+
+    def _add(self, batch: list[Entry]) -> int:
+        vectors = self._embedder.embed([entry.text for entry in batch])
+        with self._transaction(writes=True) as connection:
+            [(row, id)] = connection.execute("SELECT last_row, last_id FROM search_state")
+            early = connection.execute(
+                "SELECT row_id FROM forgotten WHERE row_id <= %s", [batch[-1].row_id]
+            )
+            forgotten, added = {each for (each,) in early}, []
+            with connection.cursor().copy("COPY entries FROM STDIN") as copy:
+                for entry, vector in zip(batch, vectors, strict=True):
+                    if entry.row_id > row and entry.row_id not in forgotten:
+                        copy.write_row(_table_row(entry, vector))
+                        row, id = entry.row_id, entry.delta_id
+                        added.append(row)
+            connection.execute(_COUNT_ROWS, {"rows": added, "sign": 1})
+            connection.execute("DELETE FROM forgotten WHERE row_id <= %s", [row])
+            connection.execute("UPDATE search_state SET last_row = %s, last_id = %s", [row, id])
+        self.last_row, self.last_delta = row, id
+        return len(added)
+
+
+def _table_row(entry: Entry, vector: NDArray[np.int8]) -> tuple[object, ...]:
+    row = entry.attributes
+    name, position = split_source(row.source)
+    is_threaded = position is not None or name.lower() not in GENERIC_SOURCES
+    thread = label_hash(f"{entry.namespace}:{(row.org + row.author).hex()}", name)
+    return (
+        entry.row_id,
+        entry.delta_id,
+        entry.namespace,
+        row.org,
+        row.author,
+        min(row.hlc, FOREVER),
+        row.role.value,
+        row.target or None,
+        min(row.created_at_ms or row.hlc >> 16, FOREVER),
+        min(row.valid_from_ms or -FOREVER, FOREVER),
+        min(row.valid_until_ms or FOREVER, FOREVER),
+        thread if is_threaded else None,
+        NONE if position is None else position,
+        labels_of(row),
+        terms(keyword_text(entry)).view(np.int32).tolist(),
+        vector_text(vector),
+    )

@@ -1,0 +1,174 @@
+"""Copies the store's deltas and trust records to Postgres, and reads them back for a restore.
+
+The position in the store is committed with the rows, so a crash on either side resumes there.
+Erasures have no position: they are passed on as they happen, and all compared after a reconnect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from hive.errors import StateError, StoreError
+from hive.memory.log import Held
+from hive.protocol.ports import Row
+from hive.store.lmdb.reader import LmdbReader
+from hive.store.postgres.database import Database, foreign_database
+from hive.store.postgres.schema import CLEAR_SEARCH, SEARCH_TABLES, Connection
+
+BATCH_ROWS: Final = 512
+
+Position = tuple[int, bytes]
+"""(hlc, id). In this order a delta follows its parents and its predecessor in the log."""
+
+
+class Mirror:
+    """The copy of one store. The caller runs one writing method at a time."""
+
+    def __init__(self, database: Database, store: LmdbReader) -> None:
+        self._database, self._store = database, store
+
+    def verify(self) -> int:
+        """Returns the last row copied. Raises if the database has rows that the store never had."""
+        with self._database.transaction() as connection:
+            [(last_row,)] = connection.execute("SELECT last_row FROM log_state")
+            newest = connection.execute(
+                "SELECT row_id, id FROM deltas WHERE row_id > 0 ORDER BY row_id DESC LIMIT 1"
+            ).fetchall()
+        if last_row > self._store.last_row() or any(
+            held.row == row and held.delta.id != id
+            for row, id in newest
+            for held in self._store.rows_after(Row(row - 1), 1)
+        ):
+            raise foreign_database()
+        return int(last_row)
+
+    def copy_batch(self) -> int:
+        """Commits the next rows with all trust records so far. Returns the last row committed."""
+        with self._database.transaction(writes=True) as connection:
+            [(row, record, fsync)] = connection.execute(
+                "SELECT last_row, last_record, current_setting('fsync') FROM log_state FOR UPDATE"
+            )
+            if fsync != "on":
+                raise StoreError("Postgres runs without fsync", hint="set fsync = on")
+            last = self._store.last_row()  # read first: later writes belong to the next batch
+            batch = self._store.rows_after(row, BATCH_ROWS)
+            row = batch[-1].row if batch else last
+            _put(connection, batch)
+            while page := self._store.record_page(record):
+                record = page[-1][0]
+                connection.execute(
+                    """INSERT INTO records (digest, envelope)
+                    SELECT sha256(each), each FROM unnest(%b::bytea[]) each
+                    ON CONFLICT DO NOTHING""",
+                    [[envelope for _, envelope in page]],
+                )
+            if row >= last:
+                connection.execute("DELETE FROM deltas WHERE row_id IS NULL")
+            connection.execute(
+                "UPDATE log_state SET last_row = %s, last_record = %s", [row, record]
+            )
+        return int(row)
+
+    def erase(self, rows: Sequence[int]) -> None:
+        """Drops the bodies, or the whole deltas, that the store dropped from these rows."""
+        with self._database.transaction(writes=True) as connection:
+            found = connection.execute(
+                "SELECT id, has_body FROM deltas WHERE row_id = ANY(%s::bigint[])", [list(rows)]
+            ).fetchall()
+            gone = [id for id, _ in found if not self._store.has(id)]
+            connection.execute("DELETE FROM deltas WHERE id = ANY(%b::bytea[])", [gone])
+            kept = (self._store.delta(id) for id, has_body in found if has_body)
+            _put(connection, [held for held in kept if held is not None])
+
+    def drop_leftovers(self) -> None:
+        """Deletes bodiless deltas of truncated logs, which the store does not list as erased."""
+        with self._database.transaction(writes=True) as connection:
+            connection.execute("SET LOCAL statement_timeout = 0")
+            with connection.cursor("bodiless") as cursor:
+                cursor.execute("SELECT id FROM deltas WHERE NOT has_body")
+                while page := cursor.fetchmany(BATCH_ROWS):
+                    gone = [id for (id,) in page if not self._store.has(id)]
+                    connection.execute("DELETE FROM deltas WHERE id = ANY(%b::bytea[])", [gone])
+
+    def rewrite(self) -> None:
+        """Removes erased data from the files of all tables."""
+        self._database.rewrite(f"deltas, {SEARCH_TABLES}")
+
+    def clear_search(self) -> None:
+        """Empties a search index that the node no longer keeps up to date."""
+        with self._database.transaction(writes=True) as connection:
+            if connection.execute("SELECT 1 FROM search_state WHERE last_row > 0").fetchone():
+                connection.execute(CLEAR_SEARCH)
+
+    def begin_restore(self) -> tuple[int, int]:
+        """The number of deltas, and the owner's last row, which `take_over` needs."""
+        with self._database.connection() as connection:
+            found = connection.execute(
+                "SELECT org, (SELECT count(*) FROM deltas), last_row FROM owner, log_state"
+            ).fetchone()
+        if found is None or found[0] != self._database.org:
+            raise StateError(
+                "the Postgres database has no data of this organisation", hint="check postgres_url"
+            )
+        return found[1], found[2]
+
+    def deltas_after(self, position: Position) -> list[tuple[Position, bool, bytes]]:
+        """The next page of (position, has a body, untrusted envelope)."""
+        with self._database.connection() as connection:
+            found = connection.execute(
+                """SELECT hlc, id, has_body, envelope FROM deltas
+                WHERE (hlc, id) > (%s, %s) ORDER BY hlc, id LIMIT %s""",
+                [*position, BATCH_ROWS],
+                binary=True,
+            )
+            return [((hlc, id), has_body, envelope) for hlc, id, has_body, envelope in found]
+
+    def take_over(self, restored_row: int) -> None:
+        """Makes this node the owner. The old deltas stay until the whole store is copied."""
+        with self._database.connection() as connection, connection.transaction():
+            connection.execute("SET LOCAL statement_timeout = 0")
+            connection.execute("UPDATE owner SET node = %s", [self._database.node])
+            if connection.execute("SELECT last_row FROM log_state").fetchone() != (restored_row,):
+                raise StateError(
+                    "another node wrote to the Postgres database during the restore",
+                    hint="stop that node, then run the restore again",
+                )
+            connection.execute("UPDATE deltas SET row_id = NULL")
+            connection.execute("UPDATE log_state SET last_row = 0, last_record = 0")
+            connection.execute(CLEAR_SEARCH)
+
+
+def record_pages(database: Database) -> Iterator[list[bytes]]:
+    """The untrusted envelopes of all trust records, in order of admission."""
+    position = 0
+    while True:
+        with database.connection() as connection:
+            page = connection.execute(
+                "SELECT position, envelope FROM records WHERE position > %s ORDER BY 1 LIMIT %s",
+                [position, BATCH_ROWS],
+            ).fetchall()
+        if not page:
+            return
+        position = page[-1][0]
+        yield [envelope for _, envelope in page]
+
+
+def _put(connection: Connection, batch: Sequence[Held]) -> None:
+    if not batch:
+        return
+    deltas = [held.delta for held in batch]
+    connection.execute(
+        """INSERT INTO deltas SELECT * FROM unnest(
+            %b::bytea[], %b::bigint[], %b::text[], %b::bigint[], %b::boolean[], %b::bytea[])
+        ON CONFLICT (id) DO UPDATE
+        SET row_id = excluded.row_id, has_body = excluded.has_body, envelope = excluded.envelope""",
+        [
+            [delta.id for delta in deltas],
+            [held.row for held in batch],
+            [delta.header.namespace for delta in deltas],
+            [min(delta.header.hlc, 2**63 - 1) for delta in deltas],
+            [bool(delta.body) for delta in deltas],
+            [delta.to_bytes() for delta in deltas],
+        ],
+    )

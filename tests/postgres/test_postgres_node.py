@@ -1,0 +1,235 @@
+"""Nodes with a real Postgres: receipts, outages, erasure, migrations and restore."""
+
+import shutil
+import zlib
+from contextlib import closing
+
+import pytest
+import trio
+from node_world import HOUR_MS, Skew, living, run, until
+
+from hive.errors import NotYetDurable, StoreError
+from hive.node import clocks, config
+from hive.node.home import Home, initialise
+from hive.protocol.ports import Truncate
+from tests.cli.shell import Laptop
+from tests.postgres.postgres_world import is_in_files, sql
+
+pytestmark = pytest.mark.slow
+psycopg = pytest.importorskip("psycopg")
+SECRET = "the vault opens with zebra \0 '; --"
+
+
+def configure(home, **settings):
+    config.write(home.config_file, home.settings(**settings))
+    return home
+
+
+@pytest.fixture
+def home(tmp_path, postgres_url, postgres_server):
+    made = Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
+    yield configure(made, postgres_url=postgres_url, postgres_zone="zone-2")
+    postgres_server.start()
+
+
+def copied(url, where="true"):
+    return {id.hex() for (id,) in sql(url, f"SELECT id FROM hive.deltas WHERE {where}")}
+
+
+async def remember(node, text, **options):
+    return (await node.call("remember", text=text, **options))["id"]
+
+
+async def found(node, text):
+    return [hit["text"] for hit in (await node.call("recall", text=text))["hits"]]
+
+
+def test_a_server_killed_in_mid_write_loses_no_acknowledged_write(
+    home, postgres_server, postgres_url
+):
+    async def unacknowledged(node):
+        with pytest.raises(NotYetDurable):
+            await remember(node, "walrus", durability="audit", timeout_s=2)
+
+    async def main():
+        async with living(home) as node:
+            acknowledged = {await remember(node, f"trade {n}", durability="audit") for n in "abc"}
+            with closing(psycopg.connect(postgres_url)) as blocker:
+                # The node's transaction stops after inserting the delta and before committing.
+                blocker.execute("LOCK hive.log_state IN SHARE MODE")
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(unacknowledged, node)
+                    waiting = "SELECT 1 FROM pg_locks WHERE NOT granted"
+                    await until(lambda: sql(postgres_url, waiting), "the write is under way")
+                    postgres_server.kill()
+            await remember(node, "otter")
+            with pytest.raises(StoreError, match="Postgres"):
+                await found(node, "otter")
+            reports = str([await node.call("doctor"), await node.call("status")])
+            assert "postgres_failed" in reports
+            async with node.node.postgres.paused():
+                await trio.to_thread.run_sync(postgres_server.start)
+                assert copied(postgres_url) == acknowledged
+            await remember(node, "after the outage", durability="quorum:2")
+            assert len(copied(postgres_url)) == 6
+            assert (await found(node, "walrus"))[0] == "walrus"
+            assert postgres_server.password not in reports + node.lines.getvalue()
+
+    run(main)
+
+
+def test_a_forget_during_an_outage_is_confirmed_only_once_it_left_the_tables(
+    home, postgres_server, postgres_url
+):
+    def traces():
+        marks = b"with zebra", zlib.crc32(b"zebra").to_bytes(4, "little")
+        return [is_in_files(postgres_server, postgres_url, mark) for mark in marks]
+
+    hive = Laptop(home.path)
+    id = hive.ask("remember", SECRET)["id"]
+    hive.ask("update", id, SECRET + " now")
+    hive.ask("postgres", "sync")
+    sql(postgres_url, "ANALYZE hive.deltas, hive.entries, hive.frequencies")
+    assert traces() == [True, True]
+    postgres_server.kill()
+    hive.ask("forget", id)
+    assert b"zebra" not in (home.store / "data.mdb").read_bytes()
+    assert not hive.ask("forget", "--status", id)["confirmed"]
+    postgres_server.start()
+    assert hive.ask("list")["memories"] == []
+    assert hive.ask("forget", "--status", id)["confirmed"]
+    assert traces() == [False, False]
+
+
+def test_retention_and_removed_logs_reach_the_database(home, postgres_url, monkeypatch):
+    monkeypatch.setattr(clocks, "read", (skew := Skew()).read)
+    chat = f"{home.settings().namespace}/chat"
+    hive = Laptop(configure(home, retention=(f"{chat}=1",)).path)
+    expired = hive.ask("remember", SECRET, "--namespace", chat)["id"]
+    moved = hive.ask("remember", "handed over to another region")["id"]
+    hive.ask("postgres", "sync")
+    assert copied(postgres_url, "has_body") == {expired, moved}
+    with home.open_store(home.settings()) as store:  # what a handover or a purge does
+        store.apply([Truncate(store.delta(bytes.fromhex(moved)).delta.header.chain, 0)])
+    skew.ms = 25 * HOUR_MS
+    hive.ask("status")
+    assert copied(postgres_url) == copied(postgres_url, "NOT has_body") == {expired}
+    for table in ("entries", "frequencies", "scopes"):
+        assert sql(postgres_url, f"TABLE hive.{table}") == []
+
+
+def test_a_backfilled_database_rebuilds_a_lost_store(home, postgres_url, monkeypatch):
+    async def fill():
+        async with living(home, postgres_url="") as node:
+            await node.call("remember_many", items=[{"text": f"note {n}"} for n in range(1_100)])
+            await node.call("forget", ids=[await remember(node, SECRET)])
+            await node.call("update", id=await remember(node, "bus 1"), text="bus 2")
+
+    run(fill)
+    hive = Laptop(home.path)
+    assert hive.ask("postgres", "sync")["copied_row"] == 1_104
+    assert not home.recall.exists()
+    before = hive.ask("status")
+    shutil.rmtree(home.store)
+    monkeypatch.setattr(clocks, "read", (skew := Skew()).read)
+    skew.ms = 72 * HOUR_MS
+    assert hive.ask("postgres", "restore") == {"deltas": 1_104, "admitted": 1_104, "discarded": 0}
+    after = hive.ask("status")
+    assert after["replica_digest"] == before["replica_digest"]
+    assert after["node"]["peer"] != before["node"]["peer"]
+    assert [hit["text"] for hit in hive.ask("search", "bus")["hits"]] == ["bus 2"]
+    assert hive.ask("remember", "again", "--durability", "audit")["id"] in copied(postgres_url)
+
+
+def test_a_restore_refuses_a_changed_row_and_keeps_the_database(home, postgres_url):
+    hive = Laptop(home.path)
+    ids = [hive.ask("remember", text)["id"] for text in ("intact", "pay 100")]
+    sql(
+        postgres_url,
+        """UPDATE hive.deltas SET envelope =
+        overlay(envelope PLACING 'pay 900' FROM position('pay 100' IN envelope)) WHERE id = %s""",
+        bytes.fromhex(ids[1]),
+    )
+    shutil.rmtree(home.store)
+    assert "1 of the 2 deltas" in hive.type("postgres", "restore").stderr
+    assert copied(postgres_url) == set(ids)
+    assert hive.ask("postgres", "restore", "--discard-refused")["discarded"] == 1
+    assert [each["text"] for each in hive.ask("list")["memories"]] == ["intact"]
+
+
+def test_only_the_owner_changes_the_database(home, postgres_url, tmp_path):
+    hive = Laptop(home.path)
+    hive.ask("remember", "old")
+    copy = Laptop(shutil.copytree(home.path, tmp_path / "copy"))
+    hive.ask("remember", "new")
+    other = Home(initialise(tmp_path / "other", listen="127.0.0.1:0").path)
+    stranger = Laptop(configure(other, postgres_url=postgres_url).path)
+    assert "this organisation" in stranger.type("postgres", "restore").stderr
+    assert "another node" in copy.type("postgres", "sync").stderr
+    assert copy.ask("postgres", "restore")["admitted"] == 1
+    assert hive.ask("remember", "fenced")["id"] not in copied(postgres_url)
+
+
+def test_a_running_node_refills_an_emptied_database_and_passes_on_forgets(home, postgres_url):
+    async def main():
+        async with living(home) as node:
+            id = await remember(node, "otter")
+            await node.call("postgres_sync")
+            async with node.node.postgres.paused():
+                await trio.to_thread.run_sync(sql, postgres_url, "DROP SCHEMA hive CASCADE")
+            await until(lambda: node.logged("postgres_recovered"), "it reconnects")
+            assert (copied(postgres_url), await found(node, "otter")) == ({id}, ["otter"])
+            await node.call("forget", ids=[id])
+            await until(lambda: id not in copied(postgres_url, "has_body"), "the body is deleted")
+            with closing(psycopg.connect(postgres_url)) as reader:
+                reader.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+                with pytest.raises(StoreError, match="open transaction"):
+                    await node.call("compact")
+
+    run(main)
+
+
+def test_search_can_stay_embedded(home, postgres_url):
+    hive = Laptop(home.path)
+    id = hive.ask("remember", "otter")["id"]
+    hive.ask("postgres", "sync")
+    configure(home, postgres_search=False)
+    assert (
+        {hit["id"] for hit in hive.ask("recall", "otter")["hits"]} == {id} == copied(postgres_url)
+    )
+    assert sql(postgres_url, "TABLE hive.entries") == []
+
+
+def test_migrations_are_atomic_and_a_newer_schema_is_refused(home, postgres_url, monkeypatch):
+    from hive.store.postgres import schema
+
+    hive, known = Laptop(home.path), schema.MIGRATIONS
+    id, added = hive.ask("remember", "kept")["id"], "ALTER TABLE records ADD note text"
+    monkeypatch.setattr(schema, "MIGRATIONS", (*known, added, "SELECT 1 / 0"))
+    assert "division by zero" in hive.type("postgres", "sync").stderr
+    assert sql(postgres_url, "SELECT max(version) FROM hive.migrations") == [(len(known),)]
+    monkeypatch.setattr(schema, "MIGRATIONS", (*known, added))
+    hive.ask("postgres", "sync")
+    monkeypatch.setattr(schema, "MIGRATIONS", known)
+    assert "upgrade hive" in hive.type("postgres", "sync").stderr
+    assert copied(postgres_url) == {id}
+
+
+def test_a_wrong_password_is_reported_but_not_shown(home, postgres_server, postgres_url):
+    configure(home, postgres_url=postgres_url.replace(postgres_server.password, "hunter2"))
+    said = Laptop(home.path).type("postgres", "sync").output
+    assert "password authentication failed" in said
+    assert "hunter2" not in said
+
+
+def test_deltas_under_a_policy_are_restored_only_with_the_governance_log(home, tmp_path):
+    hive, policy, backup = Laptop(home.path), tmp_path / "policy.toml", str(tmp_path / "backup")
+    policy.write_text(f'namespace = "{home.settings().namespace}"\ndurability = "audit"\n')
+    hive.ask("policy", "propose", str(policy), "--approve")
+    hive.ask("backup", backup)
+    id = hive.ask("remember", "a trade after the backup")["id"]
+    shutil.rmtree(home.store)
+    assert "1 of the 1 deltas" in hive.type("postgres", "restore").output
+    hive.ask("restore", backup)
+    hive.ask("postgres", "restore")
+    assert [hit["id"] for hit in hive.ask("recall", "trade")["hits"]] == [id]
