@@ -122,7 +122,8 @@ def link(session: Session, **arguments: Any) -> None:
 def invalidate(session: Session, target: Sequence[str], **arguments: Any) -> None:
     """Record that a link or memory is no longer true.
 
-    Nothing is erased: the timeline, --valid-at and --as-of still show it.
+    Nothing is erased: the timeline, --valid-at and --as-of still show it. Recall and list leave
+    out an invalidated memory only with --valid-at, such as `--valid-at now`.
     """
     if len(target) == 1:
         id = DELTA_ID.convert(target[0], None, None)
@@ -390,7 +391,14 @@ def _ask(
 
 
 def _group_tables(groups: Sequence[Mapping[str, Any]]) -> str:
-    return "\n\n".join(_link_table(group["links"]) for group in groups)
+    return "\n\n".join(map(_group_table, groups))
+
+
+def _group_table(group: Mapping[str, Any]) -> str:
+    text, shown = _link_table(group["links"]), len(group["links"])
+    if group.get("truncated"):
+        text += f"\nCut short: the newest {shown} of {group['link_count']:,} links."
+    return text
 
 
 def _link_table(links: Sequence[Mapping[str, Any]]) -> str:

@@ -53,6 +53,7 @@ class ContradictionView(TypedDict):
     subject: str
     relation: str
     link_count: int
+    truncated: bool
     links: list[LinkView]
 
 
@@ -91,7 +92,11 @@ def contradictions(
         _, content, links = _group(graph, found[-CONTRADICTION_LINK_COUNT_MAX:])
         key = hashlib.sha256(json.dumps((subject, relation)).encode()).digest()
         view = ContradictionView(
-            subject=subject, relation=relation, link_count=len(found), links=links
+            subject=subject,
+            relation=relation,
+            link_count=len(found),
+            truncated=len(links) < len(found),
+            links=links,
         )
         yield Item(key, key + len(found).to_bytes(8) + content, view)
 

@@ -113,3 +113,12 @@ def test_a_list_at_now_can_be_paged(run):
     older, _ = (run(f"remember {text} -n home/paged")["id"] for text in "ab")
     line = "list -n home/paged --valid-at now --count 1"
     assert run(f"{line} --cursor {run(line)['cursor']}")["memories"][0]["id"] == older
+
+
+def test_a_large_contradiction_is_marked_as_cut_short(served, run):
+    links = [{"subject": "hub", "relation": "r", "object": f"n{number}"} for number in range(101)]
+    for count in (100, 101):
+        served.operator.link_many(links[:count])
+        assert run("kg contradictions hub")["contradictions"][0]["truncated"] == (count > 100)
+    shown = CliRunner().invoke(main, ["kg", "contradictions", "hub", "--home", served.home])
+    assert "the newest 100 of 101 links" in shown.stdout
