@@ -222,7 +222,7 @@ def import_(
             for batch in source.batches():
                 written += client.call("link_many", links=batch, **where)["written"]
                 advance(len(batch))
-    _report_import(session, count, written, 0 if dry_run else count - written, ignored)
+    _report_import(session, count, written, dry_run, ignored)
 
 
 def _import_export(
@@ -235,7 +235,7 @@ def _import_export(
     document = read(file, file.name, encoding)
     count = len(document.links) + len(document.memory_links)
     if dry_run:
-        _report_import(session, count, 0, 0)
+        _report_import(session, count, 0, dry_run)
         return
     with session.client() as client, Marks(marks_file(session.home)) as marks:
         report = Importer(client, marks, [document], **where).run()
@@ -245,12 +245,13 @@ def _import_export(
     )
     for reason, times in report.left_out.items():
         session.say(f"Left out: {reason} ({times:,})")
-    _report_import(session, count, report.links, count - report.links)
+    _report_import(session, count, report.links, dry_run)
 
 
 def _report_import(
-    session: Session, count: int, written: int, skipped: int, ignored: Sequence[str] = ()
+    session: Session, count: int, written: int, dry_run: bool, ignored: Sequence[str] = ()
 ) -> None:
+    skipped = 0 if dry_run else count - written
     session.emit(
         {"count": count, "written": written, "skipped": skipped, "ignored_fields": ignored},
         f"Links: {count:,} read, {written:,} written, {skipped:,} skipped",
