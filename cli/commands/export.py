@@ -100,8 +100,8 @@ def export(
 def _export_lines(
     session: Session, ids: Sequence[str], namespace: str | None, output: Path
 ) -> None:
-    from hive.importers.model import REMOVED
     from hive.importers.records import record_of
+    from hive.memory.bodies import REMOVED
 
     lines, below, bound = [], set(), {}
     with session.client() as client:

@@ -112,7 +112,7 @@ async def serve(session: Session, profile: str, agent: str, url: str | None) -> 
 
 async def _organisation(client: AsyncClient) -> str:
     try:
-        return (await client.capabilities())["org"] or ""
+        return (await client.capabilities())["org_id"]
     except MalformedFrame:
         hint = "stop it with `hive down`; `hive mcp` then starts the current version"
         raise StateError("the running node is too old for MCP", hint=hint) from None

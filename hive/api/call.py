@@ -34,7 +34,7 @@ from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.recall import reading_chain
-from hive.protocol.refusals import APPROVAL_REQUIRED, Refusal
+from hive.protocol.refusals import APPROVAL_REQUIRED, NOT_COVERED, Refusal
 from hive.store.errors import DAMAGED_HINT
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.chain import Chain
@@ -256,10 +256,20 @@ class Call:
             detail = f"pending action {action.hex()[:16]}; {answer.refusal.detail}"
             answer = Declined(Refusal(APPROVAL_REQUIRED, detail))
         if not isinstance(answer, Authored):
-            raise refused(answer)
+            error = refused(answer)
+            if error.reason == NOT_COVERED.code:
+                error.hint = self._namespace_hint(namespace, drafts[0].kind) + error.hint
+            raise error
         self.stored += answer.ids
         self._destinations.add(namespace)
         return answer.ids
+
+    def _namespace_hint(self, namespace: str, kind: Kind) -> str:
+        """For callers who leave out the organisation, as in `my-project`."""
+        nested = f"{self.default_namespace}/{namespace}"
+        if "/" in namespace or kind != Kind.MEMORY or not self.allows(ACTION_OF[kind], nested):
+            return ""
+        return f"Did you mean the namespace {nested}? If not: "
 
     def written(self, id: DeltaId) -> Written:
         """The acknowledgement of a delta that `write` returned."""

@@ -45,6 +45,7 @@ async def capabilities(call: Call) -> Capabilities:
         "operator": call.caller.is_operator,
         "agent": chain.name if chain else None,
         "org": chain.org_name if chain else None,
+        "org_id": call.core.own.org.hex(),
         "default_namespace": call.default_namespace,
         "grants": [{"prefix": g.prefix, "actions": list(names_of(g.actions))} for g in grants],
         "can_write": not blocked,

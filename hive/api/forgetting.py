@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing
+from dataclasses import replace
 from functools import partial
 from itertools import compress
 from typing import Annotated, Final, Unpack
@@ -24,6 +25,7 @@ from hive.memory.log import Held
 from hive.node import views
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
+from hive.wire.ids import DeltaId
 
 SCAN_COUNT: Final = 512
 
@@ -37,7 +39,9 @@ async def forget(
     """Erase memories by id, with all their versions, on every node. It cannot be undone."""
     named = await paced_map(call.find, dict.fromkeys(ids))
     async with call.shared.editing:
-        targets = [each for held in named for each in await _forgettable_versions(call, held)]
+        targets = [
+            each for held in named for each in _forgettable(call, await _versions(call, held))
+        ]
         return await _erase(call, targets, reason, dry_run)
 
 
@@ -55,13 +59,21 @@ async def forget_matching(
     if not (prefix or contains.strip()) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
     matches: list[list[Held]] = []
+    decided: set[DeltaId] = set()
     skipped, more = 0, False
     async with call.shared.editing, aclosing(_matching(call, prefix, wanted, contains)) as found:
         async for held in found:
+            if held.delta.id in decided:
+                continue
+            versions = await _versions(call, held)
+            if held.delta.id in (outdated := await _outdated(versions)):
+                decided |= outdated
+                continue
+            decided.update(each.delta.id for each in versions)
             if more := len(matches) == ITEM_COUNT_MAX:
                 break
             try:
-                matches.append(await _forgettable_versions(call, held))
+                matches.append(_forgettable(call, versions))
             except NotPermitted:
                 skipped += 1
         done = await _erase(call, (each for some in matches for each in some), reason, dry_run)
@@ -72,6 +84,7 @@ async def _matching(
     call: Call, prefix: str, wanted: RecallFilter, contains: str
 ) -> AsyncGenerator[Held, None]:
     namespaces, needle, before = call.namespaces(prefix), normalised(contains).casefold(), None
+    wanted = replace(wanted, include_superseded=True)
     while True:
         ids = await call.node.indexer.select(namespaces, wanted, SCAN_COUNT, before)
         page = list(filter(None, await paced_map(call.get, ids)))
@@ -87,9 +100,23 @@ def _contains(needle: str, held: Held) -> bool:
     return content is not None and needle in f"{content.title}\n{content.text}".casefold()
 
 
-async def _forgettable_versions(call: Call, held: Held) -> list[Held]:
+async def _versions(call: Call, held: Held) -> list[Held]:
+    return list(filter(None, await paced_map(call.get, await version_ids(call, held))))
+
+
+async def _outdated(versions: Sequence[Held]) -> set[DeltaId]:
+    """The versions that filters ignore. The last text of a removed memory still counts."""
+    contents = await paced_map(lambda held: views.content_in(held.delta), versions)
+    replaced = {each.supersedes for each in contents if each and each.supersedes}
+    return replaced - {
+        content.supersedes
+        for held, content in zip(versions, contents, strict=True)
+        if content and content.is_removal and held.delta.id not in replaced
+    }
+
+
+def _forgettable(call: Call, versions: list[Held]) -> list[Held]:
     """Raises `NotPermitted` unless the agent may forget all of them."""
-    versions = list(filter(None, await paced_map(call.get, await version_ids(call, held))))
     for each in versions:
         require_forgettable(call.core, call.agent, call.chain.leaf, each)
     return versions

@@ -115,6 +115,7 @@ class HolderReport(ReachStatus):
     node: str
     peer: str
     org_name: str
+    foreign: bool
     region: str
     prefixes: list[str]
 
@@ -179,6 +180,7 @@ class Entry(TypedDict):
     sequence: int
     author_name: str
     org_name: str
+    foreign: bool
     hlc_ms: int
     text: str
     is_cut: Annotated[bool, "Whether `text` was truncated."]
@@ -229,6 +231,7 @@ class Capabilities(TypedDict):
     operator: bool
     agent: str | None
     org: str | None
+    org_id: Annotated[str, "The identity of this node's organisation, as in a link's `org`."]
     default_namespace: str
     grants: list[Grant]
     can_write: bool

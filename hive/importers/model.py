@@ -22,8 +22,6 @@ from hive.memory.metadata import DEPTH_MAX, is_json_value, parse_metadata
 
 IMPORT_ID: Final = "import_id"
 """The metadata key of a memory's id in the product that exported it."""
-REMOVED: Final = "[removed]"
-"""The text that supersedes a paragraph which its file no longer has."""
 FIELDS: Final = tuple(each.name for each in fields(Content) if each.name != "supersedes")
 
 

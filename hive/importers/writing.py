@@ -11,9 +11,17 @@ from hive.errors import NotFound, NotPermitted, Refused, StateError
 from hive.graph.model import Fact, fact_of
 from hive.importers.links import BATCH_COUNT, link_argument
 from hive.importers.marks import Marks, mark_of
-from hive.importers.model import REMOVED, Document, Item, destination
+from hive.importers.model import Document, Item, destination
 from hive.importers.planning import Plan, Planner, Stored, marks_of
-from hive.memory.bodies import TEXT_BYTES_MAX, Body, EntityBody, LinkBody, LinkBodyV2, content_of
+from hive.memory.bodies import (
+    REMOVED,
+    TEXT_BYTES_MAX,
+    Body,
+    EntityBody,
+    LinkBody,
+    LinkBodyV2,
+    content_of,
+)
 
 if TYPE_CHECKING:
     from hive.client.client import Client

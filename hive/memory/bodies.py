@@ -23,6 +23,8 @@ ALIAS_COUNT_MAX: Final = 64
 TARGET_COUNT_MAX: Final = 256
 PRIORITY_MAX: Final = 10
 PPM: Final = 1_000_000
+REMOVED: Final = "[removed]"
+"""An update with this text withdraws a memory but keeps its history."""
 
 _Salt = Annotated[bytes, Octets(SALT_BYTES, SALT_BYTES)]
 _Name = Annotated[str, Text(NAME_TEXT_BYTES_MAX)]
@@ -131,6 +133,11 @@ class Content:
     metadata: str = ""
     created_at_ms: int = 0
     supersedes: DeltaId | None = None
+
+    @property
+    def is_removal(self) -> bool:
+        """Whether this version only records that the memory was withdrawn."""
+        return self.supersedes is not None and self.text == REMOVED
 
 
 @record("memory-body", 2, bytes_max=BODY_BYTES_MAX)

@@ -310,6 +310,7 @@ def log_view(core: Core, held: Held) -> View:
         "sequence": held.delta.header.sequence,
         "author_name": leaf.name if leaf else "",
         "org_name": leaf.org_name if leaf else "",
+        "foreign": leaf is None or leaf.org != core.own.org,
         "hlc_ms": held.delta.header.hlc >> 16,
         "text": text[:LINE_TEXT_MAX],
         "is_cut": len(text) > LINE_TEXT_MAX,

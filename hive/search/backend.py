@@ -32,6 +32,8 @@ class Role(IntEnum):
     """A memory that replaces its target."""
     INVALIDATE = 2
     """Ends its target's validity at `valid_until_ms`. It is never a result itself."""
+    REMOVE = 3
+    """Like SUPERSEDE, but it is a result only where superseded versions are."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -110,6 +110,8 @@ class Catalogue:
         found: Mask = live & (self._column(_ROLE) != Role.INVALIDATE.value)
         if self._revisions and not filter.include_superseded:
             found[self._targets(live, Role.SUPERSEDE)] = False
+            found[self._targets(live, Role.REMOVE)] = False
+            found &= self._column(_ROLE) != Role.REMOVE.value
         if filter.orgs or filter.authors:
             allowed = [
                 (not filter.orgs or org in filter.orgs)
@@ -157,7 +159,7 @@ class Catalogue:
         for each in reached:
             if each != NONE and each not in is_current:
                 newer = np.flatnonzero(targets == each)
-                newer = newer[live[newer] & (roles[newer] == Role.SUPERSEDE.value)]
+                newer = newer[live[newer] & (roles[newer] != Role.INVALIDATE.value)]
                 is_current[each] = not len(newer)
                 reached += [*newer.tolist(), int(targets[each]) if live[each] else NONE]
         return sorted(

@@ -29,6 +29,7 @@ def entry_of(held: Held, org_of: Callable[[bytes], bytes | None]) -> Entry | Non
             target=body.target,
         )
     elif (content := content_of(body)) is not None:
+        update = Role.REMOVE if content.is_removal else Role.SUPERSEDE
         attributes = Attributes(
             org=org_of(header.leaf) or b"",
             author=header.author,
@@ -39,7 +40,7 @@ def entry_of(held: Held, org_of: Callable[[bytes], bytes | None]) -> Entry | Non
             source=content.source,
             tags=content.tags,
             kind=content.kind,
-            role=Role.SUPERSEDE if content.supersedes else Role.MEMORY,
+            role=update if content.supersedes else Role.MEMORY,
             target=content.supersedes or b"",
         )
     else:

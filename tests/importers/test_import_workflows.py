@@ -91,8 +91,29 @@ def test_edits_supersede_and_can_be_reverted(space):
     assert [each["text"] for each in history] == ["Gate code is 22.", "Gate code is 11."]
     assert space.recall("soup") == []
     space.load("a.md", first)
-    assert space.texts() == [*sorted(first.split("\n\n")), "[removed]", "[removed]"]
+    assert space.texts() == sorted(first.split("\n\n"))
     assert space.load("a.md")["imported"] == 0
+
+
+@pytest.mark.parametrize("filters", [{}, {"contains": "soup"}, {"tags": ["food"]}])
+def test_a_deleted_paragraph_is_hidden_but_can_be_forgotten(space, filters):
+    kept, client = "---\ntags: [food]\n---\nGate at nine.", space.client
+    space.load("a.md", f"{kept}\n\nSoup at noon.")
+    id = space.id("Soup at noon.")
+    space.load("a.md", kept)
+    assert space.texts() == [hit["text"] for hit in space.recall("gate")] == ["Gate at nine."]
+    assert client.search("removed", prefix=space.name)["hits"] == []
+    assert client.taxonomy(prefix=space.name)["total"] == 1
+    history = client.history(id)["memories"]
+    assert [each["text"] for each in history] == ["[removed]", "Soup at noon."]
+    client.forget_matching(prefix=space.name, **filters)
+    assert {client.call("show", id=each["id"])["state"] for each in history} == {"forgotten"}
+
+
+def test_forget_by_filter_ignores_text_that_an_edit_replaced(space):
+    space.load("a.md", "Gate code is 11.")
+    space.load("a.md", "Gate code is 22.")
+    assert space.client.forget_matching(prefix=space.name, contains="11")["targets"] == []
 
 
 def test_another_file_of_the_same_name_ends_nothing(space):

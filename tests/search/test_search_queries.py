@@ -258,7 +258,7 @@ def test_updates_hide_old_versions_in_any_order_across_compaction(items, tmp_pat
 
 
 @pytest.mark.parametrize("step", [1, -1])
-@pytest.mark.parametrize("role", [Role.SUPERSEDE, Role.INVALIDATE])
+@pytest.mark.parametrize("role", [Role.SUPERSEDE, Role.INVALIDATE, Role.REMOVE])
 @pytest.mark.parametrize("where", [{}, {"org": b"bell"}, {"namespace": "other"}])
 @contract
 def test_only_the_same_organisation_and_namespace_may_amend(step, role, where):
@@ -266,6 +266,17 @@ def test_only_the_same_organisation_and_namespace_may_amend(step, role, where):
     memories = Memories([memory("bus", 10, author=b"colleague"), change][::step])
     assert memories.find("bus", valid_at_ms=15) == (["bus"] if where else [])
     assert memories.find("bus", valid_at_ms=15, as_of_ms=19) == ["bus"]
+
+
+@contract
+def test_a_removal_hides_itself_and_its_target():
+    removal = memory("no bus", 20, role=Role.REMOVE, target=id_of("bus"))
+    memories = Memories([memory("bus", 10), removal])
+    assert memories.find("bus") == []
+    everything = sorted(memories.find("bus", include_superseded=True))
+    assert memories.versions("bus") == everything == ["bus", "no bus"]
+    memories.add(update("bus again", "no bus", 30))
+    assert memories.find("bus") == ["bus again"]
 
 
 @contract

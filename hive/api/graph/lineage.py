@@ -37,6 +37,7 @@ class LineageItem(TypedDict):
     namespace: NotRequired[str]
     author_name: NotRequired[str]
     org_name: NotRequired[str]
+    foreign: NotRequired[bool]
     hlc_ms: NotRequired[int]
     text: NotRequired[str]
 
@@ -149,6 +150,7 @@ def _item(call: Call, relative: Relative, parents: list[str]) -> LineageItem:
         "namespace": line["namespace"],
         "author_name": line["author_name"],
         "org_name": line["org_name"],
+        "foreign": line["foreign"],
         "hlc_ms": line["hlc_ms"],
         "text": text[: views.LINE_TEXT_MAX],
     }

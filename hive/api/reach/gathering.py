@@ -100,6 +100,7 @@ class Gathering:
                 "node": each.chain.name,
                 "peer": each.peer.hex(),
                 "org_name": each.chain.org_name,
+                "foreign": each.chain.org != own.org,
                 "region": each.chain.region,
                 "status": STATUS_OF[each.reason],
                 "reason": each.reason,

@@ -40,9 +40,9 @@ def visible(namespaces: Sequence[str], filter: RecallFilter) -> Condition:
     def written(alias: str) -> list[str]:
         return given(as_of=f"{alias}.hlc < %(as_of)s", hidden=f"{alias}.id <> ALL(%(hidden)s)")
 
-    def unamended(role: Role, *more: str) -> str:
+    def unamended(*more: str) -> str:
         edge = "r.target = e.id AND r.namespace = e.namespace AND r.org = e.org AND r.org <> ''"
-        clauses = [edge, f"r.role = {role.value}", *written("r"), *more]
+        clauses = [edge, *written("r"), *more]
         # OFFSET 0 keeps this an index probe per row, so that ordered scans can stop early.
         return f"NOT EXISTS (SELECT FROM entries r WHERE {' AND '.join(clauses)} OFFSET 0)"
 
@@ -55,8 +55,9 @@ def visible(namespaces: Sequence[str], filter: RecallFilter) -> Condition:
         since="e.created_ms >= %(since)s",
         until="e.created_ms <= %(until)s",
         valid="e.from_ms <= %(valid)s AND e.until_ms > %(valid)s AND "
-        + unamended(Role.INVALIDATE, "r.until_ms <= %(valid)s"),
+        + unamended(f"r.role = {Role.INVALIDATE.value}", "r.until_ms <= %(valid)s"),
     )
     if not filter.include_superseded:
-        clauses.append(unamended(Role.SUPERSEDE))
+        clauses.append(unamended(f"r.role <> {Role.INVALIDATE.value}"))
+        clauses.append(f"e.role <> {Role.REMOVE.value}")
     return Condition(" AND ".join(clauses), values)

@@ -60,7 +60,10 @@ class ResultShape:
             )
 
     def present(self, result: dict[str, Any], own_org: str) -> dict[str, Any]:
-        """The result with its marks, led by a warning if any item is untrusted."""
+        """The result with its marks, led by a warning if any item is untrusted.
+
+        `own_org` is an identity in hex, because an organisation chooses its own name.
+        """
         marks: set[bool] = set()
         shown: dict[str, Any] = self._apply(result, own_org, marks)
         return {"warning": WARNING, **shown} if True in marks else shown
@@ -74,7 +77,7 @@ class ResultShape:
             return value
         shown = {}
         if self._has_author:
-            shown["untrusted"] = value.get("foreign", value.get("org_name") != own_org)
+            shown["untrusted"] = value.get("foreign", value.get("org") != own_org)
             marks.add(shown["untrusted"])
         for name, field in value.items():
             is_unset = field is None if name == "confidence" else not field

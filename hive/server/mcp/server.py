@@ -21,7 +21,7 @@ from hive.server.mcp.tools import Tool, tools
 
 Context = ServerRequestContext[Any, Any]
 Backend = Callable[[Context, str, dict[str, Any]], Awaitable[tuple[dict[str, Any], str]]]
-"""Runs an operation as the request's agent; returns its result and the agent's organisation."""
+"""Runs an operation as the request's agent; returns its result and its organisation's id."""
 
 RESULT_BYTES_MAX: Final = 2 * 2**20
 """For reads. More fits no model's context, and the SDK would encode it on the event loop."""

@@ -48,6 +48,4 @@ class McpEndpoint:
     ) -> tuple[dict[str, Any], str]:
         assert context.request is not None
         result = await self._api.call(name, arguments, context.request.auth)
-        core = self._api.node.peer.core
-        own = core.trust.chain_of(core.own.record)
-        return result, own.org_name if own else ""
+        return result, self._api.node.peer.core.own.org.hex()

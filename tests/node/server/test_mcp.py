@@ -105,6 +105,7 @@ def test_errors_name_the_argument_as_the_client_knows_it(served, monkeypatch):
     async def main():
         async with over_http(served) as client:
             for tool, arguments, expected in [
+                ("store", {"content": "x", "namespace": "my-project"}, "home/my-project"),
                 ("store", {}, "'content' is missing"),
                 ("store", {"text": "x"}, "did you mean 'content'"),
                 ("store", {"content": "x", "tier": "short"}, "'tier'"),
@@ -158,6 +159,22 @@ def test_foreign_text_is_marked_and_metadata_is_left_alone(served):
     assert table["memory_find_paths"].result.present(paths, "home")["paths"][0]["links"][0][
         "untrusted"
     ]
+
+
+def test_an_organisation_with_our_name_is_still_untrusted(served):
+    operator, table = served.operator, tools("full")
+    own, id = operator.capabilities()["org_id"], operator.link("namesake", "of", "us")["id"]
+    (link,) = operator.call("kg_query", entity="namesake")["links"]
+    (entry,) = operator.log(count=1)["entries"]
+    item = operator.call("lineage", id=id)["item"]
+    assert entry["foreign"] is item["foreign"] is False
+    for tool, key, items in [
+        ("memory_kg_query", "links", [link, link | {"org": "ab" * 32}]),
+        ("memory_log", "entries", [entry, entry | {"foreign": True}]),
+        ("memory_lineage", "ancestors", [item, item | {"foreign": True}]),
+    ]:
+        shown = table[tool].result.present({key: items}, own)
+        assert [each["untrusted"] for each in shown[key]] == [False, True]
 
 
 def test_stdio_answers_bad_lines_and_finishes_after_end_of_input(served):
