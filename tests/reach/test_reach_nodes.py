@@ -102,10 +102,10 @@ def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
             await bell.call("kg_invalidate", id=ended)
             queries = [
                 ("kg_query", {"entity": "A", "depth": 5}),
-                ("kg_query", {"entity": "E", "depth": 3, "direction": "both", "valid_at": 5}),
+                ("kg_query", {"entity": "E", "depth": 3, "direction": "both", "valid_at": "2026"}),
                 ("kg_timeline", {"entity": "A"}),
                 ("find_paths", {"source": "A", "target": "E"}),
-                ("kg_contradictions", {"valid_at": 5}),
+                ("kg_contradictions", {"valid_at": "2026"}),
             ]
             far = [await corp.call(name, **given, **FAR) for name, given in queries]
             assert [each["id"] for each in far[0]["links"]] == path
