@@ -55,6 +55,16 @@ def restore(session: Session, discard_refused: bool) -> None:
     session.emit(found, outline(found))
 
 
+@command("detach", example="hive postgres detach")
+def detach(session: Session) -> None:
+    """Declare that the node's database was dropped.
+
+    A node that has used Postgres confirms no erasure without it. Unset postgres_url and drop the
+    database first: this command deletes nothing.
+    """
+    session.emit(session.call("postgres_detach"), "Erasure no longer waits for Postgres.")
+
+
 def _replace_lost_store(session: Session) -> None:
     from hive.node.home import Home
     from hive.node.identity.reseed import is_store_empty, reseed
@@ -72,3 +82,4 @@ def _replace_lost_store(session: Session) -> None:
 
 postgres.add_command(sync)
 postgres.add_command(restore)
+postgres.add_command(detach)

@@ -1,8 +1,10 @@
 """Nodes with a real Postgres: receipts, outages, erasure, migrations and restore."""
 
+import json
 import shutil
 import zlib
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 import trio
@@ -67,6 +69,10 @@ def test_a_server_killed_in_mid_write_loses_no_acknowledged_write(
                 await found(node, "otter")
             reports = str([await node.call("doctor"), await node.call("status")])
             assert "postgres_failed" in reports
+            with pytest.raises(NotYetDurable):
+                await node.call(
+                    "wait_durable", ids=[*acknowledged], durability="audit", timeout_s=1
+                )
             async with node.node.postgres.paused():
                 await trio.to_thread.run_sync(postgres_server.start)
                 assert copied(postgres_url) == acknowledged
@@ -99,6 +105,32 @@ def test_a_forget_during_an_outage_is_confirmed_only_once_it_left_the_tables(
     assert hive.ask("list")["memories"] == []
     assert hive.ask("forget", "--status", id)["confirmed"]
     assert traces() == [False, False]
+
+
+def test_the_shipped_audit_policy_gets_a_receipt_from_postgres(home, postgres_url, tmp_path):
+    hive, policy = Laptop(home.path), tmp_path / "policy.toml"
+    shipped = Path(__file__).parents[2] / "examples" / "policies" / "finance-trading.toml"
+    policy.write_text(shipped.read_text().replace("org/", "home/"))
+    hive.ask("policy", "propose", str(policy), "--approve")
+    write = "remember", "sold", "-n", "home/finance/trading/orders"
+    ack = hive.ask(*write)
+    assert copied(postgres_url) == {ack["id"]}
+    verified = hive.type("verify", "-", stdin=json.dumps(ack))
+    assert (verified.exit_code, "postgres" in verified.stdout) == (0, True), verified.output
+    configure(home, postgres_zone="")
+    assert "1 of 2 zones" in hive.type(*write).stderr
+
+
+def test_erasure_waits_for_a_database_whose_url_is_no_longer_set(home):
+    hive = Laptop(home.path)
+    id = hive.ask("remember", SECRET, "--durability", "audit")["id"]
+    assert "still uses" in hive.type("postgres", "detach").stderr
+    configure(home, postgres_url="")
+    hive.ask("forget", id)
+    assert not hive.ask("forget", "--status", id)["confirmed"]
+    assert "hive postgres detach" in hive.type("doctor", "--json").stdout
+    hive.ask("postgres", "detach")
+    assert hive.ask("forget", "--status", id)["confirmed"]
 
 
 def test_retention_and_removed_logs_reach_the_database(home, postgres_url, monkeypatch):

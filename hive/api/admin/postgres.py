@@ -15,7 +15,8 @@ from hive.memory.log import State
 from hive.node.monitoring.postgres import status
 from hive.node.views import View
 from hive.protocol.commands import Import, Imported
-from hive.protocol.ports import StoreReader, is_dropped
+from hive.protocol.ports import PutMeta, StoreReader, is_dropped
+from hive.store.postgres.progress import ATTACHED_META, is_attached
 from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
@@ -62,12 +63,26 @@ async def postgres_restore(
             raise StateError(
                 f"{absent} of the {count} deltas in Postgres were not admitted; the others are "
                 "restored, and the database is unchanged",
-                hint="start the node, let it reach its peers and try again; `hive doctor` then "
-                "lists the refusals, and --discard-refused gives those deltas up",
+                hint="start the node, let it reach its peers and try again; without peers, first "
+                "`hive restore` a backup that has its policies. `hive doctor` lists the refusals, "
+                "and --discard-refused deletes those deltas for good",
             )
         await trio.to_thread.run_sync(follower.mirror.take_over, last_row)
     await follower.catch_up()
     return {"deltas": count, "admitted": before - absent, "discarded": absent}
+
+
+@operation(destructive=True)
+async def postgres_detach(call: Call) -> View:
+    """Declare that the node's database was dropped, so that erasure stops waiting for it."""
+    if call.node.postgres is not None:
+        raise StateError(
+            "this node still uses Postgres",
+            hint="unset postgres_url and HIVE_POSTGRES_URL, restart the node and drop the database",
+        )
+    was_attached = is_attached(call.node.store)
+    await trio.to_thread.run_sync(call.node.store.apply, [PutMeta(ATTACHED_META, b"")])
+    return {"was_attached": was_attached}
 
 
 async def _import_missing(call: Call, follower: PostgresFollower) -> int:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from hive.errors import ConfigError
 from hive.node.node import Node
 from hive.node.views import View
+from hive.store.postgres.progress import is_attached
 
 
 def status(node: Node) -> View | None:
@@ -21,7 +23,13 @@ def status(node: Node) -> View | None:
 
 def findings(node: Node) -> list[View]:
     """A warning while the database cannot be used."""
-    if node.postgres is None or (failure := node.postgres.failure) is None:
+    failure = node.postgres.failure if node.postgres else None
+    if node.postgres is None and is_attached(node.store):
+        failure = ConfigError(
+            "this node copied its memories to Postgres, but postgres_url is no longer set",
+            hint="set it again, or drop the database and run `hive postgres detach`",
+        )
+    if failure is None:
         return []
     return [
         {

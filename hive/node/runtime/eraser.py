@@ -27,6 +27,7 @@ from hive.protocol.ports import PutMeta, Write
 from hive.store.errors import fault_of
 from hive.store.lmdb.rewrite import is_scrubbed, rewrite, unscrubbed_count
 from hive.store.lmdb.store import LmdbStore
+from hive.store.postgres.progress import erasure_backlog, is_attached
 from hive.wire.clock import SECOND_US
 
 if TYPE_CHECKING:
@@ -63,7 +64,7 @@ class Eraser:
     @property
     def pending_count(self) -> int:
         """How many erased deltas may still have bytes in the files."""
-        remote = self._postgres.unscrubbed_count if self._postgres else 0
+        remote = erasure_backlog(self._store) if self._postgres or is_attached(self._store) else 0
         return max(remote, unscrubbed_count(self._store))
 
     def progress(self, held: Held) -> Progress:

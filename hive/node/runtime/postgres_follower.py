@@ -24,6 +24,7 @@ from hive.store.lmdb.rewrite import erased_count
 from hive.store.lmdb.store import LmdbStore
 from hive.store.postgres.database import Database
 from hive.store.postgres.mirror import BATCH_ROWS, Mirror
+from hive.store.postgres.progress import ATTACHED_META, SCRUBBED_META, erasure_backlog, is_attached
 
 if TYPE_CHECKING:
     from hive.search.embedders.static import Embedder
@@ -35,8 +36,6 @@ POLL_S: Final = 1
 SHUTDOWN_S: Final = 3
 ERASED_ROWS_MAX: Final = 65_536
 """With more erasures waiting, the list is dropped and all erased rows are compared."""
-SCRUBBED_META: Final = "postgres-scrubbed"
-"""How many erased rows the store had when the last rewrite of the tables began."""
 
 
 class PostgresFollower:
@@ -65,7 +64,7 @@ class PostgresFollower:
     @property
     def unscrubbed_count(self) -> int:
         """How many erased rows may still have bytes in the tables' files."""
-        return erased_count(self._store) - int.from_bytes(self._store.meta(SCRUBBED_META) or b"")
+        return erasure_backlog(self._store)
 
     def open_index(self, embedder: Embedder, config: SearchIndexConfig) -> SearchBackend:
         """Opens the search backend. Blocks."""
@@ -151,8 +150,10 @@ class PostgresFollower:
                 while self._erased:
                     rows, self._erased = self._erased[:BATCH_ROWS], self._erased[BATCH_ROWS:]
                     await trio.to_thread.run_sync(self.mirror.erase, rows)
-            except BaseException:
+            except BaseException as error:
                 self._attached_at = None
+                if isinstance(error, HiveError):  # the data may be lost, so sign no new receipts
+                    await self._driver.ask(BackendCommitted(BACKEND, self._zone, 0))
                 raise
             if self.failure is not None:
                 self.failure = None
@@ -166,6 +167,8 @@ class PostgresFollower:
         """Finds out what the database has, and applies every erasure that it missed."""
         self._attached_at = self.database.loss_count
         await self._report(await trio.to_thread.run_sync(self.mirror.verify))
+        if not is_attached(self._store):
+            await trio.to_thread.run_sync(self._store.apply, [PutMeta(ATTACHED_META, b"1")])
         last = Row(0)
         while rows := self._store.erased_rows(last, BATCH_ROWS):
             await trio.to_thread.run_sync(self.mirror.erase, rows)

@@ -1,0 +1,23 @@
+"""What the store remembers about its database. It is readable without psycopg or the URL."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hive.store.lmdb.rewrite import erased_count
+from hive.store.lmdb.store import LmdbStore
+
+ATTACHED_META: Final = "postgres-attached"
+"""Set before anything is copied, and cleared by `hive postgres detach`."""
+SCRUBBED_META: Final = "postgres-scrubbed"
+"""How many erased rows the store had when the last rewrite of the tables began."""
+
+
+def is_attached(store: LmdbStore) -> bool:
+    """Whether a database may hold copies of the store's rows."""
+    return bool(store.meta(ATTACHED_META))
+
+
+def erasure_backlog(store: LmdbStore) -> int:
+    """How many erased rows may still have bytes in the tables' files."""
+    return erased_count(store) - int.from_bytes(store.meta(SCRUBBED_META) or b"")
