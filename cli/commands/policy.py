@@ -260,8 +260,11 @@ def _action(action: dict[str, Any]) -> str:
         lines.append(f"to approve: hive policy approve {id}")
     elif state == "prepared":
         lines.append(f"not active yet; waiting for {', '.join(action['waiting_for']) or 'voters'}")
+    elif state == "approved":
+        lines.append(f"not yet durable; to check again: hive policy pending {id}")
     elif action["epoch"]:
         lines.append(f"activated {moment(action['changed_at_ms'])}")
+    lines += [f"stored as {each}" for each in action.get("ids", ())]
     return "\n  ".join([*map(unbroken, lines), *_warnings(action.get("changes", {}))])
 
 

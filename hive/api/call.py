@@ -251,7 +251,7 @@ class Call:
         answer = await self.node.driver.ask(Author(self.agent, namespace, tuple(drafts)))
         if isinstance(answer, Declined) and answer.refusal.reason is APPROVAL_REQUIRED:
             action = await request_approval(
-                self.node, self.chain, namespace, drafts[len(answer.already) :]
+                self.node, self.chain, namespace, drafts[len(answer.already) :], self.durability
             )
             detail = f"pending action {action.hex()[:16]}; {answer.refusal.detail}"
             answer = Declined(Refusal(APPROVAL_REQUIRED, detail))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import fields
-from typing import Annotated, Any, Final, TypedDict
+from typing import Annotated, Any, Final, NotRequired, TypedDict
 
 import trio
 
@@ -40,6 +40,7 @@ from hive.errors import DeltaTooLarge, HiveError
 from hive.memory.authoring import Draft
 from hive.memory.log import Held, State
 from hive.node import views
+from hive.protocol.durability.placement import required_classes
 from hive.trust.capability import RECALL, REMEMBER
 from hive.trust.records import chain_digest
 
@@ -47,10 +48,11 @@ AUTHORED_PAGE_COUNT: Final = 128
 
 
 class Destination(TypedDict):
-    """The author's inception and the namespace."""
+    """The author's inception, the namespace, and its durability classes above `local`."""
 
     author: str
     namespace: str
+    durability: NotRequired[list[str]]
 
 
 class Digests(TypedDict):
@@ -141,7 +143,10 @@ async def remember_many(
 @operation(agents=True, read_only=True)
 async def destination(call: Call, namespace: Namespace = None) -> Destination:
     """Report the author and namespace that a write would have."""
-    return {"author": call.agent.hex(), "namespace": call.namespace(namespace)}
+    found = Destination(author=call.agent.hex(), namespace=(where := call.namespace(namespace)))
+    if call.may_read(where) and (classes := required_classes(call.core, where)):
+        found["durability"] = list(classes)
+    return found
 
 
 @operation(agents=True, read_only=True, needs=RECALL)

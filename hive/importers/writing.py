@@ -22,11 +22,14 @@ from hive.memory.bodies import (
     LinkBodyV2,
     content_of,
 )
+from hive.memory.storage_receipts import PAGE_COUNT
 
 if TYPE_CHECKING:
     from hive.client.client import Client
 
 BATCH_BYTES_MAX: Final = 16 * TEXT_BYTES_MAX
+OUTAGE_REASONS: Final = ("durability_not_met", "no_lease", "not_fresh", "replication_lag")
+"""Refusals that stop the import, so that the next run repeats the edit."""
 
 
 @dataclass(slots=True)
@@ -61,9 +64,11 @@ class Importer:
         self._client, self._marks, self._again = client, marks, again
         self._place = {"namespace": found["namespace"], "agent": found["author"]}
         self._where = destination(found["namespace"], found["author"])
-        planner = Planner(self._where, marks, list(self._stored()), documents)
+        stored = list(self._stored())
+        planner = Planner(self._where, marks, stored, documents)
         self._plans = [planner.plan(each, again=again, keep_old=keep_old) for each in documents]
         self._ids = {item: old.id for plan in self._plans for item, old in plan.known.items()}
+        self._unacknowledged = self._find_unacknowledged(stored) if "durability" in found else []
         self._report = Report()
         self._left_out: Counter[str] = Counter()
 
@@ -74,6 +79,9 @@ class Importer:
     def run(self, advance: Callable[[int], object] = lambda count: None) -> Report:
         """Writes everything; `advance` is told how many of `write_count` each step did."""
         plans, report = self._plans, self._report
+        for first in range(0, len(self._unacknowledged), PAGE_COUNT):
+            ids = self._unacknowledged[first : first + PAGE_COUNT]
+            self._client.call("wait_durable", ids=ids, agent=self._place["agent"])
         settled = [old.item for plan in plans for old in plan.known.values()]
         settled += [item for plan in plans for item in plan.forgotten]
         self._marks.take(self._new_marks(settled))
@@ -105,6 +113,15 @@ class Importer:
             if not (cursor := page["cursor"]):
                 return
 
+    def _find_unacknowledged(self, stored: Sequence[Stored]) -> list[str]:
+        """What an earlier run may have stored without getting its storage receipts."""
+        known = (old for plan in self._plans for old in plan.known.values())
+        ids = [old.id for old in known if self._new_marks([old.item])]
+        # A removal, or an edit back to earlier text, leaves no new mark.
+        if any(self._marks.manifests.get(p.manifest[:2]) != p.manifest for p in self._plans):
+            ids += [each.id for each in stored if each.supersedes][-PAGE_COUNT:]
+        return ids
+
     def _new_marks(self, items: Iterable[Item]) -> list[str]:
         marks = (mark for item in items for mark in marks_of(self._where, item))
         return [mark for mark in marks if mark not in self._marks.taken]
@@ -134,6 +151,8 @@ class Importer:
                 old.id, if_current=True, agent=self._place["agent"], **new.as_changes()
             )["id"]
         except (NotFound, NotPermitted, Refused, StateError) as error:
+            if isinstance(error, Refused) and error.reason in OUTAGE_REASONS:
+                raise
             self._left_out[f"superseding {old.item.source}: {error}"] += 1
             return None
 

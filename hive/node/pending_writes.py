@@ -18,7 +18,7 @@ from hive.trust.records import chain_digest
 
 
 async def request_approval(
-    node: Node, agent: Chain, namespace: str, drafts: Sequence[Draft]
+    node: Node, agent: Chain, namespace: str, drafts: Sequence[Draft], durability: str
 ) -> bytes:
     """Stores and proposes the write; returns the action's id. A retry gets the same action."""
     core, service = node.peer.core, node.peer.policy
@@ -30,6 +30,8 @@ async def request_approval(
             hint=f"send at most {WRITE_COUNT_MAX} items and {CONTENT_BYTES_MAX // 1024} KiB",
         )
     for id, entry in service.held_writes.held.items():
+        if durability not in ("", entry.write.durability):
+            continue
         action, earlier = service.approvals.actions.get(id), entry.write.proposal
         is_same_log = (earlier.author, earlier.namespace) == (agent.identity, namespace)
         is_open = is_same_log and action is not None and action.is_open(now_ms)
@@ -49,7 +51,9 @@ async def request_approval(
     if core.gate.is_unavailable:
         raise QuorumNotMet("the write needs approval, but the voters are unreachable", hint=hint)
     head = node.store.head(chain_digest(agent.identity, core.own.inception, namespace))
-    stored = await node.driver.ask(HeldWrite(proposal, head.sequence if head else 0, held))
+    stored = await node.driver.ask(
+        HeldWrite(proposal, head.sequence if head else 0, held, durability)
+    )
     if isinstance(stored, Declined):
         refusal = stored.refusal
         raise StateError(refusal.detail or refusal.reason.cause, hint=refusal.reason.remedy)

@@ -201,13 +201,13 @@ class Peer:
             self.core, config.governance, self.replication.pins, self.consequences.of_records
         )
         self.register(self.governance)
-        self.policy = PolicyService(self.governance.log, self.consequences)
-        for extension in (self.policy, self.policy.handover, self.policy.held_writes):
-            self.register(extension)
         placement = Placement(self.core, self.introductions, self.governance.log.members)
         gossip = self.replication.disseminator
         self.receipts = ReceiptCollector(self.core, placement, self.replication.pins, gossip)
         self.lag = LagMonitor(self.receipts, agents)
+        self.policy = PolicyService(self.governance.log, self.consequences, self.receipts, self.lag)
+        for extension in (self.policy, self.policy.handover, self.policy.held_writes):
+            self.register(extension)
         for part in (self.receipts, self.receipts.signer, self.lag):
             self.register(part)
         reading = ReadAccess(self.core, lambda: self.replication.disseminator.interest)

@@ -23,6 +23,7 @@ from tests.protocol.peer.peer_federation import key
 from tests.protocol.peer.peer_world import LATENCY_US
 
 PRIVATE, SHARED = "acme/orders", "commons/orders"
+APPROVAL = '\n[approval]\napprovers = ["bell"]\nthreshold = 1\nactions = ["write"]'
 
 
 class World(Governed):
@@ -186,3 +187,35 @@ def test_a_lag_bound_stops_writes_until_another_region_catches_up(world):
     world.heal()
     world.until(lambda: world.do(CheckWrite(PRIVATE)) == Done())
     assert world.backlog() == (0, 0)
+
+
+def approved_write(world, text="otter"):
+    id = world.request_write(world.eu, PRIVATE, text)
+    assert world.vote(world.bell, id) == ""
+    world.run(3)
+    return id
+
+
+def test_an_approved_write_is_done_only_with_receipts(world):
+    world.enact(PRIVATE, f'durability = "regions:2"{APPROVAL}')
+    world.isolate(world.us)
+    id = approved_write(world)
+    (head,) = world.eu.store.heads(PRIVATE)
+    assert b"otter" not in world.eu.store.meta("held-write/0")
+    world.eu = world.restart(world.eu)
+    world.run(65)  # the first wait times out
+    assert world.state(id) == "approved"
+    world.heal()
+    world.until(lambda: world.state(id) == "done")
+    assert holds(world.us, [head.delta])
+    assert list(world.eu.store.heads(PRIVATE)) == [head]
+
+
+def test_an_approved_write_waits_for_the_lag_bound(world):
+    world.enact(PRIVATE, f"max_lag_seconds = 1{APPROVAL}")
+    world.isolate(world.us)
+    assert world.state(approved_write(world, "first otter")) == "done"
+    id = approved_write(world)
+    assert (world.state(id), world.eu.store.heads(PRIVATE)[0].sequence) == ("approved", 1)
+    world.heal()
+    world.until(lambda: world.state(id) == "done")

@@ -93,9 +93,9 @@ class Governed(World):
     def hits(self, node, prefix):
         return self.answer(node, self.recall(node, self.agents[node.name], "otter", prefix)).hits
 
-    def request_write(self, node, namespace):
+    def request_write(self, node, namespace, text="secret otter"):
         agent = node.peer.core.trust.chain_of(self.agents[node.name].id)
-        draft = Draft(Kind.MEMORY, MemoryBody(bytes(32), "secret otter", "", (), 0, 0))
+        draft = Draft(Kind.MEMORY, MemoryBody(bytes(32), text, "", (), 0, 0))
         held = HeldDraft(int(draft.kind), draft.body.to_body())
         proposal = Proposal(
             node=node.peer.core.own.inception,

@@ -17,16 +17,19 @@ from hive.api.policy.changes import Changes, changes
 from hive.api.schema import Range
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.node import clocks, views
-from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, approver_of
+from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, WriteRef, approver_of
 from hive.policy.model import ACTION_NAMES
 from hive.policy.table import overlaps
 from hive.protocol.policy.held_writes import PendingContent, WantContent
 from hive.protocol.policy.proposals import signed_vote
 from hive.trust.chain import Chain
+from hive.trust.records import chain_digest
+from hive.wire.ids import Inception
 
 POLL_S: Final = 0.01
 REFRESH_S: Final = 1.0
 WAIT_S: Final = 20
+RECENT_COUNT: Final = 256
 
 ActionId = Annotated[str, "The action's id, or a unique prefix of it."]
 Comment = Annotated[str, "Kept in the governance log, which every organisation can read."]
@@ -52,7 +55,10 @@ class VoteView(TypedDict):
 
 
 class ActionView(TypedDict):
-    """A policy change or a write. `waiting_for` lists nodes that have not confirmed a policy."""
+    """A policy change or a write. `waiting_for` lists nodes that have not confirmed a policy.
+
+    A write is `done` once it meets its durability class. `ids` are its deltas, for `wait_durable`.
+    """
 
     id: str
     kind: str
@@ -66,6 +72,7 @@ class ActionView(TypedDict):
     needs: list[QuorumView]
     votes: list[VoteView]
     waiting_for: list[str]
+    ids: NotRequired[list[str]]
     source: NotRequired[str]
     changes: NotRequired[Changes]
     content: NotRequired[list[dict[str, Any]] | None]
@@ -99,7 +106,7 @@ async def policy_action(call: Call, id: ActionId) -> ActionView:
     """Show one action with its policy text or content. `content` is null if it is unavailable."""
     await refresh(call)
     action = _find(call, id)
-    found, proposal = view(call, action), action.proposal
+    found, proposal = await _view_with_ids(call, action), action.proposal
     if proposal.source:
         found["source"] = proposal.source
         if found["state"] == "pending":
@@ -124,7 +131,7 @@ async def policy_approve(
         while action.state in ("prepared", "approved"):
             await trio.sleep(POLL_S)
             action = state.actions.get(action.id, action)
-    return view(call, action)
+    return await _view_with_ids(call, action)
 
 
 @operation(agents=True, tool="memory_pending_reject")
@@ -205,6 +212,23 @@ def _find(call: Call, prefix: str) -> Action:
     if len(found) > 1:
         raise StateError(f"{len(found)} actions have id {digits}", hint="give more digits")
     return found[0]
+
+
+async def _view_with_ids(call: Call, action: Action) -> ActionView:
+    """The governance log names no ids, so they are looked up among the author's recent writes."""
+    found, proposal, store = view(call, action), action.proposal, call.node.store
+    if action.state not in ("approved", "done"):
+        return found
+    head = store.head(chain_digest(Inception(proposal.author), proposal.node, proposal.namespace))
+    if head and (call.may_read(proposal.namespace) or proposal.author == call.agent):
+        first = max(1, head.sequence - RECENT_COUNT + 1)
+        page = await trio.to_thread.run_sync(store.chain_slice, head.chain, first, RECENT_COUNT)
+        found["ids"] = [
+            delta.id.hex()
+            for delta in (each.delta for each in page)
+            if WriteRef.of(delta.header.kind, delta.header.commitment) in proposal.writes
+        ]
+    return found
 
 
 def view(call: Call, action: Action) -> ActionView:

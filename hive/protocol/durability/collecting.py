@@ -37,11 +37,14 @@ PIN_US: Final = 300 * SECOND_US
 DIRECT_COUNT_MAX: Final = 8
 """Deltas sent along with a request. Gossip and gap repair bring the rest."""
 
+Finished = Callable[[Durable | NotDurable], Effects]
+
 
 @dataclass(slots=True)
 class _Wait:
     command: AwaitDurable
     until_us: int
+    finished: Finished
     pages: dict[WantReceipt, dict[Copy, SignedReceipt]]
     retry_at_us: int = 0
     attempts: int = 0
@@ -63,7 +66,7 @@ class ReceiptCollector(Extension):
         self.signer = ReceiptSigner(core, placement, gossip.wants, self._count)
         self.copied: Callable[[StorageReceipt, Copy], None] = lambda receipt, copy: None
         """Told of each receipt that counts."""
-        self._waits: dict[RequestId, _Wait] = {}
+        self._waits: dict[Token, _Wait] = {}
         self._verifying: BoundedMap[Token, SignedReceipt] = BoundedMap(WAIT_COUNT_MAX)
         self._pinned: BoundedMap[PeerId, None] = BoundedMap(PIN_COUNT_MAX)
         self._unpin_at_us: int | None = None
@@ -74,10 +77,15 @@ class ReceiptCollector(Extension):
 
     def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
         assert isinstance(command, AwaitDurable)
+        return self.collect(command, now, lambda answer: [Reply(request, answer)])
+
+    def collect(self, command: AwaitDurable, now: Now, finished: Finished) -> Effects:
+        """Starts a wait. `finished` is called once, with its outcome."""
         assert command.ids
         if len(self._waits) >= WAIT_COUNT_MAX:
-            return [Reply(request, NotDurable("too many writes are waiting for receipts"))]
-        wait = self._waits[request] = _Wait(command, now.monotonic_us + command.timeout_us, {})
+            return finished(NotDurable("too many writes are waiting for receipts"))
+        wait = _Wait(command, now.monotonic_us + command.timeout_us, finished, {})
+        self._waits[self.core.tokens.fresh()] = wait
         for at in range(0, len(command.ids), PAGE_COUNT):
             wait.pages[WantReceipt(command.namespace, command.ids[at : at + PAGE_COUNT])] = {}
         return self._attempt(wait, now)
@@ -86,7 +94,9 @@ class ReceiptCollector(Extension):
         effects: Effects = []
         for request, wait in list(self._waits.items()):
             if wait.retry_at_us <= now.monotonic_us:
-                effects += self._conclude(request, now) or self._attempt(wait, now)
+                effects += self._conclude(request, now)
+                if request in self._waits:
+                    effects += self._attempt(wait, now)
         if self._unpin_at_us is not None and self._unpin_at_us <= now.monotonic_us:
             self._unpin_at_us = None
             self._pinned.clear()
@@ -143,7 +153,7 @@ class ReceiptCollector(Extension):
                         effects += self.send(peer, Deltas(tuple(envelopes)))
         return effects
 
-    def _waiting_for(self, page: WantReceipt) -> list[RequestId]:
+    def _waiting_for(self, page: WantReceipt) -> list[Token]:
         return [request for request, wait in self._waits.items() if page in wait.pages]
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
@@ -187,8 +197,8 @@ class ReceiptCollector(Extension):
                 effects += self._conclude(request, now)
         return effects
 
-    def _conclude(self, request: RequestId, now: Now) -> Effects:
-        """The reply, if the wait is over."""
+    def _conclude(self, request: Token, now: Now) -> Effects:
+        """Ends the wait if its classes are met or its time is up."""
         wait = self._waits[request]
         command, classes, lacking = wait.command, self.classes(wait.command), ""
         for copies in wait.pages.values():
@@ -201,7 +211,7 @@ class ReceiptCollector(Extension):
             return []
         del self._waits[request]
         receipts = tuple(each for copies in wait.pages.values() for each in copies.values())
-        return [Reply(request, NotDurable(lacking) if lacking else Durable(classes, receipts))]
+        return wait.finished(NotDurable(lacking) if lacking else Durable(classes, receipts))
 
     def _policy_obstacle(self, command: AwaitDurable, now: Now) -> str:
         core = self.core

@@ -137,14 +137,22 @@ class LagMonitor(Extension):
         name = command.namespace
         if refusal := self._unattainable(command, now):
             return [Reply(request, Declined(refusal))]
-        if lag_bound_s(self.core, name):
-            if not self._watched:
-                self._probe_at_us = now.monotonic_us + PROBE_US
-            self._watched[name] = None
+        self._watch(name, now)
         if not self._excess(name, now):
             return [Reply(request, Done())]
         self._waiting[request] = name, now.monotonic_us + CATCH_UP_US
         return self._probe(name, now)
+
+    def admits(self, command: CheckWrite, now: Now) -> bool:
+        """`CheckWrite` without the wait, for a caller that asks again later."""
+        self._watch(command.namespace, now)
+        return not (self._unattainable(command, now) or self._excess(command.namespace, now))
+
+    def _watch(self, namespace: str, now: Now) -> None:
+        if lag_bound_s(self.core, namespace):
+            if not self._watched:
+                self._probe_at_us = now.monotonic_us + PROBE_US
+            self._watched[namespace] = None
 
     def _unattainable(self, command: CheckWrite, now: Now) -> Refusal | None:
         core, name = self.core, command.namespace

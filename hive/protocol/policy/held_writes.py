@@ -3,12 +3,12 @@
 Every node reads the log, so it carries only digests. The content stays in the proposing node's
 store, and goes to an approver's node on request if that node may hold the namespace. After approval
 the proposer writes whatever its log does not contain yet, so a crash neither loses nor repeats it.
+The action is completed only when storage receipts meet the write's durability class.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Annotated, Final
 
 from hive.memory.authoring import Draft
@@ -20,6 +20,10 @@ from hive.protocol import refusals
 from hive.protocol.authoring import Authoring
 from hive.protocol.commands import Author, Declined, Done, ExtensionAnswer, ExtensionCommand
 from hive.protocol.core import Core, Effects
+from hive.protocol.durability.collecting import ReceiptCollector
+from hive.protocol.durability.commands import AwaitDurable, CheckWrite, Durable, NotDurable
+from hive.protocol.durability.lag import LagMonitor
+from hive.protocol.durability.placement import required_classes
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.extension import Extension
 from hive.protocol.machine import Token
@@ -28,7 +32,7 @@ from hive.protocol.ports import PutMeta, noted
 from hive.protocol.refusals import Refusal
 from hive.trust.records import chain_digest
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
-from hive.wire.codec import Array, Integer, Octets
+from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception, PeerId, peer_id
 from hive.wire.schema import Many, Part, Record, part, record
 
@@ -36,6 +40,7 @@ CONTENT_BYTES_MAX: Final = 256 * 1024
 HELD_COUNT_MAX: Final = 64
 FETCH_TIMEOUT_US: Final = 3 * SECOND_US
 RETRY_US: Final = 5 * SECOND_US
+RECEIPTS_TIMEOUT_US: Final = 60 * SECOND_US
 _SCAN_COUNT: Final = 1_024
 _NOBODY: Final = RequestId(0)
 _SLOTS: Final = tuple(f"held-write/{number}" for number in range(HELD_COUNT_MAX))
@@ -71,6 +76,9 @@ class HeldWrite(Record, ExtensionCommand):
     proposal: Proposal
     sequence: Annotated[int, Integer()]
     drafts: Annotated[tuple[HeldDraft, ...], Many(WRITE_COUNT_MAX)]
+    """Emptied once they are written, because a forget would not reach this copy."""
+    durability: Annotated[str, Text(16)] = ""
+    """The class that the caller asked for in addition to the policy's."""
 
 
 @record("want-pending-content", 1, bytes_max=128)
@@ -95,8 +103,10 @@ class _Entry:
     slot: str
     write: HeldWrite
     scanned: int
-    unwritten: Sequence[HeldDraft]
+    written: dict[WriteRef, DeltaId] = field(default_factory=dict)
     retry_at_us: int = 0
+    is_collecting: bool = False
+    is_durable: bool = False
 
 
 class HeldWrites(Extension):
@@ -107,10 +117,17 @@ class HeldWrites(Extension):
     commands = (HeldWrite, WantContent)
 
     def __init__(
-        self, core: Core, approvals: Approvals, stores: WriteQueue, authoring: Authoring
+        self,
+        core: Core,
+        approvals: Approvals,
+        stores: WriteQueue,
+        authoring: Authoring,
+        receipts: ReceiptCollector,
+        lag: LagMonitor,
     ) -> None:
         super().__init__(core)
         self._approvals, self._stores, self._authoring = approvals, stores, authoring
+        self._receipts, self._lag = receipts, lag
         self.held: dict[bytes, _Entry] = {}
         self._storing: dict[Token, RequestId] = {}
         self.fetching: dict[RequestId, tuple[Action, PeerId, int]] = {}
@@ -118,7 +135,7 @@ class HeldWrites(Extension):
     def recover(self, now: Now) -> None:
         for slot in _SLOTS if self.core.policies.versions else ():
             if write := noted(self.core.reader, slot, _parse):
-                self.held[write.proposal.id] = _Entry(slot, write, write.sequence, write.drafts)
+                self.held[write.proposal.id] = _Entry(slot, write, write.sequence)
 
     def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
         if isinstance(command, WantContent):
@@ -130,7 +147,7 @@ class HeldWrites(Extension):
             detail = f"{HELD_COUNT_MAX} writes of this node are pending; this one was not queued"
             return [Reply(request, Declined(Refusal(refusals.APPROVAL_REQUIRED, detail)))]
         token = self.core.tokens.fresh()
-        self.held[command.proposal.id] = _Entry(slot, command, command.sequence, command.drafts)
+        self.held[command.proposal.id] = _Entry(slot, command, command.sequence)
         self._storing[token] = request
         store = self._stores.store(token, (PutMeta(slot, command.to_body()),))
         return [store, Reply(request, Done())]
@@ -170,18 +187,44 @@ class HeldWrites(Extension):
         if self._authoring.is_writing(author, proposal.namespace):
             return []
         page = self.core.reader.chain_slice(chain, entry.scanned + 1, _SCAN_COUNT)
-        written = {each.delta.header.commitment for each in page}
         entry.scanned += len(page)
-        entry.unwritten = [d for d in entry.unwritten if commitment_of(d.body) not in written]
-        if len(page) == _SCAN_COUNT or not entry.unwritten or now.monotonic_us < entry.retry_at_us:
+        for delta in (each.delta for each in page):
+            if (ref := WriteRef.of(delta.header.kind, delta.header.commitment)) in proposal.writes:
+                entry.written[ref] = delta.id
+        if all(ref in entry.written for ref in proposal.writes):
+            return self._await_receipts(entry, now)
+        if len(page) == _SCAN_COUNT or now.monotonic_us < entry.retry_at_us:
+            return []
+        # Forgets are exempt, so that an outage cannot prevent erasure.
+        is_exempt = all(ref.kind == Kind.FORGET for ref in proposal.writes)
+        check = CheckWrite(proposal.namespace, entry.write.durability)
+        if not (is_exempt or self._lag.admits(check, now)):
             return []
         entry.retry_at_us = now.monotonic_us + RETRY_US
-        drafts = tuple(each.to_draft() for each in entry.unwritten)
+        drafts = tuple(d.to_draft() for d in entry.write.drafts if d.ref not in entry.written)
         return self._authoring.ask(_NOBODY, Author(author, proposal.namespace, drafts), now)
+
+    def _await_receipts(self, entry: _Entry, now: Now) -> Effects:
+        def finished(answer: Durable | NotDurable) -> Effects:
+            entry.is_collecting, entry.is_durable = False, isinstance(answer, Durable)
+            return []
+
+        name, requested, effects = entry.write.proposal.namespace, entry.write.durability, Effects()
+        if entry.write.drafts:
+            entry.write = replace(entry.write, drafts=())
+            emptied = (PutMeta(entry.slot, entry.write.to_body()),)
+            effects.append(self._stores.store(self.core.tokens.fresh(), emptied))
+        if not required_classes(self.core, name, requested):
+            entry.is_durable = True
+        elif not (entry.is_collecting or entry.is_durable):
+            entry.is_collecting, ids = True, tuple(entry.written.values())
+            command = AwaitDurable(name, ids, requested, RECEIPTS_TIMEOUT_US, is_new=False)
+            effects += self._receipts.collect(command, now, finished)
+        return effects
 
     def completed(self) -> list[bytes]:
         """The actions whose writes are all durable."""
-        return [id for id, entry in self.held.items() if not entry.unwritten]
+        return [id for id, entry in self.held.items() if entry.is_durable]
 
     # Showing.
 

@@ -11,6 +11,8 @@ from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
+from hive.protocol.durability.collecting import ReceiptCollector
+from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.extension import Extension
 from hive.protocol.policy.activation import Activation
 from hive.protocol.policy.application import PolicyApplication
@@ -33,7 +35,9 @@ class PolicyService(Extension):
 
     name = "policy"
 
-    def __init__(self, log: GovernanceLog, parts: Dispatcher) -> None:
+    def __init__(
+        self, log: GovernanceLog, parts: Dispatcher, receipts: ReceiptCollector, lag: LagMonitor
+    ) -> None:
         core = parts.core
         super().__init__(core)
         self._log, self._parts = log, parts
@@ -42,7 +46,9 @@ class PolicyService(Extension):
         self.activation = Activation(core, log, self.approvals, parts.authorship.in_flight)
         wants = parts.replication.disseminator.wants
         self.handover = Handover(core, log.members, parts.stores, wants)
-        self.held_writes = HeldWrites(core, self.approvals, parts.stores, parts.authorship)
+        self.held_writes = HeldWrites(
+            core, self.approvals, parts.stores, parts.authorship, receipts, lag
+        )
         log.register(PolicyApplication(self.approvals, self.activation, self._wake))
         core.policies.has_log = lambda: log.is_enabled
         core.policies.is_syncing = lambda: log.is_catching_up
