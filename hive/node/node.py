@@ -65,6 +65,7 @@ from hive.protocol.consensus.service import TransferLeadership
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import Address
 from hive.protocol.peer import Peer
+from hive.protocol.policy.vouching import Vouching
 from hive.search.backend import SearchBackend
 from hive.search.models import make_embedder, make_reranker, require_installed
 from hive.store.backup import RESTORED
@@ -123,7 +124,10 @@ class Node:
         self.peer.governance.log.is_copy = self.is_copy
         self.peer.recover(clocks.read(), is_restored=bool(store.meta(RESTORED)))
         core = self.peer.core
-        self.desk = IssuerService(core.trust, core.own, self.signers, store, self.metrics.counts)
+        vouching = Vouching(core, self.peer.governance.log)
+        self.desk = IssuerService(
+            core.trust, core.own, self.signers, store, self.metrics.counts, vouching
+        )
         self.upkeep = RecordRenewal(core, self.signers, keyring)
         self.upkeep.finish_rotations()
         records = self.peer.recordkeeping

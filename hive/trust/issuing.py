@@ -247,12 +247,14 @@ def renew_node(
     datagram_key: bytes,
     not_before_ms: int,
     life_ms: int = NODE_LIFE_MS,
+    backends: tuple[str, ...] | None = None,
 ) -> Signed[NodeRecord]:
     """The same key and generation with new dates and a new datagram key."""
     record = dataclasses.replace(
         old.record,
         issuer_record=issuer.id,
         datagram_key=datagram_key,
+        storage_backends=old.record.storage_backends if backends is None else backends,
         previous=renewal_of(old),
         not_before_ms=not_before_ms,
         not_after_ms=not_before_ms + life_ms,

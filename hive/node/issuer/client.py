@@ -19,6 +19,7 @@ from hive.node.issuer.messages import (
     RenewalWithChain,
     RotationLetter,
 )
+from hive.protocol.policy.vouching import UPGRADE_REQUIRED
 from hive.transport.addresses import parse_address
 from hive.transport.contexts import TlsContexts
 from hive.transport.stream_config import StreamConfig
@@ -81,7 +82,8 @@ async def ask_for_renewal(
         try:
             untrusted = await exchange(address, letter.to_body(), deadline_s)
             reply = RenewalReply.from_body_untrusted(untrusted)
-            if chain and reply.refusal.startswith(UNKNOWN_RECORD):
+            lacks_chain = chain and reply.refusal.startswith(UNKNOWN_RECORD)
+            if lacks_chain or reply.refusal.startswith(UPGRADE_REQUIRED):
                 retry = RenewalWithChain(letter.to_body(), tuple(chain))
                 untrusted = await exchange(address, retry.to_body(), deadline_s)
                 reply = RenewalReply.from_body_untrusted(untrusted)

@@ -79,6 +79,11 @@ def _next_generation(desk: IssuerService, letter: RotationLetter) -> tuple[Renew
         raise NotPermitted(
             "the record's start time is in the future", hint="compare the clocks of both nodes"
         )
+    former = desk.trust.chain_of(old.id)
+    is_expired = former is None or former.not_after_ms < now_ms
+    if is_node and is_expired and desk.vouching and desk.vouching.has_policy(now_ms):
+        # Only a renewal tells the node of the policies that did not wait for it.
+        raise NotPermitted("the node's record has expired", hint="run `hive up` to renew it first")
     desk.allowance.require(record, now_ms, is_rebirth=False)
     issuer, held = _issuer_of(desk, record)
     revealed = Signature(letter.key.digest, letter.signature)

@@ -34,6 +34,7 @@ from hive.node.home import (
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.placement import CELL, ZONE, require_place
+from hive.protocol.policy.vouching import ENFORCES_POLICIES
 from hive.transport.addresses import parse_address
 from hive.trust.envelope import parse_untrusted
 from hive.trust.invite import (
@@ -166,7 +167,7 @@ def _node_request(
         region=invite.region,
         zone=zone,
         cell=cell,
-        storage_backends=("lmdb",),
+        storage_backends=("lmdb", ENFORCES_POLICIES),
         custody_class=keyring.custody_class,
         possession=prove_possession(invite.secret, held.key),
     )

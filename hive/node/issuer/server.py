@@ -48,7 +48,7 @@ class IssuerServer:
                     await self._enrol(stream, EnrolmentLetter.from_body_untrusted(untrusted))
                 case RenewalLetter.LABEL:
                     renewal = RenewalLetter.from_body_untrusted(untrusted)
-                    await self._reply(stream, *self._desk.renew(renewal))
+                    await self._reply(stream, *self._desk.renew(renewal, may_be_legacy=True))
                 case RenewalWithChain.LABEL:
                     request = RenewalWithChain.from_body_untrusted(untrusted)
                     renewal = RenewalLetter.from_body_untrusted(request.letter)

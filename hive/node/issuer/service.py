@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Final
 
 from hive.custody.signer import HeldKey
@@ -31,6 +32,7 @@ from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
 from hive.node.placement import ZONE, cell_for, require_place
 from hive.node.signers import Signers
 from hive.protocol.core import OwnNode
+from hive.protocol.policy.vouching import ENFORCES_POLICIES, Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import Capability
 from hive.trust.checks import Rank
@@ -80,7 +82,9 @@ class IssuerService:
         signers: Signers,
         reader: StoreReader,
         counts: Counter[str],
+        vouching: Vouching | None = None,
     ) -> None:
+        self.vouching = vouching
         self.trust = trust
         self.reader = reader
         self._own = own
@@ -287,6 +291,7 @@ class IssuerService:
         if judged.invite.kind == "node":
             made = self._new_node(issuer, held, judged.invite, request)
             leaf = issue_leaf(made.record, issuer.record, software_key(held))
+            self._signed_node(made.id)
         else:
             made = self._new_agent(issuer, held, judged.invite, request)
         answer = EnrolmentAnswer(records=(*self.path_to(issuer.id), made.to_bytes()), refusal="")
@@ -320,6 +325,9 @@ class IssuerService:
         invite: Invite,
         request: EnrolmentRequest,
     ) -> Signed[NodeRecord]:
+        now_ms, place = clocks.read().wall_us // 1_000, self._place(invite, request)
+        if self.vouching and ENFORCES_POLICIES not in request.storage_backends:
+            self.vouching.check_legacy_node(now_ms)
         return issue_node(
             issuer,
             held,
@@ -327,11 +335,18 @@ class IssuerService:
             key=request.key,
             datagram_key=request.datagram_key,
             next_key_digest=Digest(request.next_key_digest),
-            place=self._place(invite, request),
+            place=replace(place, storage_backends=self._tagged(place.storage_backends, now_ms)),
             custody_class=request.custody_class,
             capabilities=invite.capabilities,
-            not_before_ms=clocks.read().wall_us // 1_000,
+            not_before_ms=now_ms,
         )
+
+    def _tagged(self, backends: tuple[str, ...], now_ms: int) -> tuple[str, ...]:
+        return self.vouching.tagged(backends, now_ms) if self.vouching else backends
+
+    def _signed_node(self, record: RecordId) -> None:
+        if self.vouching:
+            self.vouching.signed(record, clocks.read())
 
     def _place(self, invite: Invite, request: EnrolmentRequest) -> NodePlace:
         """Where the invite binds the newcomer, else where it asks to be, else where there is room.
@@ -398,12 +413,19 @@ class IssuerService:
 
     # Renewal.
 
-    def renew(self, letter: RenewalLetter) -> tuple[RenewalReply, bytes]:
+    def renew(
+        self, letter: RenewalLetter, *, may_be_legacy: bool = False
+    ) -> tuple[RenewalReply, bytes]:
         """Re-signs a record of this organisation for whoever holds its key.
 
         Only the newest of an identity: a letter said again, by whoever overheard it, is answered
-        with what it earned before and mints nothing.
+        with what it earned before and mints nothing. `may_be_legacy`: the sender may run 0.1.
         """
+        if may_be_legacy and self.vouching and letter.kind in (RENEW_NODE, REBIRTH):
+            try:
+                self.vouching.check_legacy_node(clocks.read().wall_us // 1_000)
+            except NotPermitted as error:  # not counted, because a newer node retries
+                return RenewalReply((), b"", str(error)), b""
         reply, made = self.answer(letter.kind, lambda: self._renew(letter))
         if reply.refusal:
             reply = RenewalReply(self._revocation_of(letter), b"", reply.refusal)
@@ -461,6 +483,7 @@ class IssuerService:
         leaf = b""
         if isinstance(made.record, NodeRecord) and isinstance(parent.record, IssuerRecord):
             leaf = issue_leaf(made.record, parent.record, software_key(held))
+            self._signed_node(made.id)
         records = (*self.path_to(parent.id), made.to_bytes())
         return RenewalReply(records, leaf, ""), made.to_bytes()
 
@@ -493,9 +516,12 @@ class IssuerService:
             return renew_agent(parent, held, old, not_before_ms=now_ms)
         issuer, held = self._require_issuer()
         if letter.kind == RENEW_NODE and isinstance(record, NodeRecord):
-            key = letter.datagram_key
-            return renew_node(issuer, held, old, datagram_key=key, not_before_ms=now_ms)
+            key, backends = letter.datagram_key, self._tagged(record.storage_backends, now_ms)
+            return renew_node(
+                issuer, held, old, datagram_key=key, not_before_ms=now_ms, backends=backends
+            )
         if letter.kind == REBIRTH and isinstance(record, NodeRecord):
+            backends = self._tagged(record.storage_backends, now_ms)
             return issue_node(
                 issuer,
                 held,
@@ -503,7 +529,7 @@ class IssuerService:
                 key=letter.key,
                 datagram_key=letter.datagram_key,
                 next_key_digest=Digest(letter.next_key_digest),
-                place=NodePlace(record.region, record.zone, record.cell, record.storage_backends),
+                place=NodePlace(record.region, record.zone, record.cell, backends),
                 custody_class=record.custody_class,
                 capabilities=record.capabilities,
                 not_before_ms=now_ms,

@@ -6,7 +6,7 @@ lacks, and an issuer knows every node that it enrolled.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
 from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
@@ -16,14 +16,16 @@ from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
 from hive.trust.chain import Chain
-from hive.trust.records import DAY_MS, NodeRecord, RevocationRecord
-from hive.wire.clock import Now
-from hive.wire.codec import Array, Octets
+from hive.trust.records import DAY_MS, ORG_LIFE_MS, IssuerRecord, NodeRecord, RevocationRecord
+from hive.wire.clock import SECOND_US, Now
+from hive.wire.codec import Array, Flag, Octets
 from hive.wire.ids import DIGEST_BYTES, Inception, RecordId
 from hive.wire.schema import Many, Part, Record, part, record
 
 REPORT_COUNT_MAX: Final = 64
 EXPIRED_KEPT_MS: Final = 30 * DAY_MS
+ADMISSION_US_MAX: Final = 600 * SECOND_US
+"""A record that was signed here and is still unknown after this long was refused."""
 
 
 @part
@@ -38,6 +40,13 @@ class Member(Part):
     record: Id
     generation: Number
     not_after_ms: Number
+    may_issue: Annotated[bool, Flag()] = True
+    """False once the node itself has reported that it holds no issuer key."""
+
+    @property
+    def fenced_after_ms(self) -> int:
+        """An issuer node can renew itself and others until its organisation's record expires."""
+        return self.not_after_ms + (ORG_LIFE_MS if self.may_issue else 0)
 
     @classmethod
     def of(cls, chain: Chain) -> Member:
@@ -76,6 +85,7 @@ class Members(Application):
         self.revocations: dict[RecordId, None] = {}
         self._is_reporting = False
         self._noticed: dict[Inception, None] = {}
+        self._expected: dict[RecordId, int] = {}
 
     def validate(self, command: Command, check: Validation) -> str:
         roster = Roster.from_body_untrusted(command.payload)
@@ -86,18 +96,25 @@ class Members(Application):
         if not all(each and isinstance(each.record, RevocationRecord) for each in records):
             return "a listed record is not a revocation"
         described = tuple(Member.of(each) for each in chains if each and each.kind == "node")
-        return "" if described == roster.nodes else "a listed node does not match a valid record"
+        listed = tuple(
+            replace(each, may_issue=True) if each.node == command.node else each
+            for each in roster.nodes
+        )
+        return "" if described == listed else "a listed node does not match a valid record"
 
     def apply(self, command: Command, at: Applied) -> str:
-        self._add(Roster.from_body_untrusted(command.payload))
+        self._add(Roster.from_body_untrusted(command.payload), command.node)
         oldest_ms = at.at_ms - EXPIRED_KEPT_MS
-        for node in [each.node for each in self.nodes.values() if each.not_after_ms < oldest_ms]:
-            del self.nodes[node]
+        for each in list(self.nodes.values()):
+            if each.not_after_ms < oldest_ms and each.fenced_after_ms < at.at_ms:
+                del self.nodes[each.node]
         return ""
 
-    def _add(self, roster: Roster) -> None:
+    def _add(self, roster: Roster, reporter: bytes = b"") -> None:
         for member in roster.nodes:
-            if member.replaces(self.nodes.get(member.node)):
+            listed = self.nodes.get(member.node)
+            is_correction = listed and (listed.node, listed.record) == (reporter, member.record)
+            if is_correction or member.replaces(listed):
                 self.nodes[member.node] = member
         self.revocations |= dict.fromkeys(roster.revocations)
 
@@ -111,7 +128,37 @@ class Members(Application):
 
     def is_complete(self, now: Now) -> bool:
         """Whether every live node that this node knows is on the roster with its newest record."""
-        return not self._unlisted(now)
+        return not self._still_expected(now) and not self._unlisted(now)
+
+    def expect(self, record: RecordId, now: Now) -> None:
+        """Counts a node record that was signed here as known, before it is admitted."""
+        self._expected = {**self._still_expected(now), record: now.monotonic_us + ADMISSION_US_MAX}
+
+    def _still_expected(self, now: Now) -> dict[RecordId, int]:
+        return {
+            id: until_us
+            for id, until_us in self._expected.items()
+            if now.monotonic_us < until_us and self._core.trust.recalled(id) is None
+        }
+
+    def is_listed_issuer(self, at_ms: int) -> bool:
+        """Whether first policies wait for this node for as long as a record signed now lasts."""
+        own = self.nodes.get(self._core.own.inception)
+        return own is not None and own.may_issue and at_ms + DAY_MS <= own.fenced_after_ms
+
+    def _own_report(self, unlisted: list[Member], now: Now) -> list[Member]:
+        """This node's entry, if the roster lacks it or is wrong about its issuer key."""
+        core = self._core
+        listed = self.nodes.get(core.own.inception)
+        own = next((each for each in unlisted if each.node == core.own.inception), listed)
+        if own is None or core.live_chain(RecordId(own.record), now) is None:
+            return []
+        may_issue = any(
+            isinstance(each.record, IssuerRecord) and core.custody.holds(each.record.key.digest)
+            for each in core.trust.records_of(IssuerRecord)
+        )
+        own = replace(own, may_issue=may_issue)
+        return [] if own == listed else [own]
 
     def _unlisted(self, now: Now) -> list[Member]:
         found: dict[Inception, Member] = {}
@@ -131,7 +178,8 @@ class Members(Application):
         self.deadline = now.monotonic_us + self._config.anchor_us
         # Other nodes get one interval to report themselves.
         unlisted, own = self._unlisted(now), self._core.own.inception
-        nodes = [each for each in unlisted if each.node == own or each.node in self._noticed]
+        nodes = self._own_report(unlisted, now)
+        nodes += [each for each in unlisted if each.node != own and each.node in self._noticed]
         self._noticed = dict.fromkeys(each.node for each in unlisted)
         is_voter = self._core.own.peer in self._ledger.voters.configuration.electorate
         known = self._core.trust.revocation_ids() if is_voter else ()

@@ -3,7 +3,8 @@
 While it is prepared, a node that knows of it writes only what both policies allow, and says so with
 a confirmation. The leader activates it when every node that may write there has confirmed, or when
 all older leases have run out. Writes without a policy need no lease, so for a namespace's first
-policy no wait is enough: each writer must confirm, or be fenced by expiry or revocation.
+policy no wait is enough: each writer must confirm, or be fenced by expiry or revocation. `vouching`
+covers the writers that the roster lacks.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from hive.protocol.policy.leases import LEASE_WAIT_US
 from hive.protocol.policy.proposals import binding, newest_orgs
 from hive.protocol.state.write_gate import Ticket
 from hive.trust.chain import Chain
+from hive.trust.records import RevocationRecord
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import Inception, RecordId
 
@@ -100,8 +102,26 @@ class Activation:
         return newest_orgs(check.chain(each.record_ids[1]) for each in nodes if each)
 
 
+def _is_named_by_revocation(member: Member, check: Validation) -> bool:
+    """Needs no node record: voters of other organisations may have dropped an expired one."""
+    for signed in filter(None, map(check.trust.signed, check.revocations)):
+        record = signed.record
+        if (
+            isinstance(record, RevocationRecord)
+            and (record.org, record.subject) == (member.org, member.node)
+            and record.reason != "rotated"
+            and record.generation >= member.generation
+            and (signer := check.trust.chain_of(RecordId(record.signer_record)))
+            and (signer.kind, signer.org) == ("issuer", member.org)
+        ):
+            return True
+    return False
+
+
 def _is_fenced(member: Member, check: Validation) -> bool:
-    if member.not_after_ms < check.at_ms:
+    if member.fenced_after_ms < check.at_ms:
+        return True
+    if member.not_after_ms < check.at_ms and _is_named_by_revocation(member, check):
         return True
     chain = check.trust.chain_of(RecordId(member.record)) if check.record(member.record) else None
     ended = check.trust.ended_by(chain) if chain else None

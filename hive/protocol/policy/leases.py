@@ -15,7 +15,8 @@ from hive.policy.epochs import FIRST_EPOCH, announces_log, epoch_in
 from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
-from hive.trust.records import FreshnessRecord
+from hive.protocol.policy.vouching import vouched_epoch
+from hive.trust.records import FreshnessRecord, NodeRecord
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now
 
 LEASE_US: Final = 10 * SECOND_US
@@ -35,22 +36,27 @@ class Leases:
         core.gate.is_behind = self._is_behind
 
     def _is_behind(self, now: Now) -> bool:
-        """No first policy waits for a node that is not on the roster, so it asks the issuers.
+        """A node is safe while first policies wait for it, or for the issuer that vouched for it.
 
-        It takes as many as freshness does, so that one of them cannot stop all writes. Only
-        statements made after this node's record clear it: they announce every policy that was
-        prepared before, and its issuer confirms no later one until the roster has this node.
+        A node whose issuer knew of no log relies on freshness statements made after its record. It
+        takes as many as freshness does, so that one freshness issuer cannot stop all writes.
         """
         member = self._log.members.nodes.get(self._core.own.inception)
-        if member is not None and now.wall_us // MILLISECOND_US <= member.not_after_ms:
+        if member is not None and now.wall_us // MILLISECOND_US <= member.fenced_after_ms:
             return False
         trust, newest = self._core.trust, self._core.policies.newest_epoch
         records = (each.record for each in trust.records_of(FreshnessRecord))
         statements = [each for each in records if isinstance(each, FreshnessRecord)]
-        if not self._log.is_enabled and not any(announces_log(s.epoch_root) for s in statements):
-            return False
         if sum(epoch_in(s.epoch_root) > newest for s in statements) >= trust.freshness_threshold:
             return True
+        signed = trust.signed(self._core.own.record)
+        record = signed.record if signed else None
+        if isinstance(record, NodeRecord) and (epoch := vouched_epoch(record)) is not None:
+            return not FIRST_EPOCH <= epoch <= newest
+        if member is not None:
+            return True
+        if not self._log.is_enabled and not any(announces_log(s.epoch_root) for s in statements):
+            return False
         own = trust.chain_of(self._core.own.record)
         return own is None or trust.freshness_threshold > sum(
             each.at_ms > own.not_before_ms + HLC_AHEAD_MS_MAX

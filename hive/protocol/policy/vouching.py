@@ -1,0 +1,72 @@
+"""Extends P6 to node records that the roster does not list yet.
+
+A first policy waits for each listed issuer node, however long ago its record expired, and that node
+confirms only once the roster has every record it signed. A record that it signs later names the
+policy's epoch, and its holder writes nothing before it knows that epoch.
+
+The epoch is a tag in `storage_backends`. There it is signed and stored with the record, and release
+0.1, which refuses new fields, ignores it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from hive.errors import NotPermitted
+from hive.policy.epochs import UNKNOWN_EPOCH
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.core import Core
+from hive.protocol.policy.proposals import binding, live_orgs
+from hive.trust.records import REGION_COUNT_MAX, NodeRecord
+from hive.wire.clock import Now
+from hive.wire.ids import RecordId
+
+ENFORCES_POLICIES: Final = "policies"
+"""The tag by which an enrolment request shows that its sender is newer than release 0.1."""
+UPGRADE_REQUIRED: Final = "a policy applies to this organisation, and hive 0.1 cannot enforce it"
+_EPOCH_TAG: Final = re.compile(r"epoch:([0-9]+)@([0-9]+)")
+
+
+def vouched_epoch(record: NodeRecord) -> int | None:
+    """The newest epoch that the record's issuer knew; None if it knew of no log."""
+    for found in filter(None, map(_EPOCH_TAG.fullmatch, record.storage_backends)):
+        # A key rotation copies the tag into a later record, for which it does not hold.
+        return int(found[1]) if int(found[2]) == record.not_before_ms else UNKNOWN_EPOCH
+    return None
+
+
+class Vouching:
+    """What an issuer node must do when it signs a node record."""
+
+    def __init__(self, core: Core, log: GovernanceLog) -> None:
+        self._core, self._log = core, log
+
+    def tagged(self, backends: Sequence[str], not_before_ms: int) -> tuple[str, ...]:
+        """The `storage_backends` of a new record. Pass the signed record to `signed`."""
+        log, own = self._log, self._core.trust.signed(self._core.own.record)
+        kept = [b for b in backends if b != ENFORCES_POLICIES and not _EPOCH_TAG.fullmatch(b)]
+        told = vouched_epoch(own.record) if own and isinstance(own.record, NodeRecord) else None
+        if not log.is_enabled and told is None:
+            return tuple(kept)
+        is_awaited = log.members.is_listed_issuer(not_before_ms) and not log.is_copy
+        may_vouch = is_awaited and not log.is_catching_up
+        epoch = self._core.policies.newest_epoch if may_vouch else UNKNOWN_EPOCH
+        return *kept[: REGION_COUNT_MAX - 1], f"epoch:{epoch}@{not_before_ms}"
+
+    def signed(self, record: RecordId, now: Now) -> None:
+        """Holds back this node's confirmations until the new record has been admitted."""
+        self._log.members.expect(record, now)
+
+    def has_policy(self, at_ms: int) -> bool:
+        """Whether a policy covers, or may cover, a namespace of this node's organisation."""
+        core = self._core
+        org = live_orgs(core.trust, at_ms).get(core.own.org)
+        is_bound = any(org and binding(org, name).is_owner for name in core.policies.prefixes)
+        return is_bound or self._log.is_catching_up
+
+    def check_legacy_node(self, at_ms: int) -> None:
+        """Raises `NotPermitted` if a node of release 0.1 could write past a policy."""
+        if self.has_policy(at_ms):
+            raise NotPermitted(f"{UPGRADE_REQUIRED}: upgrade hive on the requesting node")
