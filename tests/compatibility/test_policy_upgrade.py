@@ -31,6 +31,9 @@ def test_a_released_node_gets_nothing_under_a_policy_until_it_is_upgraded(
     done("governance enable --voter acme-1 --dir acme-founder --dir bell-founder --home acme")
     call("acme", "remember", text="an old otter", namespace="acme/shared")
     assert enact('namespace = "acme/shared"\nholders = ["bell"]\nreaders = ["bell"]') == "active"
+    (nodes.folder / "invite").write_text(call("acme", "invite", name="late")["invite"])
+    with pytest.raises(AssertionError, match="upgrade hive"):
+        release.hive("join invite --home late", cwd=nodes.folder)
     call("acme", "remember", text="a new otter", namespace="acme/shared")
     call("acme", "remember", text="a pushed heron", namespace="commons")
     eventually(lambda: has("pushed heron"))

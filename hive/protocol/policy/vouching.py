@@ -1,6 +1,6 @@
 """Extends P6 to node records that the roster does not list yet.
 
-A first policy waits for each listed issuer node, however long ago its record expired, and that node
+A first policy waits for each listed issuer node, even after its record has expired, and that node
 confirms only once the roster has every record it signed. A record that it signs later names the
 policy's epoch, and its holder writes nothing before it knows that epoch.
 
@@ -19,7 +19,8 @@ from hive.policy.epochs import UNKNOWN_EPOCH
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
 from hive.protocol.policy.proposals import binding, live_orgs
-from hive.trust.records import REGION_COUNT_MAX, NodeRecord
+from hive.trust.capability import REGION_COUNT_MAX
+from hive.trust.records import NodeRecord
 from hive.wire.clock import Now
 from hive.wire.ids import RecordId
 
