@@ -128,3 +128,13 @@ def test_no_node_can_report_that_another_has_no_issuer_key(world):
     member = world.eu.peer.governance.log.members.nodes[world.us.peer.core.own.inception]
     report = Roster((replace(member, may_issue=False),))
     assert "does not match" in world.submit(world.bell, "members", report.to_body())
+
+
+def test_a_revocation_fences_an_issuer_node_whose_expired_record_the_voters_dropped(world):
+    world.stop(world.us)
+    world.let_pass(25)
+    world.run(5)
+    nodes, node = world.eu.peer.governance.log.members.nodes, world.us.peer.core.own.inception
+    nodes[node] = replace(nodes[node], record=bytes(32))
+    revoke(world, world.us, "retired")
+    world.enact("acme/x")

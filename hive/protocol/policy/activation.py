@@ -104,11 +104,12 @@ class Activation:
 
 def _is_named_by_revocation(member: Member, check: Validation) -> bool:
     """Needs no node record: voters of other organisations may have dropped an expired one."""
-    for signed in filter(None, map(check.trust.signed, check.revocations)):
+    for signed in check.trust.records_of(RevocationRecord):
         record = signed.record
         if (
             isinstance(record, RevocationRecord)
             and (record.org, record.subject) == (member.org, member.node)
+            and signed.id in check.revocations
             and record.reason != "rotated"
             and record.generation >= member.generation
             and (signer := check.trust.chain_of(RecordId(record.signer_record)))
