@@ -28,7 +28,7 @@ def compact(session: Session) -> None:
             before, after = compact_home(home)
     replaced = [str(store) for store in home.replaced_stores]
     data = {"home": str(session.home), "bytes_before": before, "bytes": after, "as_is": replaced}
-    session.emit(data, outline(data))
+    session.emit(data, outline({key: value for key, value in data.items() if key != "as_is"}))
     if replaced:
         session.say(
             "Old stores left by restores were not compacted and may contain forgotten memories. "

@@ -71,7 +71,7 @@ def test_the_tree_draws_every_cell_with_its_count_and_its_speakers(six_hosts: Fe
     def is_drawn(host: Host) -> bool:
         """Streams, health and the order within a cell are of the moment or by lot."""
         text = CliRunner().invoke(main, ["peers", "--tree", "--home", str(host.home.path)]).stdout
-        lines = re.sub(r", (stream|well|slow by \d)", "", text).splitlines()
+        lines = re.sub(r", (stream|healthy|health score \d)", "", text).splitlines()
         groups = groupby(lines, key=lambda line: line.split()[0])
         return [line for _, group in groups for line in sorted(group)] == TREE.splitlines()
 

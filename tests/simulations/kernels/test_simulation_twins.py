@@ -159,11 +159,11 @@ def test_what_was_compiled_in_the_tree_keeps_no_installed_program_from_running(
 KERNELS = "simulations/kernels"
 CHANGES = (
     Change(
-        f"{KERNELS}/sayings.py",
+        f"{KERNELS}/statements.py",
         "_open_gap(c, i, 0, row, 0)",
         "_open_gap(c, i, c.m[i, t.QUEUE_COUNT], row, 0)",
     ),
-    Change(f"{KERNELS}/sayings.py", "ASKS: Final = 2", "ASKS: Final = 1"),
+    Change(f"{KERNELS}/statements.py", "ASKS: Final = 2", "ASKS: Final = 1"),
     Change(f"{KERNELS}/events.py", "t.HALF_LUCK, MILLION // 2", "t.HALF_LUCK, MILLION // 3"),
     Change(f"{KERNELS}/machine.py", "TOLD_BY_LIAR: Final = 24", "TOLD_BY_LIAR: Final = 23"),
     Change(f"{KERNELS}/judging.py", "c.pool[row, t.AT] + 1", "c.pool[row, t.AT] + 2"),
