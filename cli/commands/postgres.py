@@ -47,6 +47,9 @@ def restore(session: Session, discard_refused: bool) -> None:
     Run it in a home that has the lost node's keys and config.toml, or on a new node of the same
     organisation. Every delta passes the ingress checks. This node then owns the database, and the
     previous owner can no longer use it.
+
+    Policies are restored too. If the lost node was the only voter, run `hive governance reset`
+    afterwards to write under them again.
     """
     with session.explained("Restoring from Postgres..."):
         if not session.is_node_running():

@@ -4,6 +4,7 @@ import json
 import shutil
 import zlib
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -107,7 +108,7 @@ def test_a_forget_during_an_outage_is_confirmed_only_once_it_left_the_tables(
     assert traces() == [False, False]
 
 
-def test_the_shipped_audit_policy_gets_a_receipt_from_postgres(home, postgres_url, tmp_path):
+def test_the_shipped_audit_policy_gets_a_receipt_and_is_restored(home, postgres_url, tmp_path):
     hive, policy = Laptop(home.path), tmp_path / "policy.toml"
     shipped = Path(__file__).parents[2] / "examples" / "policies" / "finance-trading.toml"
     policy.write_text(shipped.read_text().replace("org/", "home/"))
@@ -117,6 +118,11 @@ def test_the_shipped_audit_policy_gets_a_receipt_from_postgres(home, postgres_ur
     assert copied(postgres_url) == {ack["id"]}
     verified = hive.type("verify", "-", stdin=json.dumps(ack))
     assert (verified.exit_code, "postgres" in verified.stdout) == (0, True), verified.output
+    shutil.rmtree(home.store)
+    assert hive.ask("postgres", "restore")["admitted"] == 1
+    assert "governance" in hive.type(*write).stderr
+    assert listed(hive) == {ack["id"]}
+    hive.ask("governance", "reset", "--yes")
     configure(home, postgres_zone="")
     assert "1 of 2 zones" in hive.type(*write).stderr
 
@@ -254,14 +260,72 @@ def test_a_wrong_password_is_reported_but_not_shown(home, postgres_server, postg
     assert "hunter2" not in said
 
 
-def test_deltas_under_a_policy_are_restored_only_with_the_governance_log(home, tmp_path):
-    hive, policy, backup = Laptop(home.path), tmp_path / "policy.toml", str(tmp_path / "backup")
+@pytest.fixture
+def audited(home, tmp_path):
+    hive, policy = Laptop(home.path), tmp_path / "policy.toml"
     policy.write_text(f'namespace = "{home.settings().namespace}"\ndurability = "audit"\n')
     hive.ask("policy", "propose", str(policy), "--approve")
-    hive.ask("backup", backup)
-    id = hive.ask("remember", "a trade after the backup")["id"]
+    return hive
+
+
+def listed(hive):
+    return {each["id"] for each in hive.ask("list")["memories"]}
+
+
+def test_an_audit_write_and_its_policy_survive_the_loss_of_the_store(home, audited, monkeypatch):
+    monkeypatch.setattr("hive.store.postgres.mirror.GOVERNANCE_ROWS", 2)
+    monkeypatch.setattr(clocks, "read", (skew := Skew()).read)
+    ids = set()
+    for generation in (2, 3):  # the second restore crosses a reset
+        ids.add(audited.ask("remember", f"trade {generation}")["id"])
+        shutil.rmtree(home.store)
+        skew.ms += 72 * HOUR_MS * (generation - 2)
+        assert audited.ask("postgres", "restore")["admitted"] == len(ids)
+        assert listed(audited) == ids
+        assert audited.ask("governance", "status")["role"] == "replica"
+        assert audited.ask("governance", "reset", "--yes")["generation"] == generation
+    audited.ask("governance", "verify")
+    configure(home, postgres_zone="")
+    assert "1 of 2 zones" in audited.type("remember", "still needs two zones").stderr
+
+
+def test_a_changed_governance_entry_stops_the_restore(home, audited, postgres_url):
+    flip_signature = """UPDATE hive.governance SET body =
+        set_byte(body, length(body) - 1, get_byte(body, length(body) - 1) # 1) WHERE position = 2"""
+    id = audited.ask("remember", "trade")["id"]
     shutil.rmtree(home.store)
-    assert "1 of the 1 deltas" in hive.type("postgres", "restore").output
-    hive.ask("restore", backup)
-    hive.ask("postgres", "restore")
-    assert [hit["id"] for hit in hive.ask("recall", "trade")["hits"]] == [id]
+    sql(postgres_url, flip_signature)
+    for options in ((), ("--discard-refused",)):
+        assert "invalid signature" in audited.type("postgres", "restore", *options).stderr
+    assert copied(postgres_url) == {id}
+    sql(postgres_url, flip_signature)
+    audited.ask("postgres", "restore")
+    assert listed(audited) == {id}
+
+
+def test_a_restore_continues_the_governance_log_of_a_backup(home, audited, tmp_path):
+    audited.ask("backup", backup := str(tmp_path / "backup"))
+    audited.ask("governance", "probe")
+    audited.ask("governance", "reset", "--yes")
+    id = audited.ask("remember", "a trade after the backup")["id"]
+    shutil.rmtree(home.store)
+    audited.ask("restore", backup)
+    audited.ask("postgres", "restore")
+    assert listed(audited) == {id}
+    assert audited.ask("governance", "status")["generation"] == 2
+
+
+def test_no_receipt_is_given_without_the_whole_governance_log(home, audited, postgres_url):
+    async def main():
+        async with living(home) as node:
+            ledger = node.node.peer.governance.log.ledger
+            ids = {await remember(node, "first")}
+            ledger.position = replace(ledger.position, first=2)  # as after installing a snapshot
+            with pytest.raises(NotYetDurable):
+                await remember(node, "second", timeout_s=1)
+            assert copied(postgres_url) == ids
+            ledger.position = replace(ledger.position, first=1)
+            await remember(node, "third")
+            assert len(copied(postgres_url)) == 3
+
+    run(main)

@@ -8,6 +8,7 @@ import trio
 
 from hive.api.call import Call
 from hive.api.drafts import refused
+from hive.api.governance import decide
 from hive.api.operation import operation
 from hive.api.schema import Range
 from hive.errors import ConfigError, StateError
@@ -15,6 +16,7 @@ from hive.memory.log import State
 from hive.node.monitoring.postgres import status
 from hive.node.views import View
 from hive.protocol.commands import Import, Imported
+from hive.protocol.consensus.service import RestoreLog
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped
 from hive.store.postgres.progress import ATTACHED_META, is_attached
 from hive.wire.ids import DeltaId
@@ -42,7 +44,7 @@ async def postgres_restore(
     call: Call,
     discard_refused: Annotated[bool, "Take over even if that deletes refused deltas."] = False,
 ) -> View:
-    """Run the database's records and deltas through ingress, then make this node its owner."""
+    """Verify and restore the database's contents, then make this node its owner."""
     follower, node = _follower(call), call.node
     from hive.store.postgres.mirror import record_pages
 
@@ -56,6 +58,7 @@ async def postgres_restore(
         pages = record_pages(follower.database)
         while records := await trio.to_thread.run_sync(lambda: next(pages, None)):
             await node.admit(records)
+        await _restore_governance(call, follower, discard_refused)
         before = absent = await _import_missing(call, follower)
         while absent and (left := await _import_missing(call, follower)) < absent:
             absent = left  # a delta may depend on one that comes later
@@ -63,9 +66,8 @@ async def postgres_restore(
             raise StateError(
                 f"{absent} of the {count} deltas in Postgres were not admitted; the others are "
                 "restored, and the database is unchanged",
-                hint="start the node, let it reach its peers and try again; without peers, first "
-                "`hive restore` a backup that has its policies. `hive doctor` lists the refusals, "
-                "and --discard-refused deletes those deltas for good",
+                hint="start the node, let it reach its peers and try again. `hive doctor` lists "
+                "the refusals, and --discard-refused deletes those deltas for good",
             )
         await trio.to_thread.run_sync(follower.mirror.take_over, last_row)
     await follower.catch_up()
@@ -83,6 +85,29 @@ async def postgres_detach(call: Call) -> View:
     was_attached = is_attached(call.node.store)
     await trio.to_thread.run_sync(call.node.store.apply, [PutMeta(ATTACHED_META, b"")])
     return {"was_attached": was_attached}
+
+
+async def _restore_governance(call: Call, follower: PostgresFollower, may_discard: bool) -> None:
+    """Applies the archived log. Raises `StateError` unless ingress can then judge the deltas."""
+    read, log = follower.mirror.governance_after, call.node.peer.governance.log
+    page = (await trio.to_thread.run_sync(read, -1))[:1]
+    charter = page[0][1] if page else b""
+    try:
+        while page:
+            page = await trio.to_thread.run_sync(read, page[-1][0])
+            await decide(call.node, RestoreLog(charter, tuple(body for _, body in page)))
+    except StateError as error:
+        if not may_discard or log.is_catching_up:
+            raise StateError(
+                f"the governance log in Postgres was refused: {error}. The database is unchanged",
+                hint="get the log from peers or a backup, or give up its remaining entries with "
+                "`hive governance reset`; then try again, if necessary with --discard-refused",
+            ) from None
+    if log.is_catching_up:
+        raise StateError(
+            "this node is still fetching the governance log",
+            hint="start the node, let it reach its peers and try again",
+        )
 
 
 async def _import_missing(call: Call, follower: PostgresFollower) -> int:

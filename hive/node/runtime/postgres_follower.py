@@ -17,6 +17,7 @@ from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.indexer import is_made_from
+from hive.protocol.consensus.archive import next_page
 from hive.protocol.durability.commands import BackendCommitted
 from hive.protocol.ports import PutMeta, Row
 from hive.search.backend import SearchBackend
@@ -47,7 +48,7 @@ class PostgresFollower:
         own = driver.peer.core.own
         # A copy still has the identity of its original, whose database it must not touch.
         self.database = Database(settings.postgres_url, own.org, b"" if is_copy else own.inception)
-        self.mirror = Mirror(self.database, store)
+        self.mirror = Mirror(self.database, store, self._governance_page)
         self.searches = settings.postgres_search
         self.row = 0
         """The last row known to be committed."""
@@ -158,6 +159,10 @@ class PostgresFollower:
             if self.failure is not None:
                 self.failure = None
                 self._driver.log.write("info", "postgres_recovered", row=self.row)
+
+    def _governance_page(self, charter: bytes, last: int) -> list[tuple[int, bytes]] | None:
+        """Reads the running log: a delta can reach the store before the entry that allowed it."""
+        return trio.from_thread.run_sync(next_page, self._driver.peer.governance.log, charter, last)
 
     def _fresh_wake(self) -> trio.Event:
         """Keeps an event that is not set, because `run` may be waiting for it."""

@@ -6,12 +6,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from hive.errors import LocalError, MalformedFrame
+from hive.errors import LocalError, MalformedFrame, ProtocolViolation
 from hive.protocol.commands import ExtensionAnswer, ExtensionCommand
 from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.anchoring import Anchoring
 from hive.protocol.consensus.application import Done, Outcome
+from hive.protocol.consensus.archive import restore_page
 from hive.protocol.consensus.charter import VOTERS, SignedCharter
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.log import GovernanceLog
@@ -49,6 +50,14 @@ class SubmitCharter(ExtensionCommand):
 
 
 @dataclass(frozen=True, slots=True)
+class RestoreLog(ExtensionCommand):
+    """Applies a page of an archived log and waits until it is stored. An empty page is the end."""
+
+    untrusted_charter: bytes
+    untrusted_entries: tuple[bytes, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class TransferLeadership(ExtensionCommand):
     """Starts a handover if this node leads; without a target, to the most up-to-date voter."""
 
@@ -74,7 +83,7 @@ class Governance(Extension):
 
     name = "governance"
     frames = m.FRAMES
-    commands = (Propose, ReadIndex, SubmitCharter, TransferLeadership, RequestClose)
+    commands = (Propose, ReadIndex, SubmitCharter, RestoreLog, TransferLeadership, RequestClose)
 
     def __init__(
         self,
@@ -153,6 +162,8 @@ class Governance(Extension):
                 self.log.read(now, done)
             case SubmitCharter():
                 self._submit(command.untrusted, now, done)
+            case RestoreLog():
+                self._restore(command, done)
             case RequestClose():
                 self.anchoring.request_close(command.at_ms, now)
                 done(Outcome(self.log.index))
@@ -174,6 +185,14 @@ class Governance(Extension):
             done(Outcome(refusal=str(error)))
         else:
             self.log.storage.when_durable(lambda: done(Outcome(signed.charter.index + 1)))
+
+    def _restore(self, command: RestoreLog, done: Done) -> None:
+        refusal = ""
+        try:
+            restore_page(self.log, command.untrusted_charter, command.untrusted_entries)
+        except (LocalError, MalformedFrame, ProtocolViolation) as error:
+            refusal = str(error)
+        self.log.storage.when_durable(lambda: done(Outcome(self.log.index, refusal)))
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         request = self._signing.pop(token)

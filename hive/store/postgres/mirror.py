@@ -1,4 +1,4 @@
-"""Copies the store's deltas and trust records to Postgres, and reads them back for a restore.
+"""Copies deltas, trust records and the governance log to Postgres, and reads them for a restore.
 
 The position in the store is committed with the rows, so a crash on either side resumes there.
 Erasures have no position: they are passed on as they happen, and all compared after a reconnect.
@@ -6,8 +6,10 @@ Erasures have no position: they are passed on as they happen, and all compared a
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
+
+from psycopg import Rollback
 
 from hive.errors import StateError, StoreError
 from hive.memory.log import Held
@@ -17,16 +19,19 @@ from hive.store.postgres.database import Database, foreign_database
 from hive.store.postgres.schema import CLEAR_SEARCH, SEARCH_TABLES, Connection
 
 BATCH_ROWS: Final = 512
+GOVERNANCE_ROWS: Final = 64
 
 Position = tuple[int, bytes]
 """(hlc, id). In this order a delta follows its parents and its predecessor in the log."""
+GovernanceSource = Callable[[bytes, int], list[tuple[int, bytes]] | None]
+"""`consensus.archive.next_page` for the node's log."""
 
 
 class Mirror:
     """The copy of one store. The caller runs one writing method at a time."""
 
-    def __init__(self, database: Database, store: LmdbReader) -> None:
-        self._database, self._store = database, store
+    def __init__(self, database: Database, store: LmdbReader, governance: GovernanceSource) -> None:
+        self._database, self._store, self._governance = database, store, governance
 
     def verify(self) -> int:
         """Returns the last row copied. Raises if the database has rows that the store never had."""
@@ -44,7 +49,7 @@ class Mirror:
         return int(last_row)
 
     def copy_batch(self) -> int:
-        """Commits the next rows with all trust records so far. Returns the last row committed."""
+        """Commits the next rows with all that is needed to verify them. Returns the last row."""
         with self._database.transaction(writes=True) as connection:
             [(row, record, fsync)] = connection.execute(
                 "SELECT last_row, last_record, current_setting('fsync') FROM log_state FOR UPDATE"
@@ -54,6 +59,12 @@ class Mirror:
             last = self._store.last_row()  # read first: later writes belong to the next batch
             batch = self._store.rows_after(row, BATCH_ROWS)
             row = batch[-1].row if batch else last
+            # Read after the batch, so that it has every policy and approval that the batch needs.
+            if not self._copy_governance(connection) and batch:
+                raise StoreError(
+                    "copying to Postgres waits until this node has the whole governance log",
+                    hint="let the node reach its peers; see `hive governance status`",
+                )
             _put(connection, batch)
             while page := self._store.record_page(record):
                 record = page[-1][0]
@@ -69,6 +80,28 @@ class Mirror:
                 "UPDATE log_state SET last_row = %s, last_record = %s", [row, record]
             )
         return int(row)
+
+    def _copy_governance(self, connection: Connection) -> bool:
+        """Returns False, and changes nothing, while the node's own log is incomplete."""
+        [(charter, last)] = connection.execute(
+            "SELECT charter, (SELECT coalesce(max(position), 0) FROM governance) FROM log_state"
+        )
+        if not (page := self._governance(charter, last)):
+            return page is not None
+        with connection.transaction():
+            while page:
+                if page[0][0] == 0:
+                    charter = page[0][1]
+                    connection.execute("DELETE FROM governance")
+                    connection.execute("UPDATE log_state SET charter = %s", [charter])
+                connection.execute(
+                    "INSERT INTO governance SELECT * FROM unnest(%b::bigint[], %b::bytea[])",
+                    [[position for position, _ in page], [body for _, body in page]],
+                )
+                page = self._governance(charter, page[-1][0])
+            if page is None:
+                raise Rollback
+        return page is not None
 
     def erase(self, rows: Sequence[int]) -> None:
         """Drops the bodies, or the whole deltas, that the store dropped from these rows."""
@@ -124,6 +157,15 @@ class Mirror:
             )
             return [((hlc, id), has_body, envelope) for hlc, id, has_body, envelope in found]
 
+    def governance_after(self, position: int) -> list[tuple[int, bytes]]:
+        """The next page of (position, untrusted body) of the archived governance log."""
+        with self._database.connection() as connection:
+            return connection.execute(
+                "SELECT position, body FROM governance WHERE position > %s ORDER BY 1 LIMIT %s",
+                [position, GOVERNANCE_ROWS],
+                binary=True,
+            ).fetchall()
+
     def take_over(self, restored_row: int) -> None:
         """Makes this node the owner. The old deltas stay until the whole store is copied."""
         with self._database.connection() as connection, connection.transaction():
@@ -135,7 +177,7 @@ class Mirror:
                     hint="stop that node, then run the restore again",
                 )
             connection.execute("UPDATE deltas SET row_id = NULL")
-            connection.execute("UPDATE log_state SET last_row = 0, last_record = 0")
+            connection.execute("UPDATE log_state SET last_row = 0, last_record = 0, charter = ''")
             connection.execute(CLEAR_SEARCH)
 
 

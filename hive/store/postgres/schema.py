@@ -86,6 +86,10 @@ MIGRATIONS: Final = (
     ALTER TABLE frequencies ALTER term SET STATISTICS 0;
     CREATE TABLE forgotten (row_id bigint PRIMARY KEY); -- before they were indexed
     """,
+    """
+    CREATE TABLE governance (position bigint PRIMARY KEY, body bytea NOT NULL); -- 0: the charter
+    ALTER TABLE log_state ADD charter bytea NOT NULL DEFAULT ''; -- the one this owner copied
+    """,
 )
 
 
