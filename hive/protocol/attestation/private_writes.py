@@ -10,7 +10,7 @@ from hive.wire.clock import Now
 
 
 def may_write_stale(core: Core, namespace: str, now: Now) -> bool:
-    """Whether a local write needs no freshness statements: the one exception to P4.
+    """Whether a local write needs no freshness statements: an exception to P4.
 
     An organisation without a freshness issuer cannot keep itself fresh. Its issuer node is where
     its revocations are made, so that node may write what no other organisation holds or reads.
