@@ -9,6 +9,7 @@ from hive.protocol.membership.messages import Standing
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.wire.clock import SECOND_US
 
+from ..invariants.holders import Ownership
 from ..runs.statistics import Curve
 from ..world.nodes import Node
 from .trial import Case, Outcome, Trial
@@ -62,7 +63,7 @@ class Timeline(Trial):
         seen, stale, held = self._entries(nodes)
         pairs = max(1, len(nodes) * (len(nodes) - 1))
         for name, value in (
-            (ONE_HIVE, _largest(nodes) / max(1, len(nodes))),
+            (ONE_HIVE, _largest(nodes, self.promises.ownership) / max(1, len(nodes))),
             (SEEN, seen / pairs),
             (UP, len(nodes) / max(1, len(self.promises.honest))),
             (STALE, stale / max(1, held)),
@@ -83,9 +84,10 @@ class Timeline(Trial):
         return seen, stale, held
 
 
-def _largest(nodes: list[Node]) -> int:
-    """How many nodes hold the content that most of them hold."""
+def _largest(nodes: list[Node], ownership: Ownership) -> int:
+    """The size of the largest group of nodes that agree on the shared namespaces."""
     names = sorted({name for node in nodes for name in node.store.namespaces()})
+    names = [name for name in names if ownership.owner(name) is None]
     counts: dict[object, int] = {}
     for node in nodes:
         held = replica_digest(node.store, names)

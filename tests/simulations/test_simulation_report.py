@@ -464,11 +464,13 @@ def test_what_nobody_noticed_has_no_time() -> None:
 
 def test_looking_at_a_trial_every_second_moves_nothing_in_it() -> None:
     small = {"nodes": "3", "warm_s": "4", "inject_s": "12", "writes": "4"}
+    small["regions"] = '["eu"]'  # one cell: a run may end before a restarted node rejoins a ring
     case = case_of(with_settings(load("churn"), small), 1)
     watched = Timeline(case)
     assert watched.run().digest == run(case).digest
     assert len(watched.curves["nodes up"]) >= 12
     assert watched.curves["pairs seen alive"][-1][1] == 1.0
+    assert watched.curves["nodes of one content"][-1][1] == 1.0
     assert watched.curves["stale entries"][-1][1] == 0.0
 
 
