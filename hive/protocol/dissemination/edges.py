@@ -25,7 +25,7 @@ class Link:
     refilled_at: MonotonicUs
     prefixes: tuple[str, ...] | None = None
     """What it wants; None until it said so."""
-    told: tuple[str, ...] | None = None
+    told: tuple[str, ...] | None = field(default=None, kw_only=True)
     """What it was last told that this node wants."""
     unanswered: int = 0
     digests: dict[str, dict[bytes, int]] = field(default_factory=dict)
