@@ -89,6 +89,7 @@ class Replication:
             config.dissemination, own.peer, place, config.interest, self._may_gossip, seed
         )
         self.disseminator.announced = self._announced
+        self.disseminator.tree.is_durable = lambda each: core.reader.has(DeltaId(each.last_delta))
         self.disseminator.is_shared = core.holders.is_shared
         self.pins = StreamPins(core, self._pin_changed, self._connect)
         self.holder_links = HolderLinks(core, introductions, self.disseminator, self.pins)
@@ -464,4 +465,6 @@ def _tops(prefixes: Iterable[str]) -> tuple[str, ...]:
 def _stored(run: Run) -> gossip.StoredDelta:
     header, id = run.first, run.name[:ID_BYTES]
     made_at_us = hlc_wall_us(run.last_stamp)
-    return gossip.StoredDelta(id, header.namespace, header.residency, made_at_us, run.envelope)
+    return gossip.StoredDelta(
+        id, header.namespace, header.residency, made_at_us, run.envelope, run.ids[-1]
+    )

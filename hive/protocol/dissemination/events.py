@@ -99,6 +99,8 @@ class StoredDelta:
     residency: tuple[str, ...]
     made_at_us: int
     envelope: bytes
+    last_delta: bytes = b""
+    """The full id of its last delta, by which the store is asked whether it is durable."""
 
 
 @dataclass(frozen=True, slots=True)

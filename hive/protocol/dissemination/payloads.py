@@ -31,6 +31,8 @@ class Payload:
     envelope: bytes
     origin: Origin
     kept_at: MonotonicUs
+    last_delta: bytes = b""
+    """The full id of its last delta, by which the store is asked whether it is durable."""
 
 
 @dataclass(slots=True)

@@ -93,6 +93,7 @@ class PlumTree:
         self._crossing_wait_us = stream.below(config.crossing_wait_us + 1)
         self.links: dict[PeerId, Link] = {}
         self.payloads = Payloads(config)
+        self.is_durable: Callable[[Payload], bool] = lambda payload: True
         self.missing = Missing(config)
         self.trees = Trees(config, views)
         self.counts = Counts()
@@ -246,6 +247,7 @@ class PlumTree:
                 delta.envelope,
                 origin,
                 now.monotonic_us,
+                delta.last_delta,
             )
             self.payloads.put(payload)
             self._settle(payload, arriving, now)
@@ -476,6 +478,10 @@ class PlumTree:
         for id in ids_in(graft.ids):
             payload = self.payloads.get(id)
             if payload is None or payload.namespace != graft.namespace:
+                continue
+            # Payloads are cached before the disk has them. If a local write is lost, its position
+            # is signed again, and a copy elsewhere would prove a fork against an honest author.
+            if payload.origin.source is None and not self.is_durable(payload):
                 continue
             if not self._may(sender, payload.namespace, payload.residency):
                 self.counts.withheld += 1
