@@ -19,7 +19,7 @@ from hive.errors import ConfigError
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.policy.rules import CapabilityRules
 from hive.search.models import EMBEDDERS, RERANK_COUNT_MAX, WORDLLAMA, cache_directory
-from hive.transport.addresses import parse_address, parse_seed
+from hive.transport.addresses import parse_address, parse_advertised, parse_seed
 from hive.trust.capability import NAME_BYTES_MAX
 
 PRESETS: Final = ("lan", "internet")
@@ -62,8 +62,8 @@ class NodeConfig:
     """Up to 3 more numeric addresses to bind and advertise, on the same ports: other interfaces, or
     IPv6 as well as IPv4."""
     advertise: str = ""
-    """The numeric address that peers should use. If empty, the bound address or this machine's
-    outgoing address."""
+    """The `host` or `host:port` that peers should use, numeric or a DNS name. The port applies to
+    UDP and TCP. If empty, the bound address or this machine's outgoing address."""
     udp_port: int = 7440
     """The port for encrypted datagrams; 0 picks a free port at each start."""
     tls_port: int = 7440
@@ -192,7 +192,7 @@ class NodeConfig:
         for host in self.hosts:
             parse_address(_with_port(host))
         if self.advertise:
-            parse_address(_with_port(self.advertise))
+            parse_advertised(self.advertise)
         for address in self.bootstrap:
             parse_seed(address)
         self._check_http()

@@ -11,6 +11,7 @@ import ipaddress
 import re
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import lru_cache
 from typing import Final, TypeAlias
 
@@ -109,6 +110,23 @@ def parse_seed(text: str) -> Address:
     if not (port.isascii() and port.isdigit() and 0 < int(port) <= PORT_MAX):
         raise ConfigError(f"{text!r} has no port", hint="use the form seed.example.org:7440")
     return host.lower(), int(port)
+
+
+def parse_advertised(text: str) -> Address:
+    """An IP address or DNS name with an optional port, which is 0 if absent."""
+    bare = text[1:-1] if text.startswith("[") and text.endswith("]") else text
+    if is_numeric(bare):
+        return str(ipaddress.ip_address(bare)), 0
+    with suppress(ConfigError):
+        if ":" not in text:
+            return parse_seed(f"{text}:1")[0], 0
+        host, port = parse_seed(text)
+        if port:
+            return host, port
+    raise ConfigError(
+        f"{text!r} is not an address to advertise",
+        hint="use HOST or HOST:PORT, such as hive.example.org, 192.0.2.1:7440 or [::1]:7440",
+    )
 
 
 def format_address(address: Address) -> str:

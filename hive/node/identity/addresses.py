@@ -3,29 +3,39 @@
 A configured address is used as given. A node bound to all interfaces periodically asks the kernel
 for its source address towards the bootstrap peers or the default route, and keeps the old one while
 there is no route. Addresses are signed again after a key rotation.
+
+A node resolves its own DNS name and announces the result, so that no peer has to look up a name
+that another organisation chose. Only invites carry the name itself.
 """
 
 from __future__ import annotations
 
+import math
+import socket
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final
 
+import trio
+
 from hive.custody.signer import HeldKey
 from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
 from hive.node.logs import Log
+from hive.node.network.peer_cache import RESOLVE_TIMEOUT_S
 from hive.protocol.commands import Announce, Answer, Command
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import ADDRESSES_MAX, Address
-from hive.transport.addresses import format_address
+from hive.transport.addresses import format_address, is_numeric, parse_advertised
 from hive.transport.interfaces import source_towards
 from hive.transport.udp import AddressAbsent, UdpCarrier
+from hive.trust.invite import ADDRESS_COUNT_MAX
 from hive.trust.keys import PublicKey
 
 WATCH_INTERVAL_S: Final = 2
 """Between two looks at the own address."""
+RESOLVE_INTERVAL_S: Final = 60
 ANYWHERE: Final = {"0.0.0.0": "192.0.2.1", "::": "2001:db8::1"}
 """What stands for every interface, and an address of nobody behind the default route."""
 ALONE: Final = {"0.0.0.0": "127.0.0.1", "::": "::1"}
@@ -73,6 +83,9 @@ class AdvertisedAddresses:
         self._own, self._key, self._seeds, self._log = own, key, seeds, log
         self._announced_by: PublicKey | None = None
         self._sequence = own.boot * CHANGES_PER_BOOT
+        host, self._port = parse_advertised(settings.advertise) if settings.advertise else ("", 0)
+        self._host, self._name = (host, "") if is_numeric(host) else ("", host)
+        self._resolve_at_s = -math.inf
         self.bound: tuple[Bound, ...] = ()
         self.announced: tuple[Address, ...] = ()
 
@@ -86,10 +99,32 @@ class AdvertisedAddresses:
         found: dict[Address, None] = {}
         for each in self.bound:
             is_first = ip_address(each.host) == ip_address(self._settings.listen)
-            host = self._settings.advertise if is_first else ""
+            host, port = (self._host, self._port) if is_first and self._host else ("", 0)
             if host := host or self._own_host(each.host):
-                found[Address(host, each.udp_port, each.tls_port)] = None
+                found[Address(host, port or each.udp_port, port or each.tls_port)] = None
         return tuple(found)[:ADDRESSES_MAX] or self.announced or self._alone()
+
+    async def _resolve(self) -> None:
+        """Follows the advertised name. A failed lookup keeps the last address."""
+        if not self._name or trio.current_time() < self._resolve_at_s:
+            return
+        self._resolve_at_s = trio.current_time() + RESOLVE_INTERVAL_S
+        listen, answers = ip_address(self._settings.listen), []
+        family = socket.AF_INET6 if listen.version == 6 else socket.AF_INET
+        reason = "it has no address that peers can use"
+        try:
+            with trio.fail_after(RESOLVE_TIMEOUT_S):
+                answers = await trio.socket.getaddrinfo(self._name, 0, family, socket.SOCK_DGRAM)
+        except (OSError, UnicodeError, trio.TooSlowError) as error:
+            reason = str(error) or "timeout"
+        hosts = sorted(str(answer[4][0]) for answer in answers)
+        if not listen.is_loopback and self._name != "localhost":
+            # /etc/hosts often maps a machine's own name to 127.0.1.1.
+            hosts = [host for host in hosts if not ip_address(host).is_loopback]
+        if not hosts:
+            self._log.write("warning", "name_unresolved", name=self._name, reason=reason)
+        elif self._host not in hosts:
+            self._host = hosts[0]
 
     def _alone(self) -> tuple[Address, ...]:
         """This machine knows no way to any other."""
@@ -115,14 +150,16 @@ class AdvertisedAddresses:
 
     @property
     def doors(self) -> tuple[str, ...]:
-        """Every `host:port` of this node, those for streams first: for who knows nothing of it, and
-        may speak one kind of IP only."""
+        """Every `host:port` for an invite: the DNS name, then TCP addresses, then UDP ones."""
+        ports = [port for each in self.bound[:1] for port in (each.tls_port, each.udp_port)]
+        named = [(self._name, self._port or port) for port in ports if self._name]
         tls = [(each.host, each.tls_port) for each in self.announced]
         udp = [(each.host, each.udp_port) for each in self.announced]
-        return tuple(dict.fromkeys(map(format_address, (*tls, *udp))))
+        return tuple(dict.fromkeys(map(format_address, (*named, *tls, *udp))))[:ADDRESS_COUNT_MAX]
 
     async def tell(self, ask: Callable[[Command], Awaitable[Answer]]) -> bool:
         """Tells everybody where this node listens, if that or its key changed; whether it moved."""
+        await self._resolve()
         found, key = self.find(), self._key()
         is_elsewhere = found != self.announced
         if is_elsewhere or key.public != self._announced_by:

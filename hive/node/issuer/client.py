@@ -20,7 +20,7 @@ from hive.node.issuer.messages import (
     RotationLetter,
 )
 from hive.protocol.policy.vouching import UPGRADE_REQUIRED
-from hive.transport.addresses import parse_address
+from hive.transport.addresses import parse_seed
 from hive.transport.contexts import TlsContexts
 from hive.transport.stream_config import StreamConfig
 from hive.transport.streams import TlsStreams
@@ -46,7 +46,7 @@ async def exchange(address: str, payload: bytes, deadline_s: float = DEADLINE_S)
     streams = TlsStreams(StreamConfig(), TlsContexts(None, ()), _NobodyKnown())
     try:
         with trio.fail_after(deadline_s):
-            stream = await streams.dial_unsafe_for_enrolment(parse_address(address))
+            stream = await streams.dial_unsafe_for_enrolment(parse_seed(address))
             try:
                 await stream.send(payload)
                 untrusted = await stream.receive()
