@@ -185,7 +185,7 @@ class Session:
     def given_passphrase(self, descriptor: int | None = None) -> Passphrase | None:
         """The passphrase of a descriptor, of `--passphrase-fd` or of the environment."""
         named = self.passphrase_fd if descriptor is None else descriptor
-        if named is None and not os.environ.get(VARIABLE):
+        if named is None and not (os.getenv(VARIABLE) or os.getenv("CREDENTIALS_DIRECTORY")):
             return None
         if named not in self._read:
             from hive.custody.passphrase import from_descriptor, from_environment

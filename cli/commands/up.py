@@ -57,6 +57,7 @@ def run(
 
     import trio
 
+    from hive.node import systemd
     from hive.node.home import Home
     from hive.node.node import up as node_up
     from hive.server.control import serve
@@ -78,6 +79,16 @@ def run(
             await nursery.start(dashboard.serve, node)
             await nursery.start(serve, node)
             task_status.started()
+            try:
+                await trio.sleep_forever()
+            finally:
+                if not node.is_reborn:  # otherwise it restarts in this process
+                    announce(node, "stopping", "STOPPING=1")
+
+    def announce(node: Node, event: str, *states: str) -> None:
+        node.log.write("info", event, pid=os.getpid())
+        if ready_fd is None:  # a detached node must not report for the service that started it
+            systemd.notify(node.log, *states)
 
     def ready(node: Node) -> None:
         nonlocal is_told
@@ -85,6 +96,7 @@ def run(
             pid_file.write_text(f"{os.getpid()}\n", encoding="ascii")
         found = _described(node, session.home) | ({"http": url} if url else {})
         is_told = True
+        announce(node, "ready", "READY=1", f"STATUS={_shown(found)[1].splitlines()[0]}")
         if ready_fd is None:
             session.emit(*_shown(found))
         else:

@@ -21,6 +21,7 @@ from hive.errors import ConfigError
 SEALED: Final = "file-sealed"
 UNLOCK: Final = "file-unlock"
 VARIABLE: Final = "HIVE_PASSPHRASE_FD"
+CREDENTIAL: Final = "hive.passphrase"
 PASSPHRASE_BYTES_MAX: Final = 1_024
 _UNLOCK_BYTES: Final = 32
 
@@ -52,16 +53,31 @@ def from_descriptor(descriptor: int) -> Passphrase:
 
 
 def from_environment(environment: Mapping[str, str]) -> Passphrase | None:
-    """The descriptor that `HIVE_PASSPHRASE_FD` names; None where the variable is not set."""
+    """The descriptor that `HIVE_PASSPHRASE_FD` names, else the systemd credential, else None."""
     value = environment.get(VARIABLE, "")
     if not value:
-        return None
+        directory = environment.get("CREDENTIALS_DIRECTORY")
+        return _from_credential(Path(directory, CREDENTIAL)) if directory else None
     if not value.isascii() or not value.isdigit():
         raise ConfigError(
             f"{VARIABLE} is {value!r}, not a file descriptor number",
             hint="set it to an open file descriptor, never to the passphrase itself",
         )
     return from_descriptor(int(value))
+
+
+def _from_credential(path: Path) -> Passphrase | None:
+    try:
+        with path.open("rb") as file:
+            secret = file.read(PASSPHRASE_BYTES_MAX + 2)
+    except FileNotFoundError:
+        return None  # the directory may hold only other programs' credentials
+    except OSError as error:
+        raise ConfigError(
+            f"cannot read a passphrase from {path}: {error.strerror}",
+            hint="make it a file that the node's user can read",
+        ) from None
+    return _checked(secret.removesuffix(b"\n"), str(path))
 
 
 def make_unlock_file(directory: Path, entropy: Entropy) -> Passphrase:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import sys
+from datetime import UTC, datetime
 from typing import Final, TextIO
 
 from hive.node import clocks
@@ -29,6 +30,8 @@ class Log:
     """Writes what an operator wants to read; repeats within a second are counted, not written."""
 
     def __init__(self, stream: TextIO | None = None, level: str = "info") -> None:
+        self.node = ""
+        """The name of the node that writes to this log, once one runs."""
         self._stream = stream or sys.stderr
         self._level = _LEVELS[level]
         self._second = 0
@@ -40,7 +43,7 @@ class Log:
         """One line."""
         if _LEVELS[level] < self._level:
             return
-        second = clocks.read().wall_us // 1_000_000
+        second, microsecond = divmod(clocks.read().wall_us, 1_000_000)
         key = ":".join([event, *(str(fields.get(name, "")) for name in _TOLD_APART)])
         if second != self._second:
             self._second, self._told = second, {}
@@ -48,7 +51,9 @@ class Log:
             self._repeated += 1
             return
         self._told[key] = None
-        line: dict[str, object] = {"at": second, "level": level, "event": event, **fields}
+        time = f"{datetime.fromtimestamp(second, UTC):%Y-%m-%dT%H:%M:%S}.{microsecond // 1_000:03}Z"
+        line = {"time": time, "node": self.node, "level": level, "event": event, **fields}
+        line.setdefault("at", second)
         if self._repeated:
             line["repeated_before"] = self._repeated
         self._repeated = 0

@@ -474,6 +474,7 @@ async def running(
 ) -> AsyncIterator[Node]:
     """Opens a home and runs its peer; online it also listens. Closes everything at the end."""
     log = log or Log(level=settings.log_level)
+    log.node = settings.name
     require_installed(
         settings.embedder, settings.model_folder(home.path), reranks=settings.rerank_count > 0
     )

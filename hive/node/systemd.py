@@ -1,0 +1,26 @@
+"""State notifications for a systemd service of `Type=notify`; see sd_notify(3)."""
+
+from __future__ import annotations
+
+import os
+import socket
+from typing import Final
+
+from hive.node.logs import Log
+
+SEND_TIMEOUT_S: Final = 5
+
+
+def notify(log: Log, *assignments: str) -> None:
+    """Sends lines such as `READY=1` to `NOTIFY_SOCKET`, if it is set. A failure is only logged."""
+    name = os.environ.get("NOTIFY_SOCKET")
+    if not name:
+        return
+    address = "\0" + name[1:] if name.startswith("@") else name
+    try:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.settimeout(SEND_TIMEOUT_S)
+            manager.sendto("\n".join(assignments).encode(), address)
+    except OSError as error:
+        hint = "NOTIFY_SOCKET must name the service manager's Unix socket, or be unset"
+        log.write("warning", "notify_failed", detail=f"{name}: {error}", hint=hint)
