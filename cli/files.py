@@ -7,6 +7,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from hive import system
 from hive.errors import StateError, StoreError
 
 
@@ -33,7 +34,7 @@ def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
         with os.fdopen(descriptor, "wb") as file:
             file.write(content)
             file.flush()
-            os.fsync(descriptor)
+            system.fsync(descriptor)
         _name(partial, path)
     except FileExistsError:
         raise StateError(

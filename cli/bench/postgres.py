@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import resource
-import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing
@@ -11,6 +9,7 @@ from dataclasses import asdict, dataclass
 from statistics import fmean, quantiles
 from typing import Final
 
+from hive import system
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.search.backend import Attributes, Entry, Query, SearchBackend
 from hive.search.embedders.static import StaticEmbedder
@@ -86,8 +85,7 @@ def measure(memories_count: int = 10_000, queries_count: int = 100) -> PostgresR
                 connection.execute("SET statement_timeout = 0")
                 connection.execute("VACUUM ANALYZE")  # as autovacuum would
             answers = {name: _ask(index, queries, each) for name, each in FILTERS.items()}
-    unit = 1 if sys.platform == "darwin" else 1_024
-    peak_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * unit / 1e6
+    peak_mb = system.peak_resident_bytes() / 1e6
     embedded = SearchIndex(None, embedder, SearchIndexConfig(exact_rows_max=10**7))
     embedded.feed(_entries(texts))
     figures = {}

@@ -242,7 +242,7 @@ def _syncs_per_second(directory: Path) -> float:
 
 def _lmdb_puts_per_second(directory: Path) -> float:
     numbers = iter(range(_SYNC_COUNT))
-    with lmdb.open(str(directory / "bare.lmdb"), map_size=1 << 30) as env:
+    with lmdb.open(str(directory / "bare.lmdb"), map_size=1 << 30, lib_version=0) as env:
 
         def put() -> None:
             with env.begin(write=True) as txn:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Final
 
+from hive import system
 from hive.custody.signer import CorruptKeyFile, ExposedKeys, WrongPassphrase
 from hive.errors import MalformedFrame, StoreError
 from hive.trust.armour import ARMOUR_BYTES_MAX, armour, unarmour
@@ -148,7 +149,7 @@ def write_private(path: Path, content: bytes) -> None:
         with os.fdopen(descriptor, "wb") as file:
             file.write(content)
             file.flush()
-            os.fsync(descriptor)
+            system.fsync(descriptor)
         temporary.rename(path)
         _sync_directory(path.parent)
     except OSError as error:
@@ -160,6 +161,6 @@ def write_private(path: Path, content: bytes) -> None:
 def _sync_directory(directory: Path) -> None:
     descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(descriptor)
+        system.fsync(descriptor)
     finally:
         os.close(descriptor)

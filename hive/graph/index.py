@@ -7,7 +7,6 @@ position in the log is committed with each batch: after a crash the rest is inde
 from __future__ import annotations
 
 import hashlib
-import os
 import sqlite3
 from collections import defaultdict
 from collections.abc import Sequence
@@ -15,6 +14,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
+from hive import system
 from hive.errors import MalformedFrame
 from hive.graph.model import OPEN_END, Fact, Origin, fact_of
 from hive.memory.bodies import (
@@ -94,7 +94,7 @@ class GraphIndex:
         try:
             self.db.executescript(
                 "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;"
-                "PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON;"
+                "PRAGMA synchronous = NORMAL; PRAGMA fullfsync = ON; PRAGMA secure_delete = ON;"
                 "PRAGMA wal_autocheckpoint = 16384; PRAGMA temp_store = MEMORY;"
                 f"PRAGMA cache_size = -{CACHE_KIB};"
             )
@@ -190,7 +190,7 @@ class GraphIndex:
             copy.touch(mode=0o600)
             self.db.execute("VACUUM INTO ?", (str(copy),))
             with copy.open("rb") as file:
-                os.fsync(file.fileno())
+                system.fsync(file.fileno())
             self.db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
             self.db.close()
             copy.replace(self._path)

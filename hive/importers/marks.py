@@ -9,13 +9,13 @@ from __future__ import annotations
 import fcntl
 import hashlib
 import json
-import os
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 from typing import BinaryIO, Final, NamedTuple, Self
 
+from hive import system
 from hive.errors import StateError, StoreError
 
 ASKED: Final = "?"
@@ -124,7 +124,7 @@ class Marks:
         try:
             self._file.write("".join(f"{mark} {digest}\n" for digest in digests).encode("ascii"))
             self._file.flush()
-            os.fsync(self._file.fileno())
+            system.fsync(self._file.fileno())
         except OSError as error:
             raise StoreError(
                 f"import progress cannot be saved: {error.strerror}",

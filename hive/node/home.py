@@ -93,13 +93,11 @@ class Home:
 
         Raises `StoreError` where somebody else made that folder: its name can be guessed.
         """
-        direct = self.path.absolute() / "control.sock"
-        if len(os.fsencode(direct)) <= _SOCKET_PATH_MAX:
-            return direct
-        name = digest("hive/home", os.fsencode(self.path.absolute())).hex()[:16]
-        folder = Path(f"/tmp/hive-{os.getuid()}-{name}")
-        _require_own(folder)
-        return folder / "control.sock"
+        path = _socket_of(Path(os.path.realpath(self.path)))
+        if os.path.exists(path):
+            return path
+        unresolved = _socket_of(self.path.absolute())  # where a node of an earlier release listens
+        return unresolved if os.path.exists(unresolved) else path
 
     @property
     def exists(self) -> bool:
@@ -140,6 +138,16 @@ class Home:
             machine = ""
         text = f"{machine}:{status.st_dev}:{status.st_ino}"
         return digest("hive/place", text.encode())
+
+
+def _socket_of(home: Path) -> Path:
+    direct = home / "control.sock"
+    if len(os.fsencode(direct)) <= _SOCKET_PATH_MAX:
+        return direct
+    name = digest("hive/home", os.fsencode(home)).hex()[:16]
+    folder = Path(f"/tmp/hive-{os.getuid()}-{name}")
+    _require_own(folder)
+    return folder / "control.sock"
 
 
 def _require_own(folder: Path) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from hive import system
 from hive.errors import StoreError
 
 CHECKSUM_BYTES = 32
@@ -30,7 +31,7 @@ def write_checked(path: Path, chunks: Iterable[Chunk]) -> str:
             file.write(chunk)
         file.write(hashed.digest())
         file.flush()
-        os.fsync(file.fileno())
+        system.fsync(file.fileno())
     temporary.replace(path)
     sync_directory(path.parent)
     return hashed.hexdigest()
@@ -73,13 +74,13 @@ def file_digest(path: Path) -> str:
 def sync_file(path: Path) -> None:
     """Makes the bytes of a file that another library wrote durable."""
     with path.open("rb+") as file:
-        os.fsync(file.fileno())
+        system.fsync(file.fileno())
 
 
 def sync_directory(directory: Path) -> None:
     """Makes the names in a directory durable."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
-        os.fsync(descriptor)
+        system.fsync(descriptor)
     finally:
         os.close(descriptor)

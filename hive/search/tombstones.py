@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import BinaryIO
 
+from hive import system
 from hive.search.snapshots import sync_directory
 
 RECORD_BYTES = 12
@@ -55,7 +56,7 @@ def _write(file: BinaryIO, row_ids: Iterable[int]) -> None:
     """All of them or an error: a full disk takes a part of what `os.write` is given."""
     file.write(b"".join(_record(row_id) for row_id in row_ids))
     file.flush()
-    os.fsync(file.fileno())
+    system.fsync(file.fileno())
 
 
 def _record(row_id: int) -> bytes:

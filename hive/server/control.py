@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import resource
 import socket
 from typing import Any, Final
@@ -42,19 +41,19 @@ _Answering = dict[trio.CancelScope, None]
 
 async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
     """Accepts control connections until cancelled; who asked before that still has an answer."""
+    node.home.socket.unlink(missing_ok=True)  # stale, and perhaps at an earlier release's path
     path = node.home.socket
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     path = node.home.socket  # its folder is there now: is it ours?
     path.unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listening:
         try:
-            os.fchmod(listening.fileno(), 0o600)
             listening.bind(str(path))
         except OSError as error:
             raise StoreError(
                 f"{path} cannot be created: {error}", hint="check the socket's directory"
             ) from None
-        path.chmod(0o600)
+        path.chmod(0o600)  # nobody can connect before `listen`
         listening.listen(BACKLOG_COUNT)
         listener = trio.SocketListener(trio.socket.from_stdlib_socket(listening.dup()))
         api = Api(node)

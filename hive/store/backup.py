@@ -19,6 +19,7 @@ from typing import Final
 
 import lmdb
 
+from hive import system
 from hive.errors import StateError, StoreError
 from hive.memory.log import State
 from hive.protocol.core import regions_noted_in
@@ -317,6 +318,6 @@ def _settle(partial: Path, directory: Path) -> None:
 def _sync(path: Path) -> None:
     handle = os.open(path, os.O_RDONLY)
     try:
-        os.fsync(handle)
+        system.fsync(handle)
     finally:
         os.close(handle)

@@ -37,6 +37,10 @@ FAILED_HINT: Final = (
     "they persist, restore a backup elsewhere with 'hive restore'"
 )
 """LMDB says the same of a write that a full disk took in part and of a broken disk."""
+MEMORY_HINT: Final = (
+    "the store reserves address space for its maximum size: lower `map_mib_max` in config.toml, "
+    "or raise the process's limit (`ulimit -v`, or LimitAS in a systemd unit)"
+)
 DAMAGED_HINT: Final = (
     "the files are damaged or are not a hive store: restore a backup into a new directory with "
     "'hive restore', or move the files aside and let peers refill an empty store"
@@ -65,6 +69,8 @@ def fault_of(error: Exception) -> StoreError:
         return DiskFull("the disk is full", hint=DISK_HINT)
     if _is_one_of(_CLOSED, error):
         return StoreError(f"the store cannot be written: {error}", hint=CLOSED_HINT)
+    if _is_one_of((errno.ENOMEM,), error):
+        return StoreError(f"the store is out of address space or memory: {error}", hint=MEMORY_HINT)
     if isinstance(error, _DAMAGE):
         return StoreError(f"the store is damaged: {error}", hint=DAMAGED_HINT)
     return StoreError(f"the store failed: {error}", hint=FAILED_HINT)

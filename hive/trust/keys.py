@@ -17,8 +17,9 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, utils
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-from nacl._sodium import ffi, lib
+from nacl.exceptions import BadSignatureError
 
+from hive.trust.libsodium import ffi, lib
 from hive.wire.codec import Integer, Octets, encode
 from hive.wire.ids import Digest, digest
 from hive.wire.schema import Part, part
@@ -85,6 +86,12 @@ def verify_bytes(algorithm: int, public_key: bytes, message: bytes, signature: b
 
 def _opens(signed: bytes, public_key: bytes) -> bool:
     """libsodium's own verdict; its binding would copy the message out, which nobody reads."""
+    if lib is None:
+        try:
+            sodium.crypto_sign_open(signed, public_key)
+        except BadSignatureError:
+            return False
+        return True
     verdict: int = lib.crypto_sign_open(ffi.NULL, ffi.NULL, signed, len(signed), public_key)
     return verdict == 0
 

@@ -13,9 +13,9 @@ import hmac
 from typing import Final
 
 import nacl.bindings as sodium
-from nacl._sodium import ffi, lib
 from nacl.exceptions import CryptoError
 
+from hive.trust.libsodium import ffi, lib
 from hive.wire.ids import PeerId, digest
 
 KEY_BYTES: Final = 32
@@ -66,8 +66,9 @@ class Boxer:
     def __init__(self, bytes_max: int) -> None:
         """`bytes_max`: the longest box."""
         self._bytes_max = bytes_max
-        self._place = ffi.new("unsigned char[]", bytes_max)
-        self._view = ffi.buffer(self._place)
+        if lib is not None:
+            self._place = ffi.new("unsigned char[]", bytes_max)
+            self._view = ffi.buffer(self._place)
 
     def seal(self, key: bytes, nonce: bytes, plaintext: bytes) -> bytes:
         """The box, 16 bytes longer than `plaintext`; a nonce is used once under a key."""
@@ -76,6 +77,8 @@ class Boxer:
             raise ValueError("the nonce must be 24 bytes and the key 32 bytes")
         if size + BOX_OVERHEAD_BYTES > self._bytes_max:
             raise ValueError("the plaintext is too long")
+        if lib is None:
+            return seal(key, nonce, plaintext)
         lib.crypto_box_easy_afternm(self._place, plaintext, size, nonce, key)
         sealed: bytes = self._view[: size + BOX_OVERHEAD_BYTES]
         return sealed
@@ -87,6 +90,8 @@ class Boxer:
             return None
         if len(nonce) != NONCE_BYTES or len(key) != KEY_BYTES:
             return None
+        if lib is None:
+            return open_box(key, nonce, untrusted_box)
         if lib.crypto_box_open_easy_afternm(self._place, untrusted_box, size, nonce, key):
             return None
         opened: bytes = self._view[: size - BOX_OVERHEAD_BYTES]

@@ -196,10 +196,13 @@ def _refuse_extension(code: int, data: bytes) -> object:
     raise MalformedFrame("extension types are not part of the format")
 
 
-encode: Final[Callable[[Plain], bytes]] = msgpack.Packer(use_bin_type=True).pack
+encode: Final[Callable[[Plain], bytes]] = (
+    msgpack.packb if msgpack.Packer.__module__ == "msgpack.fallback" else msgpack.Packer().pack
+)
 """The one canonical encoding of a plain value; the caller has checked it against a shape.
 
-One packer for all: making one costs as much as packing a header, and `pack` leaves nothing in it.
+Making a packer costs as much as packing a header, so threads share the C one, whose `pack` is
+atomic. The pure Python packer is not thread-safe, so each call makes its own.
 """
 
 

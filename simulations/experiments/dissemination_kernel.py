@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import resource
 import time
 from dataclasses import dataclass
 from typing import Any, Final
+
+from hive import system
 
 from ..components.gossip_figures import HOPS_GOALS, REDUNDANCY_GOALS
 from ..components.gossip_trace import TreesWorld
@@ -122,7 +123,7 @@ def run_trees_twin(
     compile_s, began = time.perf_counter() - began, time.process_time()
     done = TreesTwin(config, key).run()
     cpu_s, began = time.process_time() - began, time.process_time()
-    peak_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1_024
+    peak_bytes = system.peak_resident_bytes()
     real_digest = _real_digest(config, key) if is_beside_real else ""
     return TreesReport(
         config=config,

@@ -5,13 +5,13 @@ Cells are independent, so the digest does not depend on the number of workers.
 
 from __future__ import annotations
 
-import resource
 import time
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
 import numpy as np
 
+from hive import system
 from hive.errors import StateError
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
@@ -23,7 +23,6 @@ from ..runs.provenance import origin
 from ..runs.statistics import percentile
 
 LEAVES_OUT: Final = "rings above cells, joins, leaves and partitions"
-_KIB: Final = 1_024
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,7 +232,7 @@ def run_share(share: Share) -> Tally:
         (notes,) = done.notes
         tally.judge(notes, done.crashed_at, len(numbers))
     tally.cpu_s = time.process_time() - began
-    tally.peak_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * _KIB
+    tally.peak_bytes = system.peak_resident_bytes()
     return tally
 
 
@@ -301,7 +300,7 @@ def run_twin(
 
 def _whole(tally: Tally, worker_count: int) -> int:
     """Peak memory of all processes, the parent's too where it is another."""
-    own = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * _KIB
+    own = system.peak_resident_bytes()
     return own if worker_count == 1 else tally.peak_bytes + own
 
 

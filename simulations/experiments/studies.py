@@ -5,12 +5,12 @@ Times are virtual, except `cpu_s`.
 
 from __future__ import annotations
 
-import resource
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from hive import system
 from hive.protocol.membership.config import SwimConfig
 from hive.wire.clock import SECOND_US
 
@@ -246,7 +246,7 @@ def scaling(settings: Settings, seed: int) -> Measured:
 
 def peak_bytes() -> int:
     """The most memory that this process has held."""
-    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1_024
+    return system.peak_resident_bytes()
 
 
 def _traffic(world: GossipWorld) -> dict[str, int]:

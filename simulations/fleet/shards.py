@@ -8,9 +8,9 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
+from hive.system import resident_bytes
 from hive.wire.clock import SECOND_US
 
 from ..engine.scheduler import Item, history_of
@@ -36,9 +36,6 @@ def young_only() -> Iterator[None]:
         yield
     finally:
         gc.set_threshold(*before)
-
-
-_PAGE_BYTES: Final = 4_096
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +79,7 @@ class FleetPart:
         self._exits = ExitStack()
 
     def __enter__(self) -> FleetPart:
-        share, began, self._resident_before = self._share, time.process_time(), _resident_bytes()
+        share, began, self._resident_before = self._share, time.process_time(), resident_bytes()
         with ExitStack() as exits:
             exits.enter_context(young_only())
             seed = share.seed.to_bytes(8, "big")
@@ -128,7 +125,7 @@ class FleetPart:
             bytes_per_s=Quantiles(sent).to_plain(),
             settle_cpu_s=self._settle_cpu_s,
             run_cpu_s=run_cpu_s,
-            resident_bytes=_resident_bytes() - self._resident_before,
+            resident_bytes=resident_bytes() - self._resident_before,
         )
 
 
@@ -166,8 +163,3 @@ def lookahead_us(config: FleetConfig, parts: list[tuple[int, ...]]) -> int:
         for here in part
         for there in other
     )
-
-
-def _resident_bytes() -> int:
-    """What this process holds in memory now."""
-    return int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1]) * _PAGE_BYTES

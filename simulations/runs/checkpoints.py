@@ -10,6 +10,7 @@ import os
 from pathlib import Path
 from typing import Any
 
+from hive import system
 from hive.errors import ConfigError
 
 
@@ -44,7 +45,7 @@ class Checkpoint:
         with self._path.open("ab") as file:
             file.write(_line(row))
             file.flush()
-            os.fsync(file.fileno())
+            system.fsync(file.fileno())
 
 
 def _line(row: dict[str, Any]) -> bytes:

@@ -2,7 +2,8 @@
 
 Words are split at camel case, lower-cased and tokenised by byte-pair merging. A token that occurs n
 times weighs 256·√n. Table rows are scaled by 16 and rounded to 8 bits, and the weighted sum is
-normalised to length 512 in integers, so every machine computes the same vector.
+normalised to length 512 in integers, so every machine computes the same vector. The exception is
+text with characters that only newer versions of Unicode assign: word splitting follows Python's.
 
 The two files are checked by hash. Neither wordllama (its loader uses the network) nor `tokenizers`
 (20 MB resident) is imported.

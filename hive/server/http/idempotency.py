@@ -38,6 +38,7 @@ KEY_COUNT_MAX: Final = 10_000
 _SCHEMA: Final = """
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = FULL;
+PRAGMA fullfsync = ON;
 CREATE TABLE IF NOT EXISTS keys (id BLOB PRIMARY KEY, agent, at_us, request, status, body);
 CREATE INDEX IF NOT EXISTS by_agent ON keys (agent, at_us);
 CREATE INDEX IF NOT EXISTS by_time ON keys (at_us);

@@ -42,6 +42,7 @@ def copy_entries(
         sync=False,
         lock=False,
         mode=0o600,
+        lib_version=0,
     )
     try:
         into = Tables(*(env.open_db(name.encode()) for name in TABLE_NAMES))

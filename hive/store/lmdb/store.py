@@ -19,6 +19,7 @@ from typing import Any, Final
 
 import lmdb
 
+from hive import system
 from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.memory.delta import DELTA_BYTES_MAX
 from hive.protocol.ports import Write, delta_count
@@ -154,7 +155,7 @@ class LmdbStore(LmdbReader):
             self._replaced.add(self._file.env)
             self._file, self.journal = file, None
             was_lost, self._is_lost = self._is_lost, True  # no writes unless the rename is durable
-            os.fsync(directory)
+            system.fsync(directory)
             self._is_lost = was_lost
             (folder / _LMDB_LOCK_FILE).replace(self.directory / _LMDB_LOCK_FILE)
         finally:
@@ -251,6 +252,7 @@ def open_environment(
             lock=not is_readonly,
             create=not is_readonly,
             mode=0o600,
+            lib_version=0,  # the integrity checks read the page format of LMDB 0.9
         )
     except (lmdb.Error, OSError) as error:
         raise fault_of(error) from None
