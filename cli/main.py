@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import atexit
+import gc
+import os
 from importlib import import_module
-from typing import Final
+from typing import Any, Final
 
 import click
 
@@ -53,10 +56,19 @@ _LOCATIONS: Final = {
     "capabilities": "token:capabilities",
 }
 """`module:attribute` in `commands/`, for each command that is not at `NAME:NAME`."""
+GC_THRESHOLD: Final = 10_000
+"""Allocations between collections. At the default, start-up scans its imports many times over."""
 
 
 class LazyGroup(click.Group):
     """Loads `commands/<name>.py` when the command is asked for."""
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Runs as a program, with process-wide settings that a library must leave alone."""
+        os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # idle BLAS threads spin
+        gc.set_threshold(GC_THRESHOLD)
+        atexit.register(gc.freeze)  # no collection of memory that is about to be released
+        return super().__call__(*args, **kwargs)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """The names, by section."""

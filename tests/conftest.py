@@ -13,7 +13,7 @@ import pytest
 
 from cli.bench.fixtures.postgres import find_programs, temporary_server
 from hive.custody.file import create_keyring
-from hive.trust.secrets_at_rest import INTERACTIVE, RANDOM_PASSPHRASE
+from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
 from tests.compatibility import release as releases
 from tests.postgres.postgres_world import sql
 
@@ -76,7 +76,7 @@ def cheap_keyrings(request):
     """
     with pytest.MonkeyPatch.context() as patch:
         if request.path.parent.name != "custody":
-            assert create_keyring.__defaults__ == (INTERACTIVE,)
+            assert create_keyring.__defaults__ == (None,)
             patch.setattr(create_keyring, "__defaults__", (RANDOM_PASSPHRASE,))
         yield
 

@@ -23,7 +23,7 @@ from hive.custody.keyfile import (
     require_private,
     write_private,
 )
-from hive.custody.passphrase import Passphrase
+from hive.custody.passphrase import UNLOCK, Passphrase
 from hive.custody.signer import (
     CorruptKeyFile,
     Entropy,
@@ -37,7 +37,13 @@ from hive.custody.signer import (
 )
 from hive.errors import StateError, StoreError
 from hive.trust.keys import ED25519, PublicKey
-from hive.trust.secrets_at_rest import INTERACTIVE, NONCE_BYTES, SALT_BYTES, PassphraseCost
+from hive.trust.secrets_at_rest import (
+    INTERACTIVE,
+    NONCE_BYTES,
+    RANDOM_PASSPHRASE,
+    SALT_BYTES,
+    PassphraseCost,
+)
 
 
 class FileKeyring:
@@ -197,9 +203,11 @@ def create_keyring(
     directory: Path,
     passphrase: Passphrase,
     entropy: Entropy,
-    cost: PassphraseCost = INTERACTIVE,
+    cost: PassphraseCost | None = None,
 ) -> FileKeyring:
     """Makes a new, empty keyring; an existing one is never replaced."""
+    if cost is None:  # stretching adds nothing to the 256 random bits of an unlock file
+        cost = RANDOM_PASSPHRASE if passphrase.custody_class == UNLOCK else INTERACTIVE
     mark = directory / MARK
     if is_keyring(directory):
         raise StateError(

@@ -154,7 +154,11 @@ class Fields:
     _fits: Callable[[object], bool] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
+        object.__setattr__(self, "_fits", self._compile_on_first_use)
+
+    def _compile_on_first_use(self, value: object) -> bool:
         object.__setattr__(self, "_fits", _compiled(self.fields))
+        return self._fits(value)
 
     def check(self, value: object) -> None:
         if not self._fits(value):

@@ -109,20 +109,40 @@ def _field_shape(hint: Any) -> tuple[Shape, bool, type[Part] | None]:
     return Array(nested.SHAPE, mark.count_max), True, nested
 
 
-def part(cls: type[P]) -> type[P]:
-    """Completes a frozen slotted dataclass into a part."""
+class _LazyShapes:
+    """Stands in for a class attribute until `_derive_shapes` replaces it.
+
+    Evaluating annotations is slow, and a command uses few of the records that it imports.
+    """
+
+    def __init__(self, cls: type[Part], name: str) -> None:
+        self._cls, self._name = cls, name
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        _derive_shapes(self._cls)
+        return getattr(self._cls, self._name)
+
+
+def _derive_shapes(cls: type[Part]) -> None:
     hints = get_type_hints(cls, include_extras=True)
-    fields = dataclasses.fields(cls)  # type: ignore[arg-type]
-    names = tuple(field.name for field in fields)
-    found = [_field_shape(hints[name]) for name in names]
-    cls._NAMES = names
-    cls._IS_NAMED = any(field.kw_only for field in fields)
+    found = [_field_shape(hints[name]) for name in cls._NAMES]
     cls.SHAPE = Fields(tuple(shape for shape, _, _ in found))
     cls._PARTS = tuple(
         (position, is_many, nested)
         for position, (_, is_many, nested) in enumerate(found)
         if nested is not None
     )
+    if issubclass(cls, Record):
+        cls.BODY_SHAPE = Fields((Constant(cls.LABEL), Constant(cls.VERSION), *cls.SHAPE.fields))
+
+
+def part(cls: type[P]) -> type[P]:
+    """Completes a frozen slotted dataclass into a part. Annotations are read on first use."""
+    fields = dataclasses.fields(cls)  # type: ignore[arg-type]
+    cls._NAMES = tuple(field.name for field in fields)
+    cls._IS_NAMED = any(field.kw_only for field in fields)
+    for name in ("SHAPE", "_PARTS", *(["BODY_SHAPE"] if issubclass(cls, Record) else [])):
+        setattr(cls, name, _LazyShapes(cls, name))
     return cls
 
 
@@ -130,10 +150,8 @@ def record(label: str, version: int, *, bytes_max: int) -> Callable[[type[R]], t
     """Completes a frozen slotted dataclass into a record whose body is at most `bytes_max` long."""
 
     def complete(cls: type[R]) -> type[R]:
-        part(cls)
         cls.LABEL, cls.VERSION, cls.BODY_BYTES_MAX = label, version, bytes_max
-        cls.BODY_SHAPE = Fields((Constant(label), Constant(version), *cls.SHAPE.fields))
-        return cls
+        return part(cls)
 
     return complete
 

@@ -39,7 +39,7 @@ VECTOR_LENGTH = 512
 COMPONENT_MAX = 127
 WORD_CHARACTERS_MAX = 40
 WORDS_CACHED_MAX = 16_384
-LOAD_ROWS = 1_000
+LOAD_ROWS = 100
 SUM_BITS_MAX = 24
 
 _WORD = re.compile(r"[^\W_]+")
@@ -193,21 +193,23 @@ def _checked(path: Path, expected_sha256: str) -> Path:
 
 
 def _read_vocabulary(path: Path) -> dict[str, int]:
-    document = json.loads(_checked(path, VOCABULARY_SHA256).read_text(encoding="utf-8"))
-    ids: dict[str, int] = document["model"]["vocab"]
+    # The hash fixes the layout, so the list of merges, two thirds of the file, need not be parsed.
+    document = _checked(path, VOCABULARY_SHA256).read_bytes()
+    start = document.index(b"{", document.index(b'"vocab":'))
+    text = document[start : document.index(b'"merges":', start)].decode()
+    ids: dict[str, int] = json.JSONDecoder().raw_decode(text)[0]
     return ids
 
 
 def _read_table(path: Path) -> NDArray[np.int8]:
     _checked(path, WEIGHTS_SHA256)
-    with path.open("rb") as file:
-        header_bytes = int.from_bytes(file.read(8), "little")
-    floats = np.memmap(
-        path, dtype="<f2", mode="r", offset=8 + header_bytes, shape=(PIECES_COUNT, DIMENSIONS)
-    )
+    # Quantises each of the 2^16 half floats once. Scaling by 2^4 is exact, and rint is portable.
+    halves = np.nan_to_num(np.arange(2**16, dtype=np.uint16).view(np.float16))
+    scaled = np.rint(halves.astype(np.float32) * TABLE_SCALE)
+    quantised = np.clip(scaled, -COMPONENT_MAX, COMPONENT_MAX).astype(np.int8)
     table = np.empty((PIECES_COUNT, DIMENSIONS), dtype=np.int8)
-    for start in range(0, PIECES_COUNT, LOAD_ROWS):
-        # f16 · 2^4 is exact in f32 and rint rounds the same way everywhere
-        scaled = np.rint(floats[start : start + LOAD_ROWS].astype(np.float32) * TABLE_SCALE)
-        table[start : start + LOAD_ROWS] = np.clip(scaled, -COMPONENT_MAX, COMPONENT_MAX)
+    with path.open("rb") as file:
+        file.seek(8 + int.from_bytes(file.read(8), "little"))
+        for block in table.reshape(-1, LOAD_ROWS * DIMENSIONS):
+            block[:] = quantised.take(np.frombuffer(file.read(2 * len(block)), dtype="<u2"))
     return table
