@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable
 from importlib import import_module
+from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -31,7 +32,9 @@ BENCHES: Final[dict[str, str]] = {
     "reach": "Measure the quality of federation-wide recall against one pooled store.",
     "recall": "Measure recall at 10^5 memories against bare hnswlib, and restart against rebuild.",
     "reconciliation": "Measure the traffic and CPU time to reconcile two replicas of 10^6 deltas.",
+    "replication": "Measure the CPU time of writes that two node processes replicate and index.",
     "servers": "Measure the latency that HTTP and MCP add to a call on the control socket.",
+    "startup": "Measure the CPU time of `hive recall` without a running node.",
     "storage": "Measure durable writes against raw LMDB with fsync, and disk use per memory.",
 }
 """Every benchmark is `bench/<name>.py` with a function `measure` whose arguments have defaults."""
@@ -49,12 +52,29 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "reach": {"holder_count": 1, "query_count": 1},
     "postgres": {"memories_count": 1_000, "queries_count": 2},
     "recall": {"memories_count": 10_200, "queries_count": 1},
+    "replication": {"single_count": 1, "batch_count": 1, "round_count": 1},
     "servers": {"memories_count": 1, "queries_count": 1},
+    "startup": {"round_count": 1},
     "storage": {"memory_count": 1},
 }
 """With less there is nothing to measure: no graph of vectors, no whole receipt, no write."""
 MOST: Final = 2**63 - 1
 """What a count or a seed fits into."""
+
+_BASELINE: Final = click.Option(
+    ["--baseline"],
+    type=click.Path(
+        exists=True, dir_okay=False, executable=True, resolve_path=True, path_type=Path
+    ),
+    help="Also measure this `hive` program of another version.",
+)
+_HYPERCORE: Final = click.Option(
+    ["--hypercore"],
+    type=click.Path(exists=True, file_okay=False, resolve_path=True, path_type=Path),
+    help="Also measure the hypercore that npm installed in this directory. Needs Node 22.",
+)
+OPTIONS: Final = {"replication": [_BASELINE, _HYPERCORE], "startup": [_BASELINE]}
+"""Passed to `measure` as keyword arguments."""
 
 
 @group("bench", example="hive bench storage --json")
@@ -71,14 +91,15 @@ def _made(name: str, sentence: str) -> click.Command:
         metavar="NAME=NUMBER",
         help="Set a benchmark parameter, such as a count.",
     )
-    def run(session: Session, settings: tuple[str, ...]) -> None:
+    def run(session: Session, settings: tuple[str, ...], **options: Path | None) -> None:
         measure = import_module(f"...bench.{name}", __package__ + ".bench").measure
-        report = measure(**_arguments(measure, settings, LEAST.get(name, {})))
+        report = measure(**_arguments(measure, settings, LEAST.get(name, {})), **options)
         session.emit(report.as_dict(), report.text())
         if not report.goal_met:
             session.say("A goal was missed.")
             click.get_current_context().exit(FAILED)
 
+    run.params[:0] = OPTIONS.get(name, [])
     run.help = f"{sentence}\n\nThe exit code is 1 if a goal is missed."
     return run
 
