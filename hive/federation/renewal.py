@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final, TypeAlias, cast
 
 from hive.custody.signer import Keyring
-from hive.errors import NotPermitted, StateError
+from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.cards import ISSUER_KEY, ORG_KEY, Card
 from hive.federation.ceremony import write_proposal
 from hive.federation.file import (
@@ -27,7 +27,14 @@ from hive.federation.file import (
 from hive.trust.capability import FOREVER_MS
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import renew_issuer
-from hive.trust.records import ISSUER_LIFE_MS, IssuerRecord, OrgRecord, RootKey, RootRecord
+from hive.trust.records import (
+    ISSUER_LIFE_MS,
+    KEY_COUNT_MAX,
+    IssuerRecord,
+    OrgRecord,
+    RootKey,
+    RootRecord,
+)
 from hive.trust.roots import Proposable, next_root
 from hive.trust.rotation import renew_org
 from hive.trust.state import TrustState
@@ -162,12 +169,19 @@ def _issuers(founded: Founded, org: Signed[OrgRecord], now_ms: int) -> list[Issu
 
 
 def propose_succession(
-    cards: Sequence[Card], founded: Founded, now_ms: int, without: Sequence[str] = ()
+    cards: Sequence[Card],
+    founded: Founded,
+    now_ms: int,
+    without: Sequence[str] = (),
+    *,
+    added: Sequence[Card] = (),
+    threshold: int = 0,
 ) -> bytes:
     """R(k+1) for its holders: who sent a card gets its committed key, the others keep theirs.
 
     The old root's threshold must sign by its present keys and as many by the revealed ones. Who is
-    named in `without` holds no key any more, and its issuers state no freshness.
+    named in `without` holds no key any more, and its issuers state no freshness. `added` are the
+    cards of members that become holders and freshness issuers. A `threshold` of 0 keeps the old.
     """
     root = founded.root.record
     _require_leavable(root, cards, without)
@@ -191,16 +205,48 @@ def propose_succession(
         card_of_holder = by_holder.get(entry.holder)
         keys.append(RootKey(entry.holder, card_of_holder.root_key) if card_of_holder else entry)
         digests.append(card_of_holder.root_next if card_of_holder else digest)
+    for card in added:
+        if not any(
+            (o.record.name, o.record.inception) == (card.name, card.org) for o in founded.orgs
+        ):
+            hint = "enrol it first, and use the card that it was enrolled with"
+            raise StateError(f"the card of {card.name} is not that of a member", hint=hint)
+        if card.root_key in [entry.key for entry in (*root.keys, *keys)]:
+            hint = f"holders are {_holders(root)}"
+            raise StateError(f"the root key of {card.name} is already in the root", hint=hint)
+        keys.append(RootKey(card.name, card.root_key))
+        digests.append(card.root_next)
+    if added or threshold:
+        require_holders(root, [entry.holder for entry in keys], threshold or root.threshold)
     successor = next_root(
         founded.root,
         keys=keys,
-        threshold=root.threshold,
+        threshold=threshold or root.threshold,
         next_digests=digests,
-        next_threshold=root.next_threshold,
+        next_threshold=threshold or root.next_threshold,
         not_before_ms=now_ms,
     )
     revealed = [card.root_key for card in by_holder.values()]
+    issuers = dict.fromkeys((*root.freshness_issuers, *(card.issuer for card in added)))
+    successor = replace(successor, freshness_issuers=tuple(issuers))
     return write_proposal(root, [_without_voice(founded, successor, without)], revealed)
+
+
+def require_holders(root: RootRecord, holders: Sequence[str], threshold: int) -> None:
+    """Raises `ConfigError` unless the root can have a successor with these holders."""
+    if len(set(holders)) < len(holders) or len(holders) > KEY_COUNT_MAX:
+        hint = f"name each holder once, and at most {KEY_COUNT_MAX}"
+        raise ConfigError("invalid list of holders", hint=hint)
+    if not 1 <= threshold <= len(holders):
+        raise ConfigError(
+            f"a threshold of {threshold} is invalid for {len(holders)} holders",
+            hint=f"choose 1 to {len(holders)}",
+        )
+    if sum(entry.holder in holders for entry in root.keys) < root.next_threshold:
+        raise ConfigError(
+            f"at least {root.next_threshold} of the present holders must stay: {_holders(root)}",
+            hint="first add holders or lower the threshold, then remove holders in a second change",
+        )
 
 
 def _require_leavable(root: RootRecord, cards: Sequence[Card], without: Sequence[str]) -> None:

@@ -5,13 +5,15 @@ The node gets only the issuer key. Root and organisation keys stay in the founde
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 from hive.custody.file import FileKeyring
 from hive.custody.passphrase import Passphrase, from_unlock_file
 from hive.custody.signer import MissingPassphrase
+from hive.errors import ConfigError
 from hive.federation.cards import ISSUER_KEY
-from hive.federation.file import issuer_for, read_federation
+from hive.federation.file import Founded, issuer_for, newest, read_federation
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.home import (
@@ -20,15 +22,15 @@ from hive.node.home import (
     NODE,
     Home,
     Made,
+    first_settings,
     make_datagram_key,
-    make_folder,
     make_pair,
-    require_names,
+    new_folder,
+    require_agent_name,
     settle,
     software_key,
 )
-from hive.node.placement import CELL, ZONE, require_place
-from hive.transport.addresses import parse_address
+from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.trust.capability import without_assertions
 from hive.trust.envelope import Signed
 from hive.trust.issuing import NodePlace, issue_agent, issue_node
@@ -61,32 +63,42 @@ def initialise_member(
     bootstrap: tuple[str, ...] = (),
     founder_passphrase: Passphrase | None = None,
     passphrase: Passphrase | None = None,
+    org_name: str = "",
 ) -> Made:
     """Makes a home whose node holds the organisation's issuer key; verifies everything first."""
-    require_names(name, agent_name)
+    require_agent_name(agent_name)
     place = NodePlace(region, zone, cell)
     require_place(place)
-    host, port = parse_address(listen)
+    settings = first_settings(name, agent_name, listen, advertise, bootstrap)
     now_ms = clocks.read().wall_us // 1_000
     founder_keys = open_founder(founder, founder_passphrase)
     founded = read_federation(federation_file.read_bytes(), now_ms)
     org = founded.org_of(founder_keys)
+    if org_name not in ("", org.record.name):
+        hint = "omit --org, or use that organisation's keyring"
+        raise ConfigError(f"{founder} belongs to {org.record.name}, not {org_name}", hint=hint)
+    require_region(region, org.record.regions)
     issuer = issuer_for(founded, founder_keys, now_ms)
-    keyring = make_folder(path, passphrase)
-    held, following = founder_keys.signer(ISSUER_KEY), founder_keys.next_signer(ISSUER_KEY)
-    keyring.create(ISSUER, software_key(held).seed, software_key(following).seed)
+    with new_folder(path, passphrase) as keyring:
+        held, following = founder_keys.signer(ISSUER_KEY), founder_keys.next_signer(ISSUER_KEY)
+        keyring.create(ISSUER, software_key(held).seed, software_key(following).seed)
+        return settle_first_node(path, keyring, founded, issuer, settings, place)
+
+
+def settle_first_node(
+    path: Path,
+    keyring: FileKeyring,
+    founded: Founded,
+    issuer: Signed[IssuerRecord],
+    settings: NodeConfig,
+    place: NodePlace,
+) -> Made:
+    """Completes a home whose keyring holds the issuer key. It can be repeated after a crash."""
+    org = next(org for org in newest(founded.orgs) if org.record.inception == issuer.record.org)
+    name, agent_name = settings.name, settings.agent
     node, agent = _first_records(keyring, issuer, name, agent_name, place)
-    settings = NodeConfig(
-        name=name,
-        federation=founded.state.federation.hex(),
-        agent=agent_name,
-        namespace=org.record.namespaces[0],
-        listen=host,
-        advertise=advertise,
-        udp_port=port,
-        tls_port=port,
-        bootstrap=bootstrap,
-    )
+    federation = founded.state.federation.hex()
+    settings = replace(settings, federation=federation, namespace=org.record.namespaces[0])
     records = dict.fromkeys((*founded.envelopes, issuer.to_bytes()))
     settle(Home(path), settings, (*records, node.to_bytes(), agent.to_bytes()))
     return Made(

@@ -8,15 +8,18 @@ still lies where it was written: a copy must not go on with the original's logs.
 from __future__ import annotations
 
 import os
+import shutil
 import stat
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
 from hive.custody.file import FileKeyring, create_keyring, require_keyring
 from hive.custody.folder import is_keyring
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
-from hive.custody.signer import HeldKey, MissingPassphrase
+from hive.custody.signer import HeldKey, KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
@@ -24,8 +27,9 @@ from hive.node.config import NodeConfig
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
-from hive.transport.addresses import parse_address
-from hive.trust.capability import ASSERTION_COUNT_MAX, NAME_BYTES_MAX
+from hive.store.lock import StoreInUse
+from hive.transport.addresses import parse_address, parse_advertised
+from hive.trust.capability import ASSERTION_COUNT_MAX, CAPABILITY_COUNT_MAX, NAME_BYTES_MAX
 from hive.trust.envelope import parse_untrusted
 from hive.trust.issuing import NodePlace, Pair
 from hive.trust.keys import SEED_BYTES, Ed25519Key
@@ -187,8 +191,8 @@ def require_vacant(path: Path) -> None:
     if is_keyring(home.keys):
         raise StateError(
             f"{path} contains keys but no settings",
-            hint="if you recovered the keys, run `hive restore` next; if `hive init` was "
-            "interrupted, remove the directory and start again",
+            hint="if you recovered the keys, run `hive restore` next; if `hive join` did not "
+            "finish, run it again; otherwise remove the directory and start again",
         )
 
 
@@ -207,9 +211,85 @@ def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
     return create_keyring(home.keys, secret, clocks.entropy)
 
 
+@contextmanager
+def new_folder(path: Path, passphrase: Passphrase | None) -> Iterator[FileKeyring]:
+    """`make_folder`, undone if the block fails or is interrupted before the home is complete."""
+    home = Home(path)
+    contents = [each for each in (home.keys, home.store) if not each.exists()]
+    folders = [each for each in (path, *path.parents) if not each.exists()]
+    keyring = make_folder(path, passphrase)
+    try:
+        yield keyring
+    except (KeyExists, StoreInUse):
+        raise  # another process is making this home
+    except BaseException:
+        if not home.exists:
+            for each in contents:
+                shutil.rmtree(each, ignore_errors=True)
+            with suppress(OSError):  # a folder that is not empty stays
+                for each in folders:
+                    each.rmdir()
+        raise
+
+
+def first_settings(
+    name: str, agent: str, listen: str, advertise: str, bootstrap: tuple[str, ...]
+) -> NodeConfig:
+    """A new node's settings. Call it before writing anything: it raises `ConfigError`."""
+    require_record_name(name)
+    if agent:
+        require_agent_name(agent)
+    if advertise and parse_advertised(advertise)[0] in ("0.0.0.0", "::"):
+        hint = "advertise one of this machine's addresses or its DNS name"
+        raise ConfigError(f"peers cannot connect to {advertise}", hint=hint)
+    host, port = parse_address(listen)
+    return NodeConfig(
+        name=name,
+        agent=agent,
+        listen=host,
+        advertise=advertise,
+        udp_port=port,
+        tls_port=port,
+        bootstrap=bootstrap,
+    )
+
+
+def require_record_name(name: str) -> None:
+    """Raises `ConfigError` unless an organisation or node can have this name."""
+    require_names(name)
+    if len(name) > NAME_BYTES_MAX:
+        raise ConfigError(f"{name!r} is too long", hint=f"use at most {NAME_BYTES_MAX} characters")
+
+
+def require_agent_name(name: str) -> None:
+    """The same for an agent, whose name is also that of a key."""
+    require_names(name)
+    try:
+        check_name(AGENT_PREFIX + name)
+    except ConfigError:
+        hint = 'use 1 to 57 of a-z, 0-9, "_" and "-"'
+        raise ConfigError(f"{name!r} is not a valid name for an agent", hint=hint) from None
+
+
+def require_org(name: str, namespaces: Sequence[str], assertions: Sequence[str]) -> None:
+    """Raises `ConfigError` unless these fit into an organisation's record."""
+    require_record_name(name)
+    require_names(name, *namespaces)
+    if len(namespaces) > CAPABILITY_COUNT_MAX:
+        hint = f"give at most {CAPABILITY_COUNT_MAX}; each includes the namespaces below it"
+        raise ConfigError("too many namespaces", hint=hint)
+    are_short = all(
+        each.isprintable() and 0 < len(each.encode()) <= NAME_BYTES_MAX for each in assertions
+    )
+    if not are_short or len(assertions) > ASSERTION_COUNT_MAX:
+        hint = f"give at most {ASSERTION_COUNT_MAX}, each of 1 to {NAME_BYTES_MAX} bytes"
+        raise ConfigError("invalid assertions", hint=hint)
+
+
 def make_pair(keyring: FileKeyring, name: str) -> Pair:
-    """A new key with its successor under a name."""
-    keyring.create(name, clocks.entropy(SEED_BYTES), clocks.entropy(SEED_BYTES))
+    """A new key with its successor under a name, or the one that an earlier attempt made."""
+    if name not in keyring.names():
+        keyring.create(name, clocks.entropy(SEED_BYTES), clocks.entropy(SEED_BYTES))
     return Pair(keyring.signer(name).key, keyring.next_signer(name).public.digest)
 
 
@@ -233,49 +313,38 @@ def initialise(
     listen: str = "127.0.0.1:7440",
     passphrase: Passphrase | None = None,
     assertions: tuple[str, ...] = (),
+    advertise: str = "",
+    bootstrap: tuple[str, ...] = (),
 ) -> Made:
-    """Makes one person's federation in a new folder; nothing is left where it fails early."""
+    """Starts a federation of one organisation in a new folder; a failure leaves nothing."""
     owned = namespaces or (org_name, COMMONS)
-    require_names(name, org_name, agent_name, *owned)
-    are_short = all(
-        each.isprintable() and 0 < len(each.encode()) <= NAME_BYTES_MAX for each in assertions
-    )
-    if not are_short or len(assertions) > ASSERTION_COUNT_MAX:
-        hint = f"give at most {ASSERTION_COUNT_MAX}, each of 1 to {NAME_BYTES_MAX} bytes"
-        raise ConfigError("invalid assertions", hint=hint)
+    require_org(org_name, owned, assertions)
+    require_agent_name(agent_name)
     place = NodePlace(region, zone, cell)
     require_place(place)
-    host, port = parse_address(listen)
+    settings = first_settings(name, agent_name, listen, advertise, bootstrap)
     path = Path(path)
-    keyring = make_folder(path, passphrase)
-    plan = LaptopPlan(
-        name=org_name,
-        org_name=org_name,
-        node_name=name,
-        agent_name=agent_name,
-        namespaces=owned,
-        assertions=assertions,
-        place=place,
-        custody_class=keyring.custody_class,
-        root=make_pair(keyring, ROOT),
-        org=make_pair(keyring, ORG),
-        issuer=make_pair(keyring, ISSUER),
-        node=make_pair(keyring, NODE),
-        agent=make_pair(keyring, AGENT_PREFIX + agent_name),
-        datagram_key=make_datagram_key(keyring),
-        now_ms=clocks.read().wall_us // 1_000,
-    )
-    made = laptop_federation(plan)
-    settings = NodeConfig(
-        name=name,
-        federation=made.root.id.hex(),
-        agent=agent_name,
-        namespace=owned[0],
-        listen=host,
-        udp_port=port,
-        tls_port=port,
-    )
-    settle(Home(path), settings, made.records)
+    with new_folder(path, passphrase) as keyring:
+        plan = LaptopPlan(
+            name=org_name,
+            org_name=org_name,
+            node_name=name,
+            agent_name=agent_name,
+            namespaces=owned,
+            assertions=assertions,
+            place=place,
+            custody_class=keyring.custody_class,
+            root=make_pair(keyring, ROOT),
+            org=make_pair(keyring, ORG),
+            issuer=make_pair(keyring, ISSUER),
+            node=make_pair(keyring, NODE),
+            agent=make_pair(keyring, AGENT_PREFIX + agent_name),
+            datagram_key=make_datagram_key(keyring),
+            now_ms=clocks.read().wall_us // 1_000,
+        )
+        made = laptop_federation(plan)
+        settings = replace(settings, federation=made.root.id.hex(), namespace=owned[0])
+        settle(Home(path), settings, made.records)
     return Made(
         path=path,
         federation=settings.federation,
@@ -289,8 +358,9 @@ def initialise(
 
 
 def make_datagram_key(keyring: FileKeyring) -> bytes:
-    """A new X25519 key pair under `datagram`; gives the public half."""
-    keyring.create(DATAGRAM, clocks.entropy(SEED_BYTES), clocks.entropy(SEED_BYTES))
+    """Makes the X25519 key `datagram` unless it exists; gives the public half."""
+    if DATAGRAM not in keyring.names():
+        keyring.create(DATAGRAM, clocks.entropy(SEED_BYTES), clocks.entropy(SEED_BYTES))
     return datagram_key(keyring.signer(DATAGRAM)).public
 
 

@@ -9,7 +9,7 @@ cell, and all that it issued.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from hive.errors import ConfigError
@@ -39,6 +39,15 @@ def require_place(place: NodePlace) -> None:
                 hint=f"use a name such as {what}-1, made of {_LETTERS}",
             )
     require_cell(place.cell)
+
+
+def require_region(region: str, allowed: Sequence[str]) -> None:
+    """Raises `ConfigError` unless an organisation's regions, empty for all, include this one."""
+    if allowed and region not in allowed:
+        raise ConfigError(
+            f"the organisation may not run nodes in the region {region!r}",
+            hint=f"pass --region with one of: {', '.join(allowed)}",
+        )
 
 
 def require_cell(name: str) -> None:

@@ -119,13 +119,18 @@ def read_invite(untrusted: bytes, now_ms: int) -> Invite:
     invite = Invite.from_body_untrusted(unarmour(INVITE, untrusted))
     if not 0 < invite.not_after_ms - invite.not_before_ms <= INVITE_LIFE_MS_MAX:
         raise MalformedFrame("the invite's lifetime exceeds 24 hours", hint="ask for a new one")
-    if now_ms > invite.not_after_ms:
-        minutes = (now_ms - invite.not_after_ms) // 60_000
+    require_unexpired(invite.not_after_ms, now_ms)
+    return invite
+
+
+def require_unexpired(not_after_ms: int, now_ms: int) -> None:
+    """Raises `StateError` for an invite that has expired."""
+    if now_ms > not_after_ms:
+        minutes = (now_ms - not_after_ms) // 60_000
         raise StateError(
             f"the invite expired {minutes} minutes ago, according to this machine's clock",
             hint="ask for a new invite; if this one is new, this machine's clock is ahead",
         )
-    return invite
 
 
 def _require_sound(invite: Invite) -> None:
@@ -153,12 +158,12 @@ def prove_possession(secret: bytes, key: SigningKey) -> bytes:
 
 def seal_request(secret: bytes, request: EnrolmentRequest, nonce: bytes) -> bytes:
     """`[invite id, nonce, box]` for the inviter."""
-    return _seal(secret, b"request", request.to_body(), nonce)
+    return seal_message(secret, b"request", request.to_body(), nonce)
 
 
 def open_request(secret: bytes, untrusted: bytes) -> EnrolmentRequest:
     """The request, its key sound and possessed; raises `MalformedFrame`."""
-    opened = _open(secret, b"request", untrusted, REQUEST_BYTES_MAX)
+    opened = open_message(secret, b"request", untrusted, REQUEST_BYTES_MAX)
     request = EnrolmentRequest.from_body_untrusted(opened)
     subject = invite_id(secret)
     if not is_sound(request.key) or not verify(
@@ -170,12 +175,12 @@ def open_request(secret: bytes, untrusted: bytes) -> EnrolmentRequest:
 
 def seal_answer(secret: bytes, answer: EnrolmentAnswer, nonce: bytes) -> bytes:
     """`[invite id, nonce, box]` for the newcomer."""
-    return _seal(secret, b"answer", answer.to_body(), nonce)
+    return seal_message(secret, b"answer", answer.to_body(), nonce)
 
 
 def open_answer(secret: bytes, untrusted: bytes) -> EnrolmentAnswer:
     """The answer; raises `MalformedFrame`. Its records still go through `TrustState.admit`."""
-    opened = _open(secret, b"answer", untrusted, ANSWER_BYTES_MAX + 256)
+    opened = open_message(secret, b"answer", untrusted, ANSWER_BYTES_MAX + 256)
     return EnrolmentAnswer.from_body_untrusted(opened)
 
 
@@ -189,12 +194,14 @@ def _direction_key(secret: bytes, direction: bytes) -> bytes:
     return hashlib.blake2b(direction, digest_size=32, key=secret, person=b"hive/enrolment").digest()
 
 
-def _seal(secret: bytes, direction: bytes, body: bytes, nonce: bytes) -> bytes:
+def seal_message(secret: bytes, direction: bytes, body: bytes, nonce: bytes) -> bytes:
+    """Encrypts `body` with a key derived from the invite's secret and the direction."""
     box = seal_secret(_direction_key(secret, direction), nonce, body)
     return encode((invite_id(secret), nonce, box))
 
 
-def _open(secret: bytes, direction: bytes, untrusted: bytes, bytes_max: int) -> bytes:
+def open_message(secret: bytes, direction: bytes, untrusted: bytes, bytes_max: int) -> bytes:
+    """Reverses `seal_message`; raises `MalformedFrame`."""
     named, nonce, box = decode_untrusted(untrusted, _SEALED, bytes_max=bytes_max)
     opened = open_secret(_direction_key(secret, direction), nonce, box)
     if named != invite_id(secret) or opened is None:
