@@ -61,6 +61,14 @@ def release(tmp_path_factory):
     return releases.check_out(tmp_path_factory.mktemp("release"))
 
 
+@pytest.fixture(scope="session")
+def previous_release(tmp_path_factory):
+    """Release dfe5b32, the first with the governance log, as a `Build`."""
+    if not releases.has_history():
+        pytest.skip("this copy has no git history")
+    return releases.check_out(tmp_path_factory.mktemp("previous"), releases.PROTOCOL_5_COMMIT)
+
+
 @pytest.fixture
 def released_federation(release, tmp_path):
     """A `Federation` of acme and bell that the release founded just now; no node runs yet."""

@@ -14,7 +14,6 @@ from hive.protocol.consensus.entries import Voter
 from hive.trust.chain import Chain
 from hive.trust.records import KEY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
 from hive.wire.schema import Record
-from hive.wire.version import EXTENSIONS
 
 ID_DIGITS_MIN: Final = 8
 
@@ -90,8 +89,10 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
         ids = ", ".join(f"{each.peer.hex()[:12]} ({orgs.get(each.org)})" for each in found)
         raise ConfigError(f"several nodes are named {name!r}", hint=f"use one of the ids: {ids}")
     contact = node.peer.introductions.known.get(found[0].peer)
-    if contact is not None and 0 < contact.version < EXTENSIONS:
-        raise ConfigError(f"{name!r} runs a release without governance", hint="upgrade it first")
+    if contact is not None and 0 < contact.version < node.peer.governance.log.ledger.protocol:
+        raise ConfigError(
+            f"{name!r} runs a release too old for the governance log", hint="upgrade it first"
+        )
     return found[0]
 
 

@@ -16,6 +16,7 @@ from hive.protocol.commands import ExtensionCommand
 from hive.protocol.consensus.charter import ENABLE
 from hive.protocol.consensus.requests import NO_QUORUM
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex, RequestClose, SubmitCharter
+from hive.protocol.consensus.upgrades import UPGRADE
 
 ANSWER_TIMEOUT_S: Final = 30
 """The log times out by itself. This covers an answer that a failing disk holds back."""
@@ -63,6 +64,22 @@ async def enable_solo(node: Node) -> None:
             hint="the root's holders enable it with `hive governance enable`",
         )
     await decide(node, SubmitCharter(file.signed.to_body()))
+
+
+async def require_protocol(node: Node, protocol: int) -> None:
+    """Upgrades the log if it is older. Raises `StateError` while older nodes take part in it."""
+    log = node.peer.governance.log
+    if protocol <= log.ledger.protocol:
+        return
+    try:
+        await propose(node, UPGRADE, bytes([protocol]))
+    except StateError as error:
+        names = ", ".join(log.upgrades.outdated(protocol, clocks.read()))  # an old leader has none
+        cause = f"these nodes are older: {names}" if names else error
+        raise StateError(
+            f"this policy needs protocol {protocol} throughout the federation, but {cause}",
+            hint="upgrade and start those nodes, or revoke them; then propose it again",
+        ) from None
 
 
 async def require_listed_key(node: Node) -> None:

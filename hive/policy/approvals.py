@@ -113,6 +113,12 @@ class Approvals:
                 hint = "nested policies must share a region: see `hive policy show`"
                 problem = f"no region could hold {prefix}"
                 raise PolicyError(problem, policy.line_of("regions"), hint=hint)
+            policies = after.of(prefix).in_force[-1].policies
+            granted = [each.org_ids[grant.org] for each in policies for grant in each.aggregates]
+            if len(set(granted)) < len(granted):
+                hint = "remove the grant above or below first: see `hive policy show`"
+                problem = f"one organisation would have two aggregate grants for {prefix}"
+                raise PolicyError(problem, policy.line_of("aggregates"), hint=hint)
 
     def _for_write(self, proposal: Proposal) -> list[Quorum]:
         actions = [ACTION_NAMES[each.kind] for each in proposal.writes]

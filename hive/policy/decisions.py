@@ -6,7 +6,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hive.policy import cedar
-from hive.policy.model import HOLD, EffectivePolicy, Request
+from hive.policy.model import AGGREGATE, HOLD, EffectivePolicy, Request
 from hive.policy.regions import admits
 
 ALLOW: Final = "allow"
@@ -29,7 +29,10 @@ ALLOWED: Final = Decision(ALLOW)
 @lru_cache(maxsize=8_192)
 def decide(effective: EffectivePolicy, request: Request) -> Decision:
     """What the policies say. The caller checks the agent's capabilities."""
-    if not request.owner:
+    if request.action == AGGREGATE:
+        if not any(g.org == request.org for each in effective.policies for g in each.aggregates):
+            return Decision(DENY, f"{request.org} has no aggregate grant for {request.namespace}")
+    elif not request.owner:
         grant = {"recall": "readers", HOLD: "holders"}.get(request.action)
         if grant is None:
             return Decision(DENY, f"only the owners of {request.namespace} may change it")
@@ -38,7 +41,7 @@ def decide(effective: EffectivePolicy, request: Request) -> Decision:
     decision = ALLOWED
     for policy in effective.policies:
         name = f"policy {policy.namespace}"
-        if not admits(policy.regions, request.region):
+        if request.action != AGGREGATE and not admits(policy.regions, request.region):
             allowed = ", ".join(policy.regions)
             return Decision(DENY, f"{name}: region {request.region!r} is outside {allowed}")
         has_rules = policy.rules and request.action != HOLD

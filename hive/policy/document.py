@@ -12,15 +12,18 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
+from hive.memory.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.copies import CLASS_PATTERN
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
-from hive.policy import cedar
+from hive.policy import cedar, grants
 from hive.policy.actions import SOURCE_BYTES_MAX
 from hive.policy.decisions import EFFECTS, Decision, decide
 from hive.policy.model import (
     ACTION_NAMES,
     AGENT_ACTIONS,
+    AGGREGATE,
     HOLD,
+    NEWER_SETTINGS,
     WRITE_ACTIONS,
     Approval,
     EffectivePolicy,
@@ -31,6 +34,7 @@ from hive.policy.model import (
     line_of,
 )
 from hive.trust.capability import covers_namespace
+from hive.wire.version import AGGREGATES, EXTENSIONS
 
 NAME_COUNT_MAX: Final = 16
 TEST_COUNT_MAX: Final = 64
@@ -69,11 +73,13 @@ class Value:
         """One of some words."""
         return self.text("|".join(choices), f"one of {', '.join(choices)}")
 
-    def names(self, pattern: str, expected: str) -> tuple[str, ...]:
+    def names(
+        self, pattern: str, expected: str, count_max: int = NAME_COUNT_MAX
+    ) -> tuple[str, ...]:
         """A list of distinct strings. A single string is a list of one."""
         items = self.raw if isinstance(self.raw, list) else [self.raw]
-        if len(items) > NAME_COUNT_MAX:
-            raise self.invalid(f"at most {NAME_COUNT_MAX} entries")
+        if len(items) > count_max:
+            raise self.invalid(f"at most {count_max} entries")
         values = (Value(item, self.key, self.line, self.source) for item in items)
         return tuple(dict.fromkeys(value.text(pattern, expected) for value in values))
 
@@ -86,6 +92,12 @@ class Value:
         if type(self.raw) is not int or not lowest <= self.raw <= highest:
             raise self.invalid(f"a whole number from {lowest} to {highest}")
         return self.raw
+
+    def number(self, lowest: float, highest: float) -> float:
+        """A whole or decimal number in a closed range."""
+        if type(self.raw) not in (int, float) or not lowest <= self.raw <= highest:
+            raise self.invalid(f"a number from {lowest} to {highest}")
+        return float(self.raw)
 
     def flag(self) -> bool:
         """A boolean."""
@@ -166,6 +178,41 @@ def _approval(value: Value) -> Approval:
     return Approval(found["approvers"], threshold, tuple(a for a in actions[1:] if a in named))
 
 
+def _labels(value: Value) -> tuple[str, ...]:
+    expected = f"a list of texts of at most {NAME_TEXT_BYTES_MAX} bytes"
+    labels = value.names(".+", expected, grants.LABEL_COUNT_MAX)
+    if any(len(each.encode()) > NAME_TEXT_BYTES_MAX for each in labels):
+        raise value.invalid(expected)
+    return labels
+
+
+_GRANT: Final[dict[str, Reader]] = {
+    "org": lambda v: v.text(_NAME, 'one organisation, such as "bell"'),
+    "rho": lambda v: v.number(grants.RHO_MIN, grants.RHO_MAX),
+    "delta": lambda v: v.number(grants.DELTA_MIN, grants.DELTA_MAX),
+    "unit": lambda v: v.text(
+        "memory|author|source|tag:[^*]{1,64}", "memory, author, source or tag:PREFIX (without *)"
+    ),
+    "max_count": lambda v: v.integer(1, 1_000),
+    "max_labels": lambda v: v.integer(1, 100),
+    "tags": _labels,
+    "relations": _labels,
+}
+
+
+def _aggregates(value: Value) -> tuple[grants.Grant, ...]:
+    found: dict[str, grants.Grant] = {}
+    for table in value.tables(NAME_COUNT_MAX):
+        grant = grants.Grant(**table.table(_GRANT, "org", "rho", "unit"))
+        if grant.org in found:
+            raise PolicyError(f"{grant.org} has two grants", table.line, hint="remove one")
+        if grant.unit == grants.MEMORY and grant.max_count > 1:
+            line = line_of(value.source, "max_count", table.line)
+            raise PolicyError("one memory counts once", line, hint="remove `max_count`")
+        found[grant.org] = grant
+    return tuple(found.values())
+
+
 SETTINGS: Final[dict[str, Reader]] = {
     "namespace": _namespace,
     "description": Value.text,
@@ -178,6 +225,7 @@ SETTINGS: Final[dict[str, Reader]] = {
     "owner_threshold": lambda v: v.integer(1, 256),
     "approval": _approval,
     "rules": Value.text,
+    "aggregates": _aggregates,
     "tests": lambda v: v.tables(TEST_COUNT_MAX),
 }
 """The reader of each top-level key. Keys are the names of `Policy` fields."""
@@ -242,7 +290,11 @@ def parse(source: str) -> Policy:
     _require_plain(source)
     found = Value(_toml(source), "policy", 1, source).table(SETTINGS, "namespace")
     tests = tuple(_expectation(each, found["namespace"]) for each in found.pop("tests", ()))
-    return Policy(**found, tests=tests, source=source)
+    protocols = [NEWER_SETTINGS.get(key, EXTENSIONS) for key in found]
+    is_tested = any(each.request.action == AGGREGATE for each in tests)
+    if is_tested or re.search(rf'Action\s*::\s*"{AGGREGATE}"', found.get("rules", "")):
+        protocols.append(AGGREGATES)
+    return Policy(**found, tests=tests, source=source, protocol=max(protocols))
 
 
 def run_tests(policy: Policy) -> list[tuple[Expectation, Decision]]:

@@ -3,6 +3,7 @@
 To add a setting, add a field to `Policy` and its reader to `document.SETTINGS`. The log stores the
 file's text, so no format changes, and `show` and `diff` pick the field up. Read it with
 `EffectivePolicy.values`, or add a property that says how it is inherited.
+List it in `NEWER_SETTINGS` too, or older nodes would skip the whole policy.
 """
 
 from __future__ import annotations
@@ -16,9 +17,11 @@ from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.memory.delta import Kind
+from hive.policy.grants import Grant
 from hive.policy.regions import intersect
 from hive.trust.records import DAY_MS
 from hive.wire.ids import Inception
+from hive.wire.version import AGGREGATES, EXTENSIONS
 
 ACTION_NAMES: Final[dict[int, str]] = {
     Kind.MEMORY: "remember",
@@ -30,9 +33,12 @@ ACTION_NAMES: Final[dict[int, str]] = {
 }
 WRITE_ACTIONS: Final = tuple(name for name in ACTION_NAMES.values() if name != "forget")
 """What the action group `write` stands for."""
-AGENT_ACTIONS: Final = (*ACTION_NAMES.values(), "recall")
+AGGREGATE: Final = "aggregate"
+AGENT_ACTIONS: Final = (*ACTION_NAMES.values(), "recall", AGGREGATE)
 HOLD: Final = "hold"
 """A node stores the namespace. The table decides this; Cedar rules are about agents."""
+NEWER_SETTINGS: Final = {"aggregates": AGGREGATES}
+"""The wire protocol that introduced each setting, if policies are older."""
 
 
 def line_of(source: str, key: str, start: int = 1) -> int:
@@ -100,9 +106,12 @@ class Policy:
     owner_threshold: int = 0
     approval: Approval | None = None
     rules: str = ""
+    aggregates: tuple[Grant, ...] = ()
 
     tests: tuple[Expectation, ...] = ()
     source: str = ""
+    protocol: int = EXTENSIONS
+    """The oldest wire protocol whose nodes understand the file."""
     org_ids: Mapping[str, Inception] = field(default_factory=dict)
     """The identity behind each of `named_orgs`, fixed when the policy was proposed."""
 
@@ -111,7 +120,7 @@ class Policy:
         """Every organisation that a setting names. A proposal must resolve them all."""
         approvers = self.approval.approvers if self.approval else ()
         names = (*self.holders, *self.readers, *(each.partition("/")[0] for each in approvers))
-        return tuple(dict.fromkeys(names))
+        return tuple(dict.fromkeys((*names, *(each.org for each in self.aggregates))))
 
     def line_of(self, key: str) -> int:
         """The line of the file that sets a key."""
@@ -119,7 +128,7 @@ class Policy:
 
     def settings(self) -> dict[str, Any]:
         """The settings that the file gives, as JSON values."""
-        hidden = ("namespace", "tests", "source", "org_ids")
+        hidden = ("namespace", "tests", "source", "protocol", "org_ids")
         given = {k: value for k, value in asdict(self).items() if value and k not in hidden}
         return dict(json.loads(json.dumps(given)))
 
@@ -133,6 +142,14 @@ class EffectivePolicy:
     def values(self, setting: str) -> tuple[Any, ...]:
         """What each policy that gives the setting says, outermost first."""
         return tuple(value for each in self.policies if (value := getattr(each, setting)))
+
+    def grant(self, org: bytes) -> tuple[str, Grant] | None:
+        """An organisation's grant of aggregates, with its namespace. Grants never overlap."""
+        for policy in self.policies:
+            for grant in policy.aggregates:
+                if policy.org_ids[grant.org] == org:
+                    return policy.namespace, grant
+        return None
 
     @cached_property
     def regions(self) -> tuple[str, ...]:

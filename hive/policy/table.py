@@ -21,6 +21,7 @@ from hive.policy.regions import intersect
 from hive.trust.capability import REGION_COUNT_MAX, covers_namespace
 from hive.wire.clock import HLC_AHEAD_MS_MAX
 from hive.wire.ids import Digest, Inception
+from hive.wire.version import EXTENSIONS
 
 CACHED_COUNT_MAX: Final = 4_096
 STALE_AFTER_MS: Final = 60_000 + 2 * HLC_AHEAD_MS_MAX
@@ -133,12 +134,15 @@ class PolicyTable:
         "is_incomplete",
         "is_syncing",
         "prefixes",
+        "protocol",
         "revision",
         "versions",
     )
 
     def __init__(self, versions: Iterable[Version] = ()) -> None:
         self.revision = 0
+        self.protocol = EXTENSIONS
+        """The oldest wire protocol that can enforce these policies."""
         self.approved: dict[bytes, None] = {}
         """The `WriteRef.approval_key` of every approved write."""
         self.has_log: Callable[[], bool] = bool

@@ -36,7 +36,6 @@ from hive.wire.clock import HLC_MAX, MILLISECOND_US, Hlc, Now
 from hive.wire.codec import Array, Fields, Text, decode_untrusted, encode
 from hive.wire.ids import Digest, FederationId, Inception, PeerId, RecordId, peer_id
 from hive.wire.randomness import Stream
-from hive.wire.version import EXTENSIONS
 
 ROUTE_COUNT_MAX = 16_384
 REGION_COUNT_MAX = 8_192
@@ -215,7 +214,7 @@ class Core:
         if len(orgs) < self.trust.org_count and self.org_of(peer) not in orgs:
             return False
         is_governed = peer != self.own.peer and self.policies.of(namespace)
-        if is_governed and not self.speaks(peer, EXTENSIONS):
+        if is_governed and not self.speaks(peer, self.policies.protocol):
             return False  # it would enforce nothing, and void every later epoch
         return self.may_reside(peer, namespace, residency)
 

@@ -37,5 +37,8 @@ def versions_untrusted(two: bytes) -> Versions:
 EXTENSIONS: Final = 5
 """The first version that enforces holders and authority, and that accepts extension frames."""
 
-OWN: Final = Versions(4, 5)
+AGGREGATES: Final = 6
+"""The first version with private aggregates and with upgrades of the governance log."""
+
+OWN: Final = Versions(4, 6)
 """The versions that this code speaks."""

@@ -13,6 +13,7 @@ from pathlib import Path
 from cli.loopback import free_addresses
 
 COMMIT = "13ec74d"
+PROTOCOL_5_COMMIT = "dfe5b32"
 ROOT = Path(__file__).parents[2]
 FIXTURES = Path(__file__).parent / "fixtures"
 
@@ -53,10 +54,10 @@ def has_history():
     return (ROOT / ".git").exists() and subprocess.run(command, cwd=ROOT).returncode == 0
 
 
-def check_out(folder):
+def check_out(folder, commit=COMMIT):
     """Unpacks the release into `folder`, laid out as it is when installed."""
     parts = ["hive", "cli", "simulations", "examples"]
-    archive = subprocess.check_output(["git", "archive", COMMIT, *parts], cwd=ROOT)
+    archive = subprocess.check_output(["git", "archive", commit, *parts], cwd=ROOT)
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     for package in ("cli", "simulations"):
         (folder / package).rename(folder / "hive" / package)

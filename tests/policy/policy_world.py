@@ -4,7 +4,9 @@ from hive.memory.authoring import Draft
 from hive.memory.bodies import MemoryBody
 from hive.memory.delta import Kind
 from hive.policy.actions import PROPOSE, VOTE, Party, Proposal
+from hive.policy.document import parse
 from hive.protocol.consensus.service import Propose, SubmitCharter
+from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.policy.held_writes import HeldDraft, HeldWrite
 from hive.protocol.policy.proposals import policy_proposal, signed_vote
 from simulations.governance.charters import enable
@@ -63,6 +65,8 @@ class Governed(World):
 
     def propose(self, namespace, settings=""):
         proposal = self.proposal(namespace, settings)
+        if (protocol := parse(proposal.source).protocol) > self.eu.peer.core.policies.protocol:
+            assert self.submit(self.eu, UPGRADE, bytes([protocol])) == ""
         assert self.submit(self.eu, PROPOSE, proposal.to_body()) == ""
         return proposal.id
 

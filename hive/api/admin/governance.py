@@ -55,6 +55,7 @@ class GovernanceStatus(TypedDict):
     changing: bool
     nodes: int
     frontier_ms: int
+    protocol: int
     warnings: list[str]
 
 
@@ -140,6 +141,7 @@ async def governance_status(call: Call) -> GovernanceStatus:
         "changing": log.reconfiguration.next_step(voters) is not None,
         "nodes": len(log.members.nodes),
         "frontier_ms": governance.anchoring.frontier_ms,
+        "protocol": log.ledger.protocol,
         "warnings": _warnings(call),
     }
 
@@ -168,6 +170,8 @@ def _warnings(call: Call) -> list[str]:
             "this node is listed as a voter but lost its store, so it does not vote: "
             "remove it with `hive governance voters`"
         )
+    if outdated := ", ".join(log.upgrades.outdated(log.ledger.protocol, clocks.read())):
+        warnings.append(f"these nodes are excluded from the log until upgraded: {outdated}")
     if log.is_catching_up or log.ledger.position.first > 1:
         warnings.append("this node is still fetching the log")
     for voter in log.ledger.voters.members:

@@ -6,7 +6,7 @@ from typing import Annotated, Any, TypedDict
 
 from hive.api.arguments import require_namespace
 from hive.api.call import Call
-from hive.api.governance import enable_solo, propose
+from hive.api.governance import enable_solo, propose, require_protocol
 from hive.api.operation import operation
 from hive.api.policy import actions
 from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
@@ -17,9 +17,9 @@ from hive.node import clocks
 from hive.policy import document
 from hive.policy.actions import PROPOSE, Action, approver_of
 from hive.policy.decisions import DENY, Decision
-from hive.policy.model import ACTION_NAMES, AGENT_ACTIONS, Policy, PolicyError
+from hive.policy.model import ACTION_NAMES, AGENT_ACTIONS, AGGREGATE, Policy, PolicyError
 from hive.protocol.policy.proposals import policy_proposal
-from hive.protocol.state.access import write_request
+from hive.protocol.state.access import decide_aggregate, write_request
 from hive.trust.capability import covers_namespace
 from hive.trust.records import DAY_MS
 
@@ -111,7 +111,12 @@ async def policy_explain(
     core, agent, at_ms = call.core, call.chain, call.now_ms
     policy, region = core.policies.of(namespace), region or core.own.region
     kind = next((kind for kind, name in ACTION_NAMES.items() if name == action), None)
-    if kind is None:
+    if action == AGGREGATE:
+        is_remote = region != core.own.region
+        decision = decide_aggregate(
+            policy, core.holders, agent, namespace, at_ms, region=region, cross_region=is_remote
+        )
+    elif kind is None:
         decision = core.recall_decision(agent, namespace, at_ms, region)
     elif agent.allows(ACTION_OF[kind], namespace, region, at_ms):
         decision = policy.decide(write_request(agent, kind, namespace, region, at_ms))
@@ -154,6 +159,7 @@ async def policy_propose(
         raise NotPermitted("this agent is not an approver of the namespace", hint=hint)
     changed = changes(call, action.proposal)
     await enable_solo(call.node)
+    await require_protocol(call.node, document.parse(action.proposal.source).protocol)
     await propose(call.node, PROPOSE, action.proposal.to_body())
     found = actions.view(call, action)
     if approve:

@@ -8,6 +8,7 @@ voter, requests, sync   a node as voter, as client and as replica
 log                     the three roles composed into one sans-I/O machine
 application             the interface of state machines on top of the log
 members, reconfiguration        built in: the roster, and voter changes
+upgrades                built in: the oldest protocol that may take part
 anchors, anchoring, finality    built in: which part of the past is final
 service                 the adapter between the log and the peer
 """

@@ -115,6 +115,9 @@ class Application(ABC):
     def restore(self, state: bytes) -> None:
         """Replaces the replicated state with a snapshot."""
 
+    def generation_started(self) -> None:  # noqa: B027 (optional hook)
+        """Runs like `apply`, at the first entry and at each reset, which may have lost entries."""
+
     def poll(self, now: Now) -> None:  # noqa: B027 (optional hook)
         """Runs after the state changed and when `deadline` is due. It may propose and read."""
 

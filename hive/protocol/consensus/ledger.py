@@ -21,6 +21,7 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.trust.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.schema import Many, Part, Record, part, record
+from hive.wire.version import EXTENSIONS, OWN
 
 COMMAND_LIFE_ENTRIES: Final = 128
 STATE_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -73,6 +74,15 @@ class Position(Record):
     rollbacks: Number = 0
 
 
+@record("governance-upgraded-position", 1, bytes_max=Position.BODY_BYTES_MAX + 64)
+@dataclass(frozen=True, slots=True)
+class _UpgradedPosition(Record):
+    """Stored in place of `Position`, so that a release too old for the log refuses the store."""
+
+    protocol: Number
+    position: Position
+
+
 class Ledger:
     """Verifies, stores and applies certified entries."""
 
@@ -85,6 +95,8 @@ class Ledger:
         self.governing: Entry | None = None
         self.seen: dict[bytes, int] = {}
         self.outcomes: BoundedMap[bytes, Outcome] = BoundedMap(8_192)
+        self.protocol = EXTENSIONS
+        """The oldest wire protocol that understands every entry; see `upgrades`."""
         self.version = 0
         """Grows with every change."""
 
@@ -133,7 +145,7 @@ class Ledger:
 
     def recover(self) -> None:
         """Rebuilds the state from the store. Raises `StoreError` if the hash chain is broken."""
-        position = self._storage.get("position", Position)
+        position = self._stored_position()
         if position is None:
             return
         self.position = position
@@ -151,9 +163,20 @@ class Ledger:
             self.governing = self.load(position.milestones[-1]).entry
         self.version += 1
 
+    def _stored_position(self) -> Position | None:
+        if not self._storage.is_stored_as("position", _UpgradedPosition):
+            return self._storage.get("position", Position)
+        stored = self._storage.get("position", _UpgradedPosition)
+        assert stored is not None
+        if stored.protocol > OWN.newest:
+            problem = f"the governance log needs protocol {stored.protocol}"
+            raise StoreError(problem, hint="upgrade hive")
+        return stored.position
+
     def _move(self, position: Position) -> None:
         self.position = position
-        self._storage.put("position", position)
+        upgraded = _UpgradedPosition(self.protocol, position)
+        self._storage.put("position", upgraded if self.protocol > EXTENSIONS else position)
         self.version += 1
 
     def mark_synced(self) -> None:
@@ -225,6 +248,8 @@ class Ledger:
             voter = entry.voters[0].members[0]
             origin = voter.node, voter.org, entry.previous, entry.generation, entry.index, 0
             self._run(Command(CHARTER_KIND, entry.charter, *origin), at)
+            for application in self.applications:
+                application.generation_started()
         for command in entry.commands:
             command_id = command.id
             if command_id not in self.seen:

@@ -22,6 +22,7 @@ from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.consensus.storage import Output, SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
+from hive.protocol.consensus.upgrades import Upgrades
 from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Core
 from hive.protocol.machine import earliest
@@ -52,7 +53,8 @@ class GovernanceLog:
         self.voter: VoterRole | None = None
         self.members = Members(core, config, self.ledger, self.requests)
         self.reconfiguration = Reconfiguration(core, config, self.ledger, self.requests)
-        for application in (self.members, self.reconfiguration, Probe()):
+        self.upgrades = Upgrades(core, self.ledger, self.members, self.reconfiguration)
+        for application in (self.members, self.reconfiguration, self.upgrades, Probe()):
             self.register(application)
         self.is_copy = False
         """Set by the node if its store was restored or copied."""

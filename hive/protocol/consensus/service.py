@@ -110,6 +110,13 @@ class Governance(Extension):
     def _admit(self, envelopes: tuple[bytes, ...], now: Now) -> None:
         self._effects += self._admit_records(envelopes, None, now)
 
+    def send(self, peer: PeerId, message: Record) -> Effects:
+        return [] if self._is_excluded(peer) else super().send(peer, message)
+
+    def _is_excluded(self, peer: PeerId) -> bool:
+        protocol = self.log.ledger.protocol
+        return protocol > self.version and not self.core.speaks(peer, protocol)
+
     def cost(self, message: Record) -> tuple[int, int]:
         match message:
             case m.Update():
@@ -145,6 +152,8 @@ class Governance(Extension):
         return self.send(peer, self.log.sync.greeting) if self.log.is_enabled else []
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if self._is_excluded(sender):
+            return []
         if isinstance(message, m.WantClose):
             self.anchoring.close_wanted(message.at_ms, now)
         else:

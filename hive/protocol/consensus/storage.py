@@ -8,7 +8,7 @@ from typing import Final, TypeAlias, TypeVar
 
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.wire.ids import Digest, PeerId
-from hive.wire.schema import Record
+from hive.wire.schema import Record, label_of_untrusted
 
 PREFIX: Final = "governance/"
 HELD_COUNT_MAX: Final = 8_192
@@ -48,6 +48,10 @@ class Storage:
         if isinstance(value, cls):
             return value
         return noted(self._reader, PREFIX + name, cls.from_body_untrusted)
+
+    def is_stored_as(self, name: str, cls: type[Record]) -> bool:
+        """Whether the durable value is a record of this type."""
+        return label_of_untrusted(self._reader.meta(PREFIX + name) or b"") == cls.LABEL
 
     def put(self, name: str, value: Record) -> None:
         """Adds a value to the next batch."""

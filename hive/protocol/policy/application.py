@@ -85,6 +85,8 @@ class PolicyApplication(Application):
         policy = document.check(proposal.source)
         if policy.namespace != name:
             return "the proposal and its policy name different namespaces"
+        if policy.protocol > self._approvals.table.protocol:
+            return f"the log must first be upgraded to protocol {policy.protocol}"
         require_authority(policy, proposal.proposer.org, listed)
         # Followers use the roster, which they share. It keeps a leader from dropping an owner.
         known = list(self._activation.roster_orgs(check).values())

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from hive.memory.delta import ACTION_OF, Header
 from hive.memory.namespaces import COMMONS
 from hive.policy.decisions import ALLOWED, DENY, Decision
-from hive.policy.model import ACTION_NAMES, Request
+from hive.policy.model import ACTION_NAMES, AGGREGATE, Request
 from hive.policy.regions import intersect
 from hive.policy.table import NamespacePolicy, PolicyTable
 from hive.protocol.ports import LawPort
@@ -89,13 +89,38 @@ def recall_capabilities(
     is_owner = bool(used)
     is_reader = all(agent.org in each.readers for each in policy.in_force)
     if is_reader and not is_owner and agent.org not in holders.owners(namespace):
-        used = [
-            each
-            for each in agent.capabilities
-            if each.allows(RECALL, each.prefix, region, at_ms)
-            and _is_top(each.prefix, agent, holders)
-        ]
+        used = _unconfined(holders, agent, at_ms, region)
     return used, is_owner
+
+
+def decide_aggregate(
+    policy: NamespacePolicy,
+    holders: Holders,
+    agent: Chain,
+    namespace: str,
+    at_ms: int,
+    *,
+    region: str,
+    cross_region: bool,
+) -> Decision:
+    """Whether a namespace may count towards an agent's aggregates, budget aside."""
+    if not all(each.grant(agent.org) for each in policy.in_force):
+        return Decision(DENY, f"{agent.org_name} has no aggregate grant for {namespace}")
+    if not (used := _unconfined(holders, agent, at_ms, region)):
+        return Decision(
+            DENY, "a grant needs an agent that may recall its organisation's whole tree"
+        )
+    who = agent.org_name, agent.name, region, _assertions(used)
+    is_owner = agent.org in holders.owners(namespace)
+    return policy.decide(Request(AGGREGATE, namespace, *who, is_owner, cross_region))
+
+
+def _unconfined(holders: Holders, agent: Chain, at_ms: int, region: str) -> list[Capability]:
+    return [
+        each
+        for each in agent.capabilities
+        if each.allows(RECALL, each.prefix, region, at_ms) and _is_top(each.prefix, agent, holders)
+    ]
 
 
 def _is_top(prefix: str, agent: Chain, holders: Holders) -> bool:
