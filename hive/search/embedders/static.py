@@ -43,7 +43,8 @@ LOAD_ROWS = 100
 SUM_BITS_MAX = 24
 
 _WORD = re.compile(r"[^\W_]+")
-_CAMEL = re.compile(r"([a-z])([A-Z])")
+_CAMEL = re.compile(r"[A-Z](?<=[a-z].)")
+_PUNCTUATION_TO_SPACES = bytes(octet if chr(octet).isalnum() else ord(" ") for octet in range(256))
 _HINT = "install the default embedder: pip install 'wordllama==0.4.0.post1'"
 
 
@@ -83,11 +84,11 @@ class StaticEmbedder:
     def embed(self, texts: Sequence[str]) -> NDArray[np.int8]:
         """One row a text, of length 512, components clipped to ±127."""
         table, vocabulary = self._loaded or self._load()
-        vectors = np.zeros((len(texts), DIMENSIONS), dtype=np.int8)
+        totals = np.zeros((len(texts), DIMENSIONS), dtype=np.int64)
         for row, text in enumerate(texts):
             if counts := Counter(vocabulary.pieces(text)):
-                vectors[row] = normalised(_weighted_sum(table, counts))
-        return vectors
+                totals[row] = _weighted_sum(table, counts)
+        return normalised(totals).astype(np.int8)
 
     def recognises(self, text: str) -> bool:
         """False if the text falls apart into tiny pieces, as ids and random letters do."""
@@ -115,7 +116,7 @@ class Vocabulary:
     def pieces(self, text: str) -> list[int]:
         """The piece ids of every word of `text`, in order."""
         pieces: list[int] = []
-        for word in _WORD.findall(_CAMEL.sub(r"\1 \2", text).lower()):
+        for word in _words(text):
             found = self._cached.get(word)
             pieces.extend(self._cut(word) if found is None else found)
         return pieces
@@ -154,21 +155,29 @@ class Vocabulary:
         return [self._bytes[octet] for octet in character.encode("utf-8", "replace")]
 
 
-def _weighted_sum(table: NDArray[np.int8], counts: Counter[int]) -> NDArray[np.int64]:
-    rows = table.take(list(counts), axis=0)
-    weights = np.array([math.isqrt(count << 16) for count in counts.values()], dtype=np.int64)
-    total: NDArray[np.int64] = weights @ rows
+def _words(text: str) -> list[str]:
+    text = _CAMEL.sub(lambda capital: " " + capital[0], text).lower()
+    if text.isascii():  # several times faster than the expression
+        return text.encode().translate(_PUNCTUATION_TO_SPACES).decode().split()
+    return _WORD.findall(text)
+
+
+def _weighted_sum(table: NDArray[np.int8], counts: Counter[int]) -> NDArray[np.float64]:
+    """Exact, because every term and sum is an integer far below 2^53. Floats get to use BLAS."""
+    rows = table.take(np.fromiter(counts, np.intp), axis=0)
+    weights = np.floor(256 * np.sqrt(np.fromiter(counts.values(), np.float64)))
+    total: NDArray[np.float64] = weights @ rows.astype(np.float64)
     return total
 
 
 def normalised(total: NDArray[np.int64]) -> NDArray[np.int64]:
-    """The vector at length 512, components clipped to ±127, by integers alone."""
-    largest = int(np.abs(total).max())
-    if largest == 0:
-        return total
+    """A vector, or each row of a matrix, at length 512 and clipped to ±127, by integers alone."""
+    largest = np.abs(total).max(axis=-1, keepdims=True)
     # keeps the sum of squares below 2^63 whatever the text
-    total = total >> max(0, largest.bit_length() - SUM_BITS_MAX)
-    length = max(1, math.isqrt(int(total @ total)))
+    shifts = [max(0, int(each).bit_length() - SUM_BITS_MAX) for each in largest.flat]
+    total = total >> np.array(shifts, dtype=np.int64).reshape(largest.shape)
+    lengths = [max(1, math.isqrt(each)) for each in (total * total).sum(axis=-1).flat]
+    length = np.array(lengths, dtype=np.int64).reshape(largest.shape)
     scaled = (total * (2 * VECTOR_LENGTH) + length) // (2 * length)
     return np.minimum(np.maximum(scaled, -COMPONENT_MAX), COMPONENT_MAX)
 
