@@ -36,6 +36,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "metrics",
         "backup",
         "restore",
+        "resume-writes",
         "compact",
         "purge",
         "postgres",
@@ -48,6 +49,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
 }
 _LOCATIONS: Final = {
     "import": "import_:import_",
+    "resume-writes": "resume_writes:resume_writes",
     "update": "remember:update",
     "wait": "remember:wait",
     "search": "recall:search",

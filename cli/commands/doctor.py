@@ -16,12 +16,13 @@ def doctor(session: Session) -> None:
     """Diagnose this node and show the cause and remedy of each problem.
 
     The report explains every reason for an ingress refusal on this node. The exit code is 3 if the
-    node currently refuses writes.
+    default agent cannot write to the default namespace now, or the store is inconsistent.
     """
     found = session.call("doctor")
     session.emit(found, "\n\n".join(_shown(finding) for finding in found["findings"]))
     if found["refuses_writes"]:
         session.say("This node refuses writes.")
+    if any(each["severity"] == "error" for each in found["findings"]):
         click.get_current_context().exit(REFUSED)
     if not found["findings"]:
         session.say("No problems found; this node accepts writes.")

@@ -28,6 +28,7 @@ from hive.memory.delta import ACTION_OF, Kind
 from hive.memory.log import Held
 from hive.node import clocks
 from hive.node.monitoring.status import agent_remedy
+from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.node.pending_writes import request_approval
 from hive.protocol.commands import Author, Authored, Declined
@@ -237,7 +238,7 @@ class Call:
         if any(self.allows(ACTION_OF[kind], namespace) for kind in kinds):
             answer = await self.node.driver.ask(CheckWrite(namespace, self.durability))
             if isinstance(answer, Declined):
-                raise refused(answer)
+                raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
 
     async def write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
         """Signs drafts as the acting agent and stores them here. `Api.call` awaits replicas."""
@@ -256,7 +257,8 @@ class Call:
             detail = f"pending action {action.hex()[:16]}; {answer.refusal.detail}"
             answer = Declined(Refusal(APPROVAL_REQUIRED, detail))
         if not isinstance(answer, Authored):
-            error = refused(answer)
+            assert isinstance(answer, Declined)
+            error = refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
             if error.reason == NOT_COVERED.code:
                 error.hint = self._namespace_hint(namespace, drafts[0].kind) + error.hint
             raise error

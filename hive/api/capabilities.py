@@ -15,8 +15,9 @@ from hive.api.results import Capabilities
 from hive.errors import NotFound, Refused
 from hive.memory.bodies import TAG_COUNT_MAX, TEXT_BYTES_MAX
 from hive.memory.metadata import METADATA_BYTES_MAX
+from hive.memory.namespaces import COMMONS
 from hive.node import clocks
-from hive.protocol.attestation.private_writes import may_write_stale
+from hive.node.monitoring.writes import await_first_lease, write_refusal
 from hive.trust.capability import REMEMBER
 from hive.trust.issuing import names_of
 
@@ -66,16 +67,14 @@ async def capabilities(call: Call) -> Capabilities:
 
 
 async def _write_block(call: Call) -> str:
-    if call.node.is_copy:
-        return "the store was restored or copied and has no identity yet"
-    if call.node.store.usage().is_full:
-        return "the store is full"
-    now = clocks.read()
-    if call.core.live_chain(call.chain.leaf, now) is None:
+    if call.core.live_chain(call.chain.leaf, clocks.read()) is None:
         return "the agent's record is overdue for renewal"
-    if may_write_stale(call.core, call.default_namespace, now):
-        return ""
-    return "" if await becomes_fresh(call) else "the node's knowledge of revocations is stale"
+    names = (call.default_namespace, *(each.prefix for each in call.chain.capabilities))
+    namespace = next((each for each in names if each and call.allows(REMEMBER, each)), COMMONS)
+    await becomes_fresh(call)
+    await await_first_lease(call.node)
+    refusal = write_refusal(call.node, call.agent, namespace)
+    return f"{refusal.reason.code}: {refusal.detail or refusal.reason.cause}" if refusal else ""
 
 
 def version() -> str:

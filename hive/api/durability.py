@@ -17,6 +17,7 @@ from hive.errors import NotYetDurable
 from hive.memory.bundle import needed_records
 from hive.memory.log import Held
 from hive.memory.storage_receipts import DurabilityProof
+from hive.node.monitoring.writes import describe_holders
 from hive.node.views import View
 from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
 from hive.protocol.durability.placement import required_classes
@@ -65,7 +66,8 @@ async def _collect(call: Call, deltas: Sequence[Held]) -> list[Receipts]:
             AwaitDurable(namespace, ids, call.durability, left_us, ids[0] in call.stored)
         )
         if isinstance(answer, NotDurable):
-            raise _not_yet_durable(call, deltas, answer.reason)
+            holders = describe_holders(call.node, namespace)
+            raise _not_yet_durable(call, deltas, f"{answer.reason}; {holders}")
         assert isinstance(answer, Durable)
         signers = (each.receipt.node_record for each in answer.receipts)
         records = needed_records(trust, signers, call.node.store.record)

@@ -11,6 +11,7 @@ from hive.api.call import Call
 from hive.api.charters import draft_charter
 from hive.errors import QuorumNotMet, StateError
 from hive.node import clocks
+from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
 from hive.protocol.commands import ExtensionCommand
 from hive.protocol.consensus.charter import ENABLE
@@ -34,7 +35,7 @@ async def decide(node: Node, command: ExtensionCommand) -> int:
         outcome = answer.outcome
     if outcome.is_unavailable:
         raise QuorumNotMet(
-            outcome.refusal,
+            f"{outcome.refusal}; {describe_voters(node)}",
             hint="see `hive governance status`; a proposal may still take effect. If the voters "
             "are lost for good, or this is a restored laptop, run `hive governance reset`",
         )

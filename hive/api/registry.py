@@ -30,6 +30,7 @@ TOPICS: Final = (
     "policy.actions",
     "policy.policies",
     "admin.dashboard",
+    "admin.clock",
 )
 """Modules below `hive.api`, most used first: a command imports only as many as it needs."""
 

@@ -28,7 +28,14 @@ if TYPE_CHECKING:
     from hive.client.client import Client
 
 BATCH_BYTES_MAX: Final = 16 * TEXT_BYTES_MAX
-OUTAGE_REASONS: Final = ("durability_not_met", "no_lease", "not_fresh", "replication_lag")
+OUTAGE_REASONS: Final = (
+    "clock_ahead",
+    "durability_not_met",
+    "log_ahead",
+    "no_lease",
+    "not_fresh",
+    "replication_lag",
+)
 """Refusals that stop the import, so that the next run repeats the edit."""
 
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 from hive.errors import DeltaTooLarge, QuorumNotMet, StateError
 from hive.memory.authoring import Draft
 from hive.node import clocks
+from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
 from hive.policy.actions import PROPOSE, WRITE_COUNT_MAX, Party, Proposal
 from hive.protocol.commands import Declined
@@ -49,7 +50,10 @@ async def request_approval(
     service.approvals.check_proposal(proposal, now_ms)
     hint = "see `hive governance status` and `hive policy pending`, then repeat the write"
     if core.gate.is_unavailable:
-        raise QuorumNotMet("the write needs approval, but the voters are unreachable", hint=hint)
+        raise QuorumNotMet(
+            f"the write needs approval, but the voters are unreachable; {describe_voters(node)}",
+            hint=hint,
+        )
     head = node.store.head(chain_digest(agent.identity, core.own.inception, namespace))
     stored = await node.driver.ask(
         HeldWrite(proposal, head.sequence if head else 0, held, durability)

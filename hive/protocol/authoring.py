@@ -14,7 +14,8 @@ from typing import Final
 
 from hive.errors import ConfigError
 from hive.memory.authoring import Draft, Pen, Unsigned, compose, sign_off
-from hive.memory.delta import ACTION_OF, BATCH_COUNT_MAX, commitment_of
+from hive.memory.bodies import MemoryBody
+from hive.memory.delta import ACTION_OF, BATCH_COUNT_MAX, SALT_BYTES, Kind, commitment_of
 from hive.memory.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.memory.run import Run
@@ -31,11 +32,20 @@ from hive.protocol.state.access import write_request
 from hive.protocol.state.write_gate import Ticket, handed_over_meta
 from hive.trust.chain import Chain
 from hive.trust.records import chain_digest
-from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Hlc, Now, hlc_wall_us
+from hive.wire.clock import (
+    HLC_AHEAD_MS_MAX,
+    MILLISECOND_US,
+    SECOND_US,
+    Hlc,
+    Now,
+    hlc_wall_us,
+    iso_time,
+)
 from hive.wire.ids import DeltaId, Inception, RecordId
 
 PARKED_US_MAX: Final = 6 * SECOND_US
 """How long a write waits for a lease."""
+_SAMPLE: Final = Draft(Kind.MEMORY, MemoryBody(bytes(SALT_BYTES), "sample", "", (), 0, 0))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -121,22 +131,49 @@ class Authoring:
 
     def ask(self, request: RequestId, command: Author, now: Now) -> Effects:
         """Queues a command's drafts; refuses at once what can never be written."""
-        if not is_namespace(command.namespace):
-            return [_declined(request, Refusal(refusals.BAD_NAMESPACE, command.namespace[:64]))]
-        if (leaf := self._leaf(command.agent, now)) is None:
-            held = [leaves[command.agent] for leaves in self._leaves if command.agent in leaves]
-            return [_declined(request, self._core.lack_of_leaf(held))]
-        if self._queued + len(command.drafts) > self._config.queued_draft_count_max:
-            return [_declined(request, Refusal(refusals.OVER_BUDGET, "too many writes are queued"))]
+        if refusal := self._command_refusal(command, now):
+            return [_declined(request, refusal)]
         if not command.drafts:
             return [Reply(request, Authored(()))]
-        if refusal := self._policy_refusal(command, leaf, now):
-            return [_declined(request, refusal)]
         key = (command.agent, command.namespace)
         job = self._jobs.setdefault(key, _Job(command.agent, command.namespace))
         job.requests.append(_Request(request, deque(command.drafts)))
         self._queued += len(command.drafts)
         return self._fly(job, now)
+
+    def dry_run(self, agent: Inception, namespace: str, now: Now) -> Refusal | None:
+        """Why a short memory would be refused now. Nothing is signed, stored or counted."""
+        if refusal := self._command_refusal(Author(agent, namespace, (_SAMPLE,)), now):
+            return refusal
+        if not self._core.gate.has_lease(namespace, now):
+            return _no_lease(namespace)
+        job, leaf = _Job(agent, namespace), self._leaf(agent, now)
+        assert leaf is not None
+        if refusal := self._log_refusal(job, head := self._head(job), now):
+            return refusal
+        unsigned = compose(self._pen(job, leaf), (_SAMPLE,), head, *self._time(now, []))
+        return self._intake.dry_run(sign_off(unsigned, bytes(64))[0], now)
+
+    def _command_refusal(self, command: Author, now: Now) -> Refusal | None:
+        if not is_namespace(command.namespace):
+            return Refusal(refusals.BAD_NAMESPACE, command.namespace[:64])
+        if (leaf := self._leaf(command.agent, now)) is None:
+            held = [leaves[command.agent] for leaves in self._leaves if command.agent in leaves]
+            return self._core.lack_of_leaf(held)
+        if self._queued + len(command.drafts) > self._config.queued_draft_count_max:
+            return Refusal(refusals.OVER_BUDGET, "too many writes are queued")
+        for draft in command.drafts:
+            for id in draft.parents:
+                parent = self._core.pending.delta(id)
+                if parent and _is_ahead(parent.header.hlc, now):
+                    detail = f"{id.hex()[:12]} is dated {iso_time(parent.header.hlc >> 16)}"
+                    return Refusal(refusals.PARENT_AHEAD, detail)
+        return self._policy_refusal(command, leaf, now)
+
+    def _log_refusal(self, job: _Job, head: Head | None, now: Now) -> Refusal | None:
+        if head is not None and _is_ahead(head.hlc, now):
+            return log_ahead(head)
+        return Refusal(refusals.LOG_HANDED_OVER) if self._is_handed_over(job, head) else None
 
     def _policy_refusal(self, command: Author, leaf: Chain, now: Now) -> Refusal | None:
         """Ingress decides this again, but its refusal would fail other requests in the batch."""
@@ -163,8 +200,7 @@ class Authoring:
         job.parked_until_us = job.parked_until_us or now.monotonic_us + PARKED_US_MAX
         if self._core.gate.is_unavailable or now.monotonic_us >= job.parked_until_us:
             del self._jobs[job.author, job.namespace]
-            detail = f"no quorum of voters has confirmed the policy of {job.namespace}"
-            return self._fail(job, Refusal(refusals.NO_LEASE, detail))
+            return self._fail(job, _no_lease(job.namespace))
         self._parked[job.author, job.namespace] = job
         return []
 
@@ -202,10 +238,8 @@ class Authoring:
         drafts = [draft for request in job.requests for draft in request.drafts][:BATCH_COUNT_MAX]
         newest, wall_us = self._time(now, drafts)
         head = self._head(job)
-        if head is not None and _is_ahead(head.hlc, now):
-            return self._fail(job, Refusal(refusals.LOG_AHEAD))
-        if self._is_handed_over(job, head):
-            return self._fail(job, Refusal(refusals.LOG_HANDED_OVER))
+        if refusal := self._log_refusal(job, head, now):
+            return self._fail(job, refusal)
         drafts = [self.citing(draft, job.namespace) for draft in drafts]
         job.unsigned = compose(self._pen(job, leaf), drafts, head, newest, wall_us)
         token = self._core.tokens.fresh()
@@ -362,6 +396,19 @@ class Authoring:
                     job.requests.remove(request)
             effects += self._decline(request, refusal)
         return effects
+
+
+def log_ahead(head: Head) -> Refusal:
+    """The refusal of a log that ends in the future."""
+    return Refusal(
+        refusals.LOG_AHEAD, f"{head.namespace} is blocked until {iso_time(head.hlc >> 16)}"
+    )
+
+
+def _no_lease(namespace: str) -> Refusal:
+    return Refusal(
+        refusals.NO_LEASE, f"no quorum of voters has confirmed the policy of {namespace}"
+    )
 
 
 def _is_ahead(stamp: int, now: Now) -> bool:

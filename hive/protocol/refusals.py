@@ -216,7 +216,15 @@ LOG_AHEAD = _reason(
     Fault.OURSELVES,
     "The agent wrote to this log while the clock was ahead; writes resume once that time is "
     "reached.",
-    "Until then write in another namespace, or as another agent: `hive agent issue NAME`.",
+    "Check this machine's clock. If it is right, stop the node and run `hive resume-writes`, which "
+    "keeps every memory, or write in another namespace.",
+)
+PARENT_AHEAD = _reason(
+    "parent_ahead",
+    6,
+    Fault.OURSELVES,
+    "The write updates, invalidates or cites a delta that was written while the clock was ahead.",
+    "Write that memory or link again, remove the original with `hive forget ID`, and use the copy.",
 )
 FROM_THE_FUTURE = _reason(
     "from_the_future",
@@ -252,7 +260,7 @@ NOT_FRESH = _reason(
     Fault.OURSELVES,
     "This node has no recent freshness statement, so it may have missed a revocation.",
     "If the node is stopped, run `hive up` so that it receives statements. Otherwise check the "
-    "clock and the connections to the issuers listed in the root (`hive peers`).",
+    "clock and the connections to the issuers' nodes (`hive peers`).",
 )
 REVOKED = _reason(
     "revoked",

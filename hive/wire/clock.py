@@ -9,6 +9,7 @@ that a remote stamp is merged only after its signature verified and never from m
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import NewType
 
 MonotonicUs = NewType("MonotonicUs", int)
@@ -40,6 +41,13 @@ def hlc_at(wall_us: int, counter: int = 0) -> Hlc:
 def hlc_wall_us(stamp: Hlc) -> WallUs:
     """The wall time of a stamp in microseconds, its counter dropped."""
     return WallUs((stamp >> 16) * MILLISECOND_US)
+
+
+def iso_time(wall_ms: int) -> str:
+    """Wall milliseconds in ISO 8601, to the second; at most the end of the year 9999."""
+    return (
+        f"{datetime.fromtimestamp(min(wall_ms // 1_000, 253_402_300_799), UTC):%Y-%m-%dT%H:%M:%SZ}"
+    )
 
 
 def next_hlc(newest: Hlc, wall_us: int) -> Hlc:

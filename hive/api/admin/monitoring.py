@@ -12,8 +12,10 @@ from hive.node import clocks
 from hive.node.metrics import ARRIVAL_COUNT_MAX
 from hive.node.monitoring import holder_checks, prometheus, topology
 from hive.node.monitoring import status as reports
+from hive.node.monitoring.writes import await_first_lease
 from hive.node.runtime.replication_lag import replication_status
 from hive.node.views import View
+from hive.protocol.durability.commands import MeasureLag
 
 FIRST_STATEMENT_LOOKS: Final = 50
 LOOK_S: Final = 0.01
@@ -45,6 +47,7 @@ async def status(call: Call) -> View:
     """Report the node's identity, store, peers and policies."""
     held = await trio.to_thread.run_sync(reports.held, call.node)
     shared = await trio.to_thread.run_sync(reports.shared, call.node, held)
+    await await_first_lease(call.node)
     rows = await replication_status(call.node.driver)
     return {**reports.status(call.node, held), "shared_digest": shared.hex(), "replication": rows}
 
@@ -72,7 +75,10 @@ async def arrivals(call: Call, count: int = ARRIVAL_COUNT_MAX) -> View:
 async def doctor(call: Call) -> View:
     """Diagnose problems and suggest a fix for each."""
     await becomes_fresh(call)
-    return await trio.to_thread.run_sync(reports.doctor, call.node)
+    await await_first_lease(call.node)
+    await call.node.driver.ask(MeasureLag(may_connect=True))
+    writes = reports.write_findings(call.node)
+    return await trio.to_thread.run_sync(reports.doctor, call.node, writes)
 
 
 @operation(read_only=True)

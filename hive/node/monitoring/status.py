@@ -12,22 +12,23 @@ from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_is
 from hive.memory.delta import DELTA_BYTES_MAX, Kind
 from hive.memory.fork import ForkProof
 from hive.node import clocks
-from hive.node.monitoring import erasure, holder_checks, network_checks, postgres
+from hive.node.monitoring import erasure, holder_checks, network_checks, postgres, writes
 from hive.node.monitoring.policy import policy_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
+from hive.protocol.authoring import log_ahead
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta
 from hive.protocol.reconciliation.digests import replica_digest
-from hive.protocol.refusals import Reason
+from hive.protocol.refusals import Reason, Refusal
 from hive.protocol.state.freshness import NEVER_US
 from hive.store.lmdb.consistency import check
 from hive.transport.addresses import format_address
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord, RootRecord
 from hive.trust.revocation import ROTATED
-from hive.wire.clock import HLC_AHEAD_MS_MAX
+from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
 from hive.wire.ids import Digest, PeerId, RecordId
 
 DAY_MS: Final = 86_400_000
@@ -85,6 +86,7 @@ def status(node: Node, held: Digest) -> View:
             "is_fresh": core.freshness.is_fresh(now),
             "is_clock_ahead": core.freshness.is_clock_ahead(now),
         },
+        "writes": writes.writes_status(node),
         "implementations": {
             "step 7 (epochs and lease)": "policy epochs and leases"
             if core.policies.versions
@@ -220,11 +222,11 @@ def fork_view(core: Core, proof: ForkProof) -> View:
     }
 
 
-def doctor(node: Node) -> View:
-    """Every finding, worst first; `refuses_writes` where this node admits nothing now."""
+def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
+    """Every finding, worst first. In a worker thread, pass the result of `write_findings`."""
     findings = [
         *ending_findings(node.peer.core, clocks.read().wall_us // 1_000),
-        *_write_findings(node),
+        *(write_findings(node) if on_writes is None else on_writes),
         *_store_findings(node),
         *erasure.findings(node),
         *postgres.findings(node),
@@ -232,7 +234,9 @@ def doctor(node: Node) -> View:
         *_other_findings(node),
     ]
     findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))
-    refuses = any(finding["severity"] == "error" for finding in findings)
+    refuses = any(
+        each["severity"] == "error" and each["code"] != "inconsistent" for each in findings
+    )
     return {"refuses_writes": refuses, "findings": findings}
 
 
@@ -247,15 +251,22 @@ def _finding(severity: str, reason: Reason, detail: str) -> View:
     }
 
 
-def _write_findings(node: Node) -> list[View]:
+def write_findings(node: Node) -> list[View]:
+    """An error stops the default agent in the default namespace; a warning stops other writes."""
     core, now = node.peer.core, clocks.read()
     found = _clock_findings(core, now.wall_us // 1_000)
     if found:
         return found  # all else follows from it
     if core.freshness.is_clock_ahead(now):
         found.append(_finding("error", refusals.CLOCK_AHEAD, ""))
+    outcomes = writes.default_writes(node)
     if not core.freshness.is_fresh(now):
-        found.append(_finding("error", refusals.NOT_FRESH, core.freshness.described(now)))
+        stale = Refusal(refusals.NOT_FRESH, core.freshness.described(now))
+        detail = writes.with_nodes(node, stale).detail
+        if working := [name for name, refusal in outcomes.items() if refusal is None]:
+            detail += f"; writes still work in {', '.join(working)}"
+        severity = "warning" if node.settings.namespace in working else "error"
+        found.append(_finding(severity, stale.reason, detail))
     if core.live_chain(core.own.record, now) is None:
         reason = _ended_by(core, core.own.record, refusals.WRITER_NOT_VALID)
         found.append(_finding("error", reason, f"the node {core.own.name}"))
@@ -271,19 +282,25 @@ def _write_findings(node: Node) -> list[View]:
             found.append(_finding(severity, refusals.QUARANTINED, f"the agent {name}"))
     found += _agent_findings(node)
     if node.is_copy:
-        found.append(
-            {
-                "code": "copied_store",
-                "step": 11,
-                "severity": "error",
-                "cause": (
-                    "This store was restored or copied; the original may have signed later entries."
-                ),
-                "remedy": "Run `hive up` while your organisation's issuer is reachable.",
-                "detail": "",
-            }
-        )
-    return found
+        found.append(_finding("error", writes.COPIED_STORE, ""))
+    return found + _namespace_findings(node, outcomes, found)
+
+
+def _namespace_findings(
+    node: Node, outcomes: Mapping[str, Refusal | None], reported: Sequence[View]
+) -> list[View]:
+    """The refusals that no finding about the whole node explains."""
+    codes = [each["code"] for each in reported if each["severity"] == "error"]
+    codes += [refusals.NOT_FRESH.code, refusals.STORE_FULL.code]
+    severities = dict.fromkeys(map(log_ahead, writes.logs_ahead(node)), "warning")
+    for name, refusal in outcomes.items():
+        if refusal is None or refusal.reason.code in codes:
+            continue
+        if name == node.settings.namespace:
+            severities[refusal] = "error"
+        elif refusal.reason not in writes.INTENDED:
+            severities.setdefault(refusal, "warning")
+    return [_finding(severity, each.reason, each.detail) for each, severity in severities.items()]
 
 
 def _clock_findings(core: Core, now_ms: int) -> list[View]:
@@ -301,8 +318,10 @@ def _clock_findings(core: Core, now_ms: int) -> list[View]:
                 "This node's records are not valid yet: this machine's clock is behind, or was "
                 "ahead when they were signed."
             ),
-            "remedy": "Synchronise this machine's clock (NTP); no other fix is needed.",
-            "detail": f"they become valid in {ahead_ms // 60_000} minutes",
+            "remedy": "Synchronise this machine's clock (NTP). If it is right, the home was made "
+            "under a wrong clock: run `hive export -o all.jsonl`, then `hive import all.jsonl` in "
+            "a new home.",
+            "detail": f"they become valid at {iso_time(now_ms + ahead_ms)}",
         }
     ]
 
@@ -395,7 +414,7 @@ def ending_findings(core: Core, now_ms: int) -> list[View]:
 
 def _store_findings(node: Node) -> list[View]:
     usage, found = node.store.usage(), []
-    if usage.bytes_used >= usage.bytes_max:
+    if usage.is_full:
         found.append(_finding("error", refusals.STORE_FULL, f"{usage.bytes_used} bytes used"))
     elif usage.is_warning:
         detail = f"{usage.bytes_used * 100 // usage.bytes_max} % used"

@@ -146,7 +146,11 @@ class LagMonitor(Extension):
     def admits(self, command: CheckWrite, now: Now) -> bool:
         """`CheckWrite` without the wait, for a caller that asks again later."""
         self._watch(command.namespace, now)
-        return not (self._unattainable(command, now) or self._excess(command.namespace, now))
+        return self.refusal(command, now) is None
+
+    def refusal(self, command: CheckWrite, now: Now) -> Refusal | None:
+        """The answer to `CheckWrite` by the last measurement."""
+        return self._unattainable(command, now) or self._excess(command.namespace, now)
 
     def _watch(self, namespace: str, now: Now) -> None:
         if lag_bound_s(self.core, namespace):

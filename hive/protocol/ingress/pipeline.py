@@ -119,6 +119,14 @@ class IngressPipeline:
             for judgement in flight.judgements
         )
 
+    def dry_run(self, run: Run, now: Now) -> Refusal | None:
+        """What would refuse a local run once it is signed. This admits nothing."""
+        judgement, verdict = self._ingress.begin(Arrival(run.envelope, None), now)
+        if isinstance(verdict, Passed):
+            judgement.is_signed = True
+            verdict = self._ingress.conclude(judgement, now)
+        return None if isinstance(verdict, Passed) else refusal_of(verdict)
+
     def arrive_own(self, runs: Sequence[Run], token: Token, now: Now) -> list[Output]:
         """Runs of this node's own authors; ends with `OwnConcluded` under this token."""
         self._own.add(runs, token)

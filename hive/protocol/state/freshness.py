@@ -184,6 +184,15 @@ class Freshness:
             return "fewer issuers have sent statements than the root requires"
         return f"the newest statement is {age_us // SECOND_US} s old"
 
+    def silent_issuers(self, now: Now) -> list[Inception]:
+        """The freshness issuers without a recent statement that counts."""
+        return [
+            issuer
+            for issuer in map(Inception, self._trust.freshness_issuers)
+            if not (heard := self._counting_of(issuer))
+            or _age_us(heard, now) > self.config.age_us_max
+        ]
+
     def is_fresh(self, now: Now) -> bool:
         """Whether this node may admit writes."""
         return self.age_us(now) <= self.config.age_us_max

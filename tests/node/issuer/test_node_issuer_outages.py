@@ -164,6 +164,12 @@ def test_a_later_organisation_writes_only_privately_and_only_on_its_issuer(tmp_p
         async with living(bell) as one, living(second) as two:
             written = await one.call("remember", text="ours", namespace="bell/notes")
             await until(lambda: two.holds(written["id"]), "replication")
+            writes = (await one.call("dashboard_summary"))["writes"]
+            assert (writes["accepted_in"], writes["refused"][0]["reason"]) == (
+                ["bell"],
+                "not_fresh",
+            )
+            assert not (await one.call("doctor"))["refuses_writes"]
             for shared in ("commons", "acme/joint"):
                 await refused(one, "not_fresh", "remember", text="no", namespace=shared)
             await refused(two, "not_fresh", "remember", text="no", namespace="bell/notes")

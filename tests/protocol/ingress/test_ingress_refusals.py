@@ -30,7 +30,7 @@ from tests.protocol.peer.peer_world import Node, World
 NOT_BY_STEPS = {"store_full", "store_failed"}
 """Refusals by the disk: their twin is a driver that answers before it stored."""
 
-NEVER_SIGNED = {"log_ahead", "log_handed_over", "replication_lag"}
+NEVER_SIGNED = {"log_ahead", "parent_ahead", "log_handed_over", "replication_lag"}
 """What authorship refuses, so that no step sees it."""
 
 

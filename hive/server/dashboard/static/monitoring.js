@@ -48,7 +48,7 @@ export async function namespaces(page) {
 
 export function peers(page) {
   return page.live(async () => {
-    const { node, freshness, forks } = await page.call("dashboard_summary");
+    const { node, freshness, writes, forks } = await page.call("dashboard_summary");
     const known = (await page.call("peers")).peers.sort((a, b) => a.name.localeCompare(b.name));
     const regions = [...new Set([node.region, ...known.map((peer) => peer.region).sort()])];
     const headings = ["Node", "Organisation", "Health", "Stream", "Reputation", "Address"];
@@ -58,7 +58,7 @@ export function peers(page) {
       return card(region, table(headings, region === node.region ? [own, ...rows] : rows));
     }
     return [
-      !freshness.is_fresh && notice("This node is not fresh and refuses writes: run `hive doctor`."),
+      writesNotice(writes, freshness),
       stats({
         "Known peers": known.length,
         Connected: known.filter((peer) => peer.stream).length,
@@ -71,6 +71,15 @@ export function peers(page) {
         : empty("No peers are known. Add a machine with ", code("hive invite")),
     ];
   });
+}
+
+function writesNotice({ accepted_in: accepted, refused }, freshness) {
+  if (!refused.length) {
+    return !freshness.is_fresh && notice("This node may have missed revocations: run `hive doctor`.");
+  }
+  const where = refused.map((each) => `${each.namespace} (${each.reason})`).join(", ");
+  const rest = accepted.length ? ` They still work in ${accepted.join(", ")}.` : "";
+  return notice(`The default agent's writes are refused in ${where}.${rest} Run \`hive doctor\`.`);
 }
 
 function peerRow(peer) {

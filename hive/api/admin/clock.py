@@ -1,0 +1,67 @@
+"""Unblocks a node that wrote while its clock was ahead.
+
+Timestamps never decrease within a log, and rewriting its end would be a fork. But a log belongs to
+one writer node, so under a new node identity every agent starts new logs and the old ones stay.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.errors import StateError, TransportError
+from hive.memory.bodies import ForgetBody
+from hive.memory.log import Head, Held
+from hive.node import clocks, views
+from hive.node.home import ROOT
+from hive.node.identity.restore import be_reborn
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.monitoring.writes import logs_ahead
+from hive.node.node import Node
+from hive.wire.clock import is_too_far_ahead
+
+
+@operation(destructive=True)
+async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
+    """Give a stopped node a new identity if its logs end in the future. Reopen it afterwards."""
+    node, heads = call.node, logs_ahead(call.node)
+    electorate = node.peer.governance.log.ledger.voters.configuration.electorate
+    is_voter = call.core.own.peer in electorate
+    bodies = (views.body_of(held.delta) for head in heads for held in _future_deltas(node, head))
+    report = {
+        "namespaces": sorted({head.namespace for head in heads}),
+        "latest_write_ms": max((head.hlc >> 16 for head in heads), default=0),
+        "forgotten": [id.hex() for b in bodies if isinstance(b, ForgetBody) for id in b.targets],
+        "old_identity": call.core.own.inception.hex(),
+        "is_voter": is_voter,
+        "uses_postgres": node.postgres is not None,
+        "holds_root": ROOT in node.keyring.names(),
+        "is_primary_issuer": node.desk.is_open and not node.store.meta(STANDBY_META),
+    }
+    if dry_run or not heads:
+        return report
+    if is_voter and len(electorate) > 1:
+        raise StateError(
+            f"node {call.core.own.name} is a voter, and its new identity could not vote",
+            hint="remove it with `hive governance voters --voter NODE`, and add it back afterwards",
+        )
+    if node.address:
+        raise StateError("the node is running", hint="stop it first: `hive down`")
+    if not await be_reborn(node, is_online=True):
+        raise TransportError(
+            f"no issuer granted node {call.core.own.name} a new identity",
+            hint="check this machine's clock, that the node with your organisation's issuer key "
+            "is running, and that the organisation's node quota has room",
+        )
+    node.is_copy = True  # this process has lost its key, so it must not write
+    return report
+
+
+def _future_deltas(node: Node, head: Head) -> Iterator[Held]:
+    wall_us = clocks.read().wall_us
+    for sequence in range(head.sequence, 0, -1):
+        for held in node.store.chain_slice(head.chain, sequence, 1):
+            if not is_too_far_ahead(held.delta.header.hlc, wall_us):
+                return
+            yield held

@@ -1,0 +1,174 @@
+"""Says whether a write would be accepted now, and names the nodes that a refusal depends on.
+
+Doctor, status, the dashboard, `capabilities` and `/readyz` all ask `write_refusal`, which runs the
+write path's own checks on a memory that is never signed or stored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+import trio
+
+from hive.memory.log import Head
+from hive.memory.namespaces import is_namespace
+from hive.node import clocks
+from hive.node.node import Node
+from hive.node.views import View
+from hive.protocol import refusals
+from hive.protocol.authoring import PARKED_US_MAX
+from hive.protocol.durability.commands import CheckWrite
+from hive.protocol.refusals import Fault, Reason, Refusal
+from hive.trust.capability import REMEMBER
+from hive.trust.records import IssuerRecord, NodeRecord
+from hive.wire.clock import SECOND_US, is_too_far_ahead
+from hive.wire.ids import Inception
+
+NAME_COUNT_MAX: Final = 5
+NAMESPACE_COUNT_MAX: Final = 32
+POLL_S: Final = 0.01
+
+COPIED_STORE: Final = Reason(
+    "copied_store",
+    11,
+    Fault.OURSELVES,
+    "This store was restored or copied; the original may have signed later entries.",
+    "Run `hive up` while your organisation's issuer is reachable.",
+)
+INTENDED: Final = (
+    refusals.NOT_COVERED,
+    refusals.NOT_A_HOLDER,
+    refusals.LAW_DENIED,
+    refusals.APPROVAL_REQUIRED,
+    refusals.OUTSIDE_RESIDENCY,
+    refusals.OUTSIDE_POLICY_REGIONS,
+)
+"""Refusals that somebody configured, as opposed to outages."""
+
+
+def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | None:
+    """Why a short `remember` would be refused now. Call it on the event loop."""
+    if node.is_copy:
+        return Refusal(COPIED_STORE)
+    now = clocks.read()
+    refusal = node.peer.authorship.dry_run(agent, namespace, now)
+    refusal = refusal or node.peer.lag.refusal(CheckWrite(namespace, ""), now)
+    if refusal is None and (usage := node.store.usage()).is_full:
+        return Refusal(refusals.STORE_FULL, f"{usage.bytes_used} bytes used")
+    return refusal and with_nodes(node, refusal, namespace)
+
+
+def default_writes(node: Node, count_max: int = NAMESPACE_COUNT_MAX) -> dict[str, Refusal | None]:
+    """The default agent's outcome by namespace, the default one first; empty without an agent."""
+    core, now_ms = node.peer.core, clocks.read().wall_us // 1_000
+    for agent, record in node.peer.recordkeeping.agents.items():
+        chain = core.trust.chain_of(record)
+        if chain and node.settings.agent in (chain.name, agent.hex()):
+            others = (*(each.prefix for each in chain.capabilities), *core.policies.prefixes)
+            allowed = (
+                each for each in others if chain.allows(REMEMBER, each, core.own.region, now_ms)
+            )
+            names = list(filter(is_namespace, dict.fromkeys((node.settings.namespace, *allowed))))
+            return {name: write_refusal(node, agent, name) for name in names[:count_max]}
+    return {}
+
+
+def writes_status(node: Node) -> View:
+    """The `writes` section of `hive status`."""
+    outcomes = default_writes(node)
+    return {
+        "accepted_in": [name for name, refusal in outcomes.items() if refusal is None],
+        "refused": [
+            {"namespace": name, "reason": refusal.reason.code, "detail": refusal.detail}
+            for name, refusal in outcomes.items()
+            if refusal
+        ],
+    }
+
+
+async def await_first_lease(node: Node) -> None:
+    """A command that opens a sole voter's store waits for its lease, as a write would."""
+    core, voters = node.peer.core, node.peer.governance.log.ledger.voters
+    if node.address or node.is_copy or voters.configuration.electorate != (core.own.peer,):
+        return
+    with trio.move_on_after(PARKED_US_MAX / SECOND_US):
+        for name in (node.settings.namespace, *core.policies.prefixes):
+            while not (core.gate.has_lease(name, clocks.read()) or core.gate.is_unavailable):  # noqa: ASYNC110
+                await trio.sleep(POLL_S)
+
+
+def logs_ahead(node: Node) -> list[Head]:
+    """This node's logs that end in the future, because its clock was ahead."""
+    wall_us = clocks.read().wall_us
+    if not is_too_far_ahead(node.store.newest_hlc(), wall_us):
+        return []
+    own = node.peer.lag.own_heads().values()
+    return [head for heads in own for head in heads if is_too_far_ahead(head.hlc, wall_us)]
+
+
+def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
+    """Adds this node's name and those of the nodes that it waits for, where there are any."""
+    core = node.peer.core
+    match refusal.reason:
+        case refusals.NOT_FRESH:
+            nodes = _silent_issuers(node)
+        case refusals.NO_LEASE:
+            nodes = describe_voters(node)
+        case refusals.REPLICATION_LAG | refusals.DURABILITY_NOT_MET:
+            nodes = describe_holders(node, namespace)
+        case refusals.CLOCK_AHEAD:
+            nodes = f"check the clock of node {core.own.name}"
+        case _:
+            return refusal
+    return replace(refusal, detail="; ".join(filter(None, (refusal.detail, nodes))))
+
+
+def describe_voters(node: Node) -> str:
+    """The voters without a connection to this node, or else all of them."""
+    core, voters = node.peer.core, node.peer.governance.log.ledger.voters
+    electorate = [each for each in voters.members if each.peer in voters.configuration.electorate]
+    absent = [each for each in electorate if each.peer not in (core.own.peer, *core.connected)]
+    state = "is not connected to" if absent else "is waiting for"
+    names = _listed(each.name for each in absent or electorate)
+    return f"node {core.own.name} {state} these voters: {names}"
+
+
+def describe_holders(node: Node, namespace: str) -> str:
+    """The other holders of a namespace, unreachable ones first."""
+    core, placement = node.peer.core, node.peer.receipts.placement
+    holders, names = placement.holders(namespace, clocks.read()), []
+    for peer in sorted(
+        holders.keys() - {core.own.peer}, key=lambda p: (placement.is_reachable(p), p)
+    ):
+        chain = core.trust.node_chain(Inception(holders[peer].node))
+        name = chain.name if chain else peer.hex()[:12]
+        names.append(name if placement.is_reachable(peer) else f"{name} [unreachable]")
+    return f"holders besides node {core.own.name}: {_listed(names)}"
+
+
+def _silent_issuers(node: Node) -> str:
+    """No record says which node holds an issuer's key, so it lists the organisation's nodes."""
+    core, trust = node.peer.core, node.peer.core.trust
+    silent = core.freshness.silent_issuers(clocks.read())
+    issuers = filter(None, (trust.chain_of(each.id) for each in trust.records_of(IssuerRecord)))
+    orgs = {chain.org: chain.org_name for chain in issuers if chain.identity in silent}
+    names: dict[bytes, list[str]] = {}
+    for each in trust.records_of(NodeRecord):
+        assert isinstance(each.record, NodeRecord)
+        names.setdefault(each.record.org, []).append(each.record.name)
+    who = (
+        name + (f" [{_listed(names[org])}]" if org in names else "") for org, name in orgs.items()
+    )
+    text = f"node {core.own.name} has not heard from the issuer node of {_listed(who)}"
+    if all(org in names for org in orgs):
+        return text
+    # Other organisations' node records are not stored until those nodes write.
+    return f"{text}; peer addresses: {_listed(node.acquaintances.greeted)}"
+
+
+def _listed(names: Iterable[str]) -> str:
+    unique = list(dict.fromkeys(names))
+    more = f" and {len(unique) - NAME_COUNT_MAX} more" if unique[NAME_COUNT_MAX:] else ""
+    return ", ".join(unique[:NAME_COUNT_MAX]) + more or "none known"
