@@ -30,6 +30,7 @@ from hive.federation.ceremony import (
     sign_ceremony,
 )
 from hive.federation.file import REVOCATION, Founded, read_federation, read_revocation
+from hive.federation.requests import org_fingerprint
 from hive.node import clocks
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
 from hive.trust.envelope import sign_record
@@ -160,12 +161,11 @@ def _require_succession(
     first = records[0]
     if not isinstance(first, RootRecord) or not first.number:
         return
-    if not (directory / CARD_FILE).exists():
-        return
-    name = _parsed(directory / CARD_FILE, read_card).name
+    card = directory / CARD_FILE
+    name = _parsed(card, read_card).name if card.exists() else None
     present, upcoming = keyring.signer(ROOT_KEY).public, keyring.next_signer(ROOT_KEY).public
     for entry in first.keys:
-        if entry.holder != name:
+        if entry.holder != name and entry.key not in (present, upcoming):
             continue
         following = upcoming
         if entry.key == upcoming:
@@ -344,6 +344,7 @@ def _record_shown(proposed: Proposable, evidence: Founded | None) -> dict[str, A
                 "regions": list(proposed.regions) or ["all"],
                 "assertions": list(proposed.assertions),
                 "nodes": proposed.node_quota,
+                "fingerprint": org_fingerprint(proposed.federation, proposed),
                 "threshold": f"{proposed.threshold} of {len(proposed.keys)}",
                 "keys": [key.digest.hex()[:16] for key in proposed.keys],
             }

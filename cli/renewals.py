@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hive.errors import NotPermitted, StateError
-from hive.federation.cards import ISSUER_KEY, make_succession_card, read_card, write_card
+from hive.federation.cards import ISSUER_KEY, make_card, make_succession_card, read_card, write_card
 from hive.federation.file import Founded, founded_of, remedy_of, write_federation
 from hive.federation.renewal import (
     ENROL_ANEW,
@@ -120,7 +120,11 @@ def propose_renewed(
 def make_succession_file(session: Session, directory: Path, federation: Path, output: Path) -> None:
     """A holder's card for the root's successor; the same again is no change."""
     keyring, founded = opened(session, directory), read_founded(federation)
-    own = read_card(read_file_bounded(directory / CARD_FILE, ARMOUR_BYTES_MAX))
+    if (directory / CARD_FILE).exists():
+        own = read_card(read_file_bounded(directory / CARD_FILE, ARMOUR_BYTES_MAX))
+    else:  # the keys of a home
+        org = founded.org_of(keyring).record
+        own = make_card(keyring, name=org.name, namespaces=org.namespaces)
     card = make_succession_card(keyring, own, founded.root.record, clocks.entropy)
     shown = {"organisation": card.name, "root_key": card.root_key.digest.hex()[:16]}
     write_made(session, output, write_card(card), shown)
@@ -135,13 +139,16 @@ def propose_successor(
     federation: Path,
     output: Path,
     without: Sequence[str],
+    added: Sequence[Path] = (),
+    threshold: int = 0,
 ) -> None:
     """A proposal of the root's successor."""
     founded = read_founded(federation)
     read = [read_card(read_file_bounded(path, ARMOUR_BYTES_MAX)) for path in cards]
+    new = [read_card(read_file_bounded(path, ARMOUR_BYTES_MAX)) for path in added]
 
     def make_at(at_ms: int) -> bytes:
-        return propose_succession(read, founded, at_ms, without)
+        return propose_succession(read, founded, at_ms, without, added=new, threshold=threshold)
 
     write_made_proposal(session, output, make_at)
 

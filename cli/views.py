@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from hive.node.home import Made
 
 
-def emit_made(session: Session, made: Made) -> None:
+def emit_made(session: Session, made: Made, **more: object) -> None:
     """A new home, and what comes next."""
     data = {
         "home": str(made.path),
@@ -24,9 +24,13 @@ def emit_made(session: Session, made: Made) -> None:
         "agent": made.agent,
         "namespaces": list(made.namespaces),
         "custody_class": made.custody_class,
+        **more,
     }
     session.emit(data, outline(data))
-    if made.agent:
+    if "pid" in more:
+        step = "`hive remember` to store a memory" if made.agent else "`hive doctor`"
+        session.say(f"The node runs until `hive down`. Next: {step}.")
+    elif made.agent:
         session.say("Next: `hive remember` to store a memory, or `hive up` to connect to peers.")
     else:
         session.say("Next: run `hive up`, then add an agent; `hive doctor` shows how.")

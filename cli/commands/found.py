@@ -229,6 +229,16 @@ def succeed(session: Session, directory: Path, federation: Path, output: Path) -
     multiple=True,
     help="Remove this holder's root key and stop accepting its freshness statements (repeatable).",
 )
+@click.option(
+    "--add",
+    "added",
+    type=OLD_FILE,
+    multiple=True,
+    help="Make the member with this card a holder (repeatable).",
+)
+@click.option(
+    "--threshold", type=click.IntRange(1, 16), help="The new threshold.  [default: unchanged]"
+)
 @FEDERATION
 @OUTPUT
 def renew(
@@ -237,6 +247,8 @@ def renew(
     without: tuple[str, ...],
     federation: Path,
     output: Path,
+    added: tuple[Path, ...] = (),
+    threshold: int | None = None,
 ) -> None:
     """Propose the next root from the holders' new CARDS.
 
@@ -245,7 +257,7 @@ def renew(
     """
     from ..renewals import propose_successor
 
-    propose_successor(session, cards, federation, output, without)
+    propose_successor(session, cards, federation, output, without, added, threshold or 0)
 
 
 for _command in (card, propose, sign_of("found"), combine, show, succeed, renew):

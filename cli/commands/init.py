@@ -7,9 +7,10 @@ from pathlib import Path
 import click
 
 from ..command import command
-from ..inputs import ADDRESS, CELL, NAMESPACE, OLD_FILE, SEED
+from ..flags import refuse_flags, typed_flags
+from ..inputs import CELL, NAMESPACE, OLD_FILE, SEED
+from ..new_node import ADVERTISE, LISTEN, UP, finish
 from ..session import Session
-from ..views import emit_made
 
 
 @command("init", example="hive init --org home --agent me")
@@ -38,14 +39,9 @@ from ..views import emit_made
 @click.option(
     "--cell", type=CELL, default="cell-1", show_default=True, help="The node's membership cell."
 )
-@click.option(
-    "--listen",
-    type=ADDRESS,
-    default="127.0.0.1:7440",
-    show_default=True,
-    help="The address to listen on.",
-)
-@click.option("--advertise", default="", help="The IP address that peers should use.")
+@LISTEN
+@ADVERTISE
+@UP
 @click.option("--bootstrap", type=SEED, multiple=True, help="The address of a bootstrap node.")
 @click.option(
     "--founder",
@@ -76,12 +72,13 @@ def init(
     founder: Path | None,
     federation: Path | None,
     founder_passphrase_fd: int | None,
+    is_up: bool = False,
 ) -> None:
-    """Create a node's home, for personal use or as an organisation's first node.
+    """Start a federation, or create the first node of an organisation that was enrolled offline.
 
-    By default this creates a single-node federation on this machine. With --founder and
-    --federation it creates the first node of an organisation set up with `hive found` or `hive
-    org`.
+    By default this creates a federation with one organisation, which holds the root. Use it alone,
+    or add nodes and organisations with `hive invite`. With --founder and --federation it creates
+    the first node of an organisation set up with `hive found` or `hive org`.
 
     A cell is a group of up to 512 nodes in one region that monitor each other. Write it as
     CLUSTER/CELL, such as rhine/a. Super-peers connect cells and clusters.
@@ -92,6 +89,8 @@ def init(
         raise click.UsageError("with --founder, the namespaces come from the federation file")
     if founder and assertions:
         raise click.UsageError("with --founder, the assertions come from the federation file")
+    if founder is None:
+        refuse_flags("without --founder", "--founder-passphrase-fd")
     from hive.node.home import initialise, require_vacant
 
     require_vacant(session.home)  # before anybody thinks of a passphrase
@@ -107,8 +106,15 @@ def init(
             zone=zone,
             cell=cell,
             listen=listen,
+            advertise=advertise,
+            bootstrap=bootstrap,
             passphrase=session.new_passphrase(),
         )
+        if bootstrap:
+            session.say(
+                "Note: this is a new federation, so --bootstrap reaches only nodes that join it. "
+                "To enter an existing one, use `hive join` with an invite."
+            )
     else:
         from hive.node.first_node import initialise_member
 
@@ -116,6 +122,7 @@ def init(
             session.home,
             founder=founder,
             federation_file=federation,
+            org_name=org if typed_flags("--org") else "",
             name=name,
             region=region,
             zone=zone,
@@ -127,4 +134,4 @@ def init(
             founder_passphrase=session.passphrase(founder, founder_passphrase_fd),
             passphrase=session.new_passphrase(),
         )
-    emit_made(session, made)
+    finish(session, made, is_up=is_up)

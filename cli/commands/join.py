@@ -2,59 +2,147 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
+from hive.errors import ConfigError
+
 from ..command import command
-from ..inputs import ADDRESS, CELL, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
+from ..flags import refuse_flags
+from ..inputs import CELL, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
+from ..new_node import ADVERTISE, LISTEN, UP, finish
+from ..output import unbroken
 from ..session import Session
-from ..views import emit_made
+
+if TYPE_CHECKING:
+    from hive.custody.passphrase import Passphrase
+    from hive.federation.invites import OrgInvite
+    from hive.node.orgs.joining import OrgJoin
 
 
-@command("join", example="hive join berlin.invite --home hive-berlin --listen 192.0.2.7:7440")
-@click.argument("invite", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
-@click.option("--name", type=NAMESPACE, help="The node's name.  [default: from the invite]")
+@command("join", example="hive join berlin.invite --home hive-berlin --listen 192.0.2.7:7440 --up")
+@click.argument("invite")
+@click.option(
+    "--name", type=NAMESPACE, help="The node's name.  [default: from the invite, or ORG-1]"
+)
+@click.option(
+    "--agent",
+    type=NAMESPACE,
+    help="The first agent's name.  [default: me for an organisation, NODE-agent for a writer]",
+)
+@click.option("--region", help="The node's region.  [default: from the invite, or local]")
 @click.option("--zone", default="", help="The node's failure zone.  [default: from the invite]")
 @click.option(
     "--cell", type=CELL, help="The node's cell.  [default: from the invite, or one with room]"
 )
+@LISTEN
+@ADVERTISE
+@UP
 @click.option(
-    "--listen",
-    type=ADDRESS,
-    default="127.0.0.1:7440",
-    show_default=True,
-    help="The address to listen on.",
+    "--no-wait", is_flag=True, help="Exit if an organisation is not approved yet; run again later."
 )
-@click.option("--advertise", default="", help="The IP address that peers should use.")
 def join(
     session: Session,
-    invite: Path,
+    invite: str,
     name: str | None,
     zone: str,
     cell: str | None,
     listen: str,
     advertise: str,
+    agent: str | None = None,
+    region: str | None = None,
+    is_up: bool = False,
+    no_wait: bool = False,
 ) -> None:
     """Create a node's home and join a federation with an invite.
 
-    INVITE is a file created by `hive invite`, or `-` for stdin. It can be used once, and the
-    inviting node must be running. The invite sets the region, and may also set the zone and cell.
+    INVITE is the line or file from `hive invite`, or `-` for stdin. It can be used once, and the
+    inviting node must be running. Keys are generated here and stay here.
+
+    With an organisation's invite, this prints a fingerprint and waits for the root's holders to
+    approve it. After an interruption, run the same command again.
     """
-    untrusted = read_file_bounded(invite, INVITE_BYTES_MAX)
-    from hive.node.home import Home, require_vacant
+    from hive.federation.invites import ORG, OrgInvite, read_token
+    from hive.node import placement
+    from hive.node.home import Home, first_settings, require_vacant
+
+    text = _text_of(str(invite))
+    if Home(session.home).exists:  # keys alone belong to an attempt that can be continued
+        require_vacant(session.home)
+    kind, body = read_token(text)
+    if kind == ORG:
+        from hive.node.orgs.joining import OrgJoin
+        from hive.trust.issuing import NodePlace
+
+        offer = OrgInvite.from_body_untrusted(body)
+        name = name or f"{offer.name[:62]}-1"
+        settings = first_settings(name, agent or "me", listen, advertise, offer.addresses)
+        region = region or next(iter(offer.regions), "local")
+        place = NodePlace(region, zone or placement.ZONE, cell or placement.CELL)
+        attempt = OrgJoin(session.home, offer, settings, place, _passphrase(session))
+        _join_org(session, offer, attempt, is_up=is_up, no_wait=no_wait)
+        return
     from hive.node.issuer.enrolment import join as enrol
 
-    if Home(session.home).exists:  # keys alone are those of a try that goes on
-        require_vacant(session.home)
+    refuse_flags("with a node's invite, which needs no approval", "--no-wait")
     made = enrol(
         session.home,
-        untrusted.decode("utf-8", "replace"),
+        text,
         name=name or "",
         zone=zone,
         cell=cell or "",
         listen=listen,
         advertise=advertise,
-        passphrase=session.new_passphrase(),
+        passphrase=_passphrase(session),
+        region=region or "",
+        agent_name=agent or "",
     )
-    emit_made(session, made)
+    finish(session, made, is_up=is_up)
+
+
+def _text_of(argument: str) -> str:
+    if not argument:
+        raise ConfigError("the invite is empty", hint="check for an unset shell variable")
+    if argument.lstrip().startswith("hive:") and not os.path.exists(argument):
+        return argument
+    return read_file_bounded(Path(argument), INVITE_BYTES_MAX).decode("utf-8", "replace")
+
+
+def _passphrase(session: Session) -> Passphrase | None:
+    from hive.custody.folder import is_keyring
+
+    keys = session.home / "keys"
+    if is_keyring(keys):
+        return session.given_passphrase() or session.passphrase(keys)
+    return session.new_passphrase()
+
+
+def _join_org(
+    session: Session, offer: OrgInvite, attempt: OrgJoin, *, is_up: bool, no_wait: bool
+) -> None:
+    import trio
+
+    from hive.federation.requests import PENDING
+
+    answer, fingerprint = trio.run(attempt.ask), attempt.fingerprint
+    if answer.state == PENDING:
+        owned = (f"{each} (shared)" if each in offer.shared else each for each in offer.namespaces)
+        session.say(
+            f"Asked to join as {offer.name}, with the namespaces {', '.join(owned)}.\n"
+            "Give the fingerprint to the root's holders, by phone for example. They run:\n"
+            f"  hive org approve {offer.name} --fingerprint {fingerprint}\n"
+            "The request stays open if this command ends; run it again to continue."
+        )
+        if no_wait or not session.is_json:
+            pending = {"state": PENDING, "org": offer.name, "fingerprint": fingerprint}
+            session.emit(pending, fingerprint)
+        if no_wait:
+            session.say(f"Not a member yet: {unbroken(answer.detail)}.")
+            return
+        answer = trio.run(attempt.wait, answer, lambda detail: session.say(unbroken(detail)))
+    finish(
+        session, attempt.finish(answer), is_up=is_up, state=answer.state, fingerprint=fingerprint
+    )

@@ -8,23 +8,18 @@ import click
 
 from ..command import command, group
 from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
+from ..org_requests import COMMANDS, FOUNDER_PASSPHRASE
 from ..session import Session
 from .found import FEDERATION, FOUNDER, OUTPUT, sign_of
-
-FOUNDER_PASSPHRASE = click.option(
-    "--founder-passphrase-fd",
-    type=click.IntRange(min=0),
-    metavar="FD",
-    help="Read the founder's passphrase from this file descriptor.",
-)
 
 
 @group("org", example="hive org propose dora.card --federation federation.root -o dora.proposal")
 def org() -> None:
     """Enrol, renew or revoke an organisation.
 
-    The steps are propose, sign, combine and admit. A new organisation first creates its card with
-    `hive found card`. The combined file can be admitted on any node.
+    Over the network, `hive invite --kind org`, `extend` and `holders` lead to a request, which the
+    root's holders approve or reject. Offline, the steps are propose, sign, combine and admit; a new
+    organisation first creates its card with `hive found card`.
     """
 
 
@@ -204,5 +199,5 @@ def admit(session: Session, file: Path) -> None:
     admit_file(session, file)
 
 
-for _command in (propose, sign_of("org"), combine, renew, standby, revoke, admit):
+for _command in (*COMMANDS, propose, sign_of("org"), combine, renew, standby, revoke, admit):
     org.add_command(_command)

@@ -25,6 +25,7 @@ TOPICS: Final = (
     "admin.erasure",
     "admin.postgres",
     "admin.trust",
+    "admin.orgs",
     "admin.tokens",
     "admin.governance",
     "policy.actions",

@@ -49,6 +49,8 @@ from hive.node.network.datagrams import Datagrams
 from hive.node.network.links import Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.trust_lookup import TrustLookup
+from hive.node.orgs.exchange import RequestExchange
+from hive.node.orgs.ledger import RequestLedger
 from hive.node.presets import datagram_config, link_config, peer_config, stream_config
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.eraser import Eraser
@@ -157,6 +159,7 @@ class Node:
         self.streams = TlsStreams(stream_config(settings), self.contexts, book)
         signer, seeds = partial(keyring.signer, NODE), lambda: self.acquaintances.seeds
         self.whereabouts = AdvertisedAddresses(settings, self.peer.core.own, signer, seeds, log)
+        self.orgs = RequestExchange(self.peer, RequestLedger(core, store, self.admit), signer, log)
         self.stop = trio.Event()
         self._woken = trio.Event()
         self.is_reborn = False
@@ -387,7 +390,7 @@ class Node:
             machine = DatagramMachine(datagram_config(self.settings), self._own_identity(), stream)
             datagrams = Datagrams(machine, interfaces.transmit, self.driver.post)
             datagrams.told_apart = self.log.apart
-            reception = IssuerServer(self.desk, self.store, self.admit, self.log)
+            reception = IssuerServer(self.desk, self.store, self.admit, self.log, self.orgs.answer)
             post, has_room = self.driver.post, self.driver.has_room
             config = link_config(self.settings)
             links = Links(self.streams, post, has_room, reception.serve, config)

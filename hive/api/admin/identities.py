@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -10,9 +11,10 @@ import trio
 
 from hive.api.admin.agents import admit_own, capabilities_of
 from hive.errors import ConfigError, NotPermitted, StateError
+from hive.federation.invites import WRITER, write_token
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
-from hive.node.home import AGENT_PREFIX, NODE
+from hive.node.home import AGENT_PREFIX, NODE, require_agent_name, require_record_name
 from hive.node.identity.records import upcoming_datagram_key
 from hive.node.identity.rotation import (
     Member,
@@ -23,9 +25,12 @@ from hive.node.identity.rotation import (
 )
 from hive.node.issuer.seals import heads_signed_by, seal_of
 from hive.node.node import Node
-from hive.node.placement import CELL, ZONE, require_place
+from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.views import View
+from hive.trust.armour import unarmour
+from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
 from hive.trust.envelope import Signed
+from hive.trust.invite import INVITE
 from hive.trust.issuing import NodePlace
 from hive.trust.keys import SEED_BYTES, PublicKey
 from hive.trust.revocation import RETIRED, ROTATED
@@ -41,6 +46,8 @@ async def invite(
     cell: str,
     capabilities: Sequence[Mapping[str, Any]],
     hours: int,
+    *,
+    writer: bool = False,
 ) -> View:
     """An invite, kept in the ledger before it is shown; an empty zone or cell binds nobody."""
     if kind not in ("node", "agent"):
@@ -51,7 +58,18 @@ async def invite(
         )
     region = region or node.peer.core.own.region
     require_place(NodePlace(region, zone or ZONE, cell or CELL))
+    if name:
+        (require_agent_name if kind == "agent" else require_record_name)(name)
+    if writer and kind != "node":
+        raise ConfigError("only a node can be invited as a writer", hint="omit `writer`")
     wanted = capabilities_of(capabilities)
+    if len(wanted) > CAPABILITY_COUNT_MAX:
+        raise ConfigError("too many capabilities", hint=f"give at most {CAPABILITY_COUNT_MAX}")
+    if issuer := node.desk.issuer():
+        require_region(region, issuer[0].record.regions)
+        if writer:
+            wanted = wanted or without_assertions(issuer[0].record.capabilities)
+            wanted = tuple(replace(each, actions=each.actions | ISSUE_AGENT) for each in wanted)
     text, ledger = node.desk.invite(
         kind=kind,
         name=name,
@@ -63,7 +81,10 @@ async def invite(
         hours=hours,
     )
     node.store.apply([ledger])
-    return {"invite": text, "name": name, "kind": kind, "hours": hours}
+    if writer:
+        text = write_token(WRITER, unarmour(INVITE, text.encode()))
+    addresses = list(node.whereabouts.doors)
+    return {"invite": text, "name": name, "kind": kind, "hours": hours, "addresses": addresses}
 
 
 async def rotate(node: Node, name: str, ssh_key: str = "") -> View:

@@ -38,9 +38,12 @@ async def invite(
     hours: int = 24,
     zone: str = "",
     cell: str = "",
+    writer: Annotated[bool, "Let the node issue agents, and join with one."] = False,
 ) -> View:
     """Create an invite for a new node or agent."""
-    return await identities.invite(call.node, kind, name, region, zone, cell, capabilities, hours)
+    return await identities.invite(
+        call.node, kind, name, region, zone, cell, capabilities, hours, writer=writer
+    )
 
 
 @operation(name="agents", read_only=True)

@@ -21,6 +21,7 @@ from hive.node.identity.rotation import NOTHING_BEGUN, Rotating, member, signed_
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RenewalLetter, RenewalReply
 from hive.node.issuer.service import NO_INVITES
+from hive.node.orgs.ledger import NO_REQUESTS
 from hive.trust.envelope import parse_untrusted
 from hive.trust.rotation import next_generation
 
@@ -57,7 +58,7 @@ async def be_reborn(node: Copy, *, is_online: bool) -> bool:
     fresh.replace_those_of(node.keyring)
     if reply.leaf:
         write_private(node.home.leaf, reply.leaf)
-    node.store.apply([*settled_here(node.home), NO_INVITES, NOTHING_BEGUN])
+    node.store.apply([*settled_here(node.home), NO_INVITES, NO_REQUESTS, NOTHING_BEGUN])
     node.log.write("warning", "new_identity", reason="the store is a copy or was restored")
     return True
 

@@ -7,8 +7,11 @@ count as a second use.
 
 from __future__ import annotations
 
+import re
+from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import Final
+from typing import Final, cast
 
 import trio
 
@@ -18,14 +21,16 @@ from hive.custody.keyfile import read_private, write_private
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError, TransportError
 from hive.federation.file import remedy_of
+from hive.federation.invites import ORG, WRITER, read_token
 from hive.node import clocks
-from hive.node.config import NodeConfig
 from hive.node.home import (
+    AGENT_PREFIX,
     DATAGRAM,
     NODE,
     Home,
     Made,
     datagram_key,
+    first_settings,
     make_datagram_key,
     make_folder,
     make_pair,
@@ -35,23 +40,28 @@ from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.policy.vouching import ENFORCES_POLICIES
-from hive.transport.addresses import parse_address
-from hive.trust.envelope import parse_untrusted
+from hive.trust.armour import armour
+from hive.trust.capability import ISSUE_AGENT, without_assertions
+from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.invite import (
+    INVITE,
     EnrolmentAnswer,
     EnrolmentRequest,
     Invite,
     open_answer,
+    open_request,
     prove_possession,
     read_invite,
     seal_request,
 )
-from hive.trust.issuing import NodePlace
+from hive.trust.issuing import NodePlace, issue_agent
+from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.trust.sealing import NONCE_BYTES
 from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted, TrustRefusal
 from hive.wire.ids import DIGEST_BYTES, FederationId, RecordId, digest
+from hive.wire.schema import Record
 
 LETTER_FILE: Final = "join.letter"
 """What was said with an invite, kept until it was answered."""
@@ -67,50 +77,78 @@ def join(
     listen: str = "127.0.0.1:0",
     advertise: str = "",
     passphrase: Passphrase | None = None,
+    region: str = "",
+    agent_name: str = "",
 ) -> Made:
     """Makes a home, enrols its node through the invite, and keeps what came back.
 
     Where neither joiner nor invite names a cell, the inviting node chooses one that has room.
+    With a writer's invite or an `agent_name`, the node issues its first agent.
     """
-    invite = read_invite(invite_text.encode(), clocks.read().wall_us // 1_000)
+    kind, body = read_token(invite_text)
+    if kind == ORG:
+        raise StateError("this invite is for an organisation", hint="use `hive join`")
+    text = armour(INVITE, body) if kind == WRITER else invite_text.encode()
+    invite = read_invite(text, clocks.read().wall_us // 1_000)
     if invite.kind != "node":
         raise StateError("this invite is for an agent", hint="use `hive agent join` on a node")
-    _require_fitting(invite, zone, cell)
-    host, port = parse_address(listen)
+    name = name or invite.name
+    if kind == WRITER:
+        agent_name = agent_name or re.sub("[./]", "-", name[:51]) + "-agent"
+    _require_fitting(invite, name, NodePlace(region, zone, cell), agent_name)
+    settings = first_settings(name, agent_name, listen, advertise, invite.addresses)
     home = Home(path)
-    keyring = _keyring(home, passphrase)
+    keyring = joining_keyring(home, passphrase)
     request = _node_request(invite, keyring, name, zone, cell)
     records, federation, leaf = trio.run(enrol, path / LETTER_FILE, invite, request)
-    settings = NodeConfig(
-        name=request.name,
-        federation=federation.hex(),
-        listen=host,
-        advertise=advertise,
-        udp_port=port,
-        tls_port=port,
-        bootstrap=invite.addresses,
-    )
+    node = cast("Signed[NodeRecord]", parse_untrusted(records[-1]))
+    made, prefixes = node.record, tuple[str, ...]()
+    if agent_name:
+        agent = _first_agent(keyring, node, agent_name)
+        records += (agent.to_bytes(),)
+        prefixes = tuple(dict.fromkeys(each.prefix for each in agent.record.capabilities))
+    settings = replace(settings, federation=federation.hex(), namespace=next(iter(prefixes), ""))
     write_private(home.leaf, leaf)
     settle(home, settings, records)
     (path / LETTER_FILE).unlink()
-    made = parse_untrusted(records[-1]).record
-    assert isinstance(made, NodeRecord)
     return Made(
         path=path,
         federation=settings.federation,
         name=request.name,
         org=invite.org,
         place=NodePlace(made.region, made.zone, made.cell),
-        agent="",
-        namespaces=(),
+        agent=agent_name,
+        namespaces=prefixes,
         custody_class=keyring.custody_class,
     )
 
 
-def _require_fitting(invite: Invite, zone: str, cell: str) -> None:
-    """Raises `ConfigError`, before anything is made, for a place that nobody would be given."""
-    require_place(NodePlace(invite.region, zone or ZONE, cell or CELL))
-    for what, wanted, bound in (("zone", zone, invite.zone), ("cell", cell, invite.cell)):
+def _first_agent(keyring: FileKeyring, node: Signed[NodeRecord], name: str) -> Signed[AgentRecord]:
+    pair = make_pair(keyring, AGENT_PREFIX + name)
+    return issue_agent(
+        node,
+        keyring.signer(NODE),
+        name=name,
+        key=pair.key.public,
+        next_key_digest=pair.next_key_digest,
+        custody_class=keyring.signer(AGENT_PREFIX + name).custody_class,
+        capabilities=without_assertions(issuable_of(node.record)),
+        not_before_ms=clocks.read().wall_us // 1_000,
+    )
+
+
+def _require_fitting(invite: Invite, name: str, place: NodePlace, agent_name: str) -> None:
+    """Raises `ConfigError`, before anything is written, for what the invite does not allow."""
+    require_place(NodePlace(invite.region, place.zone or ZONE, place.cell or CELL))
+    if agent_name and not any(each.actions & ISSUE_AGENT for each in invite.capabilities):
+        hint = f"omit --agent, or ask for `hive invite {name} --writer`"
+        raise ConfigError("the invite does not let this node issue agents", hint=hint)
+    for what, wanted, bound in (
+        ("name", name, invite.name),
+        ("region", place.region, invite.region),
+        ("zone", place.zone, invite.zone),
+        ("cell", place.cell, invite.cell),
+    ):
         if wanted and bound and wanted != bound:
             raise ConfigError(
                 f"the invite requires the {what} {bound}, not {wanted}",
@@ -125,12 +163,12 @@ async def enrol(
 
     What was said is kept in the file `letter` until the caller removes it.
     """
-    reply = await _say(invite, _letter(letter, invite, request))
+    reply = await ask_inviter(invite.addresses, EnrolmentLetter(_letter(letter, invite, request)))
     records, federation = _verified(invite, _opened(invite, reply))
     return records, federation, reply.leaf
 
 
-def _keyring(home: Home, passphrase: Passphrase | None) -> FileKeyring:
+def joining_keyring(home: Home, passphrase: Passphrase | None) -> FileKeyring:
     """A new folder's keyring, or that of a try which was never answered."""
     is_begun = not home.exists and is_keyring(home.keys)
     return home.open_keyring(passphrase) if is_begun else make_folder(home.path, passphrase)
@@ -144,6 +182,12 @@ def _letter(path: Path, invite: Invite, request: EnrolmentRequest) -> bytes:
     mark = digest("hive/join", invite.secret)
     kept = read_private(path) if path.exists() else b""
     if kept[:DIGEST_BYTES] == mark:
+        sent = open_request(invite.secret, kept[DIGEST_BYTES:])
+        for what in ("name", "zone", "cell"):
+            if (before := getattr(sent, what)) != getattr(request, what):
+                option = f"with --{what} {before}" if before else f"without --{what}"
+                hint = "repeat that, or ask for a new invite"
+                raise ConfigError(f"this invite was already tried {option}", hint=hint)
         return kept[DIGEST_BYTES:]
     sealed = seal_request(invite.secret, request, clocks.entropy(NONCE_BYTES))
     write_private(path, mark + sealed)
@@ -173,12 +217,12 @@ def _node_request(
     )
 
 
-async def _say(invite: Invite, sealed: bytes) -> EnrolmentReply:
-    """Says the letter to the first address that answers."""
+async def ask_inviter(addresses: Sequence[str], message: Record) -> EnrolmentReply:
+    """Sends a message to the first of an invite's addresses that answers."""
     failures = []
-    for address in invite.addresses:
+    for address in addresses:
         try:
-            untrusted = await exchange(address, EnrolmentLetter(sealed).to_body())
+            untrusted = await exchange(address, message.to_body())
             return EnrolmentReply.from_body_untrusted(untrusted)
         except (TransportError, MalformedFrame) as error:
             failures.append(str(error))

@@ -32,7 +32,9 @@ class IssuerServer:
         store: LmdbStore,
         admit: Callable[[Sequence[bytes]], Awaitable[object]],
         log: Log,
+        answer_other: Callable[[bytes], Awaitable[bytes]] | None = None,
     ) -> None:
+        self._answer_other = answer_other
         self._desk = desk
         self._store = store
         self._admit = admit
@@ -59,7 +61,10 @@ class IssuerServer:
                     rotation = RotationLetter.from_body_untrusted(untrusted)
                     await self._reply(stream, *countersigned(self._desk, rotation))
                 case _:
-                    return False
+                    reply = await self._answer_other(untrusted) if self._answer_other else b""
+                    if not reply:
+                        return False
+                    await stream.send(reply)
         except MalformedFrame as error:
             self._log.write("info", "paperwork_malformed", reason=str(error))
         return True

@@ -1,0 +1,334 @@
+"""Operator operations on organisations: invites, and requests to the root's holders."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Annotated
+
+import trio
+
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.errors import ConfigError, HiveError, NotFound, NotPermitted, StateError
+from hive.federation.file import lineage, newest
+from hive.federation.invites import ORG, OrgInvite, write_token
+from hive.federation.requests import (
+    APPROVED,
+    EXPIRED,
+    JOIN,
+    PENDING,
+    REASON_BYTES_MAX,
+    REJECTED,
+    RENEW,
+    ROOT,
+    Request,
+    Tally,
+    Vote,
+    fingerprint_of,
+    is_same_fingerprint,
+    member,
+    org_of,
+    owners_of,
+    require_available,
+)
+from hive.memory.namespaces import COMMONS
+from hive.node import clocks
+from hive.node.home import require_org
+from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
+from hive.node.node import Node
+from hive.node.orgs.exchange import Located
+from hive.node.orgs.ledger import now_ms
+from hive.node.placement import CELL, ZONE, require_place
+from hive.node.views import View
+from hive.trust.invite import SECRET_BYTES
+from hive.trust.issuing import NODE_QUOTA, NodePlace
+
+At = Annotated[str, "Ask only the node at this host:port."]
+
+
+@operation()
+async def org_invite(
+    call: Call,
+    name: str,
+    namespaces: Annotated[Sequence[str], "Its private namespaces. Default: its name."] = (),
+    shared: Annotated[Sequence[str] | None, "Ours that it will own too. Default: commons."] = None,
+    region: str = "",
+    assertions: Sequence[str] = (),
+    nodes: int = NODE_QUOTA,
+    hours: int = 24,
+) -> View:
+    """Invite an organisation to ask the root's holders for membership."""
+    node, ledger = call.node, call.node.orgs.ledger
+    if not node.whereabouts.doors:
+        raise StateError("this node is not listening on any address", hint="start it: `hive up`")
+    if not node.desk.is_open:
+        hint = "run this on the node that holds your organisation's issuer key"
+        raise node.desk.closed or NotPermitted("this node holds no issuer key", hint=hint)
+    if not 1 <= hours <= INVITE_HOURS_MAX or not 1 <= nodes <= 10**6:
+        hint = f"use 1 to {INVITE_HOURS_MAX} hours and 1 to 1000000 nodes"
+        raise ConfigError("hours or nodes is out of range", hint=hint)
+    if region:
+        require_place(NodePlace(region, ZONE, CELL))
+    if shared is None:
+        own = member(ledger.founded, ledger.org_name).record.namespaces
+        shared = [COMMONS] if COMMONS in own else []
+    owned = tuple(dict.fromkeys((*(namespaces or [name]), *shared)))
+    require_org(name, owned, assertions)
+    require_available(ledger.founded, name, namespaces or [name], (), ledger.org_name)
+    require_available(ledger.founded, name, shared, shared, ledger.org_name)
+    invite = OrgInvite(
+        federation=call.core.federation,
+        addresses=node.whereabouts.doors,
+        name=name,
+        namespaces=owned,
+        shared=tuple(dict.fromkeys(shared)),
+        regions=(region,) if region else (),
+        assertions=tuple(sorted(set(assertions))),
+        node_quota=nodes,
+        secret=clocks.entropy(SECRET_BYTES),
+        not_after_ms=now_ms() + hours * HOUR_MS,
+    )
+    await ledger.invite(invite)
+    return {
+        "invite": write_token(ORG, invite.to_body()),
+        "name": name,
+        "kind": ORG,
+        "hours": hours,
+        "namespaces": list(owned),
+        "shared": list(invite.shared),
+        "addresses": list(invite.addresses),
+    }
+
+
+@operation(read_only=True)
+async def org_list(call: Call, records: Annotated[bool, "Add their records."] = False) -> View:
+    """List the federation's organisations and the root's holders."""
+    founded, trust = call.node.orgs.ledger.founded, call.core.trust
+    root = founded.root.record
+    found: View = {
+        "federation": trust.federation.hex(),
+        "holders": [entry.holder for entry in root.keys],
+        "threshold": root.threshold,
+        "root_expires_ms": root.not_after_ms,
+        "organisations": [
+            {
+                "name": org.record.name,
+                "namespaces": list(org.record.namespaces),
+                "expires_ms": chain.not_after_ms,
+                "is_revoked": trust.is_revoked(chain),
+            }
+            for org in newest(founded.orgs, now_ms())
+            if (chain := trust.chain_of(org.id))
+        ],
+    }
+    if records:
+        found["records"] = [base64.b64encode(r).decode() for r in lineage(trust, None, now_ms())]
+    return found
+
+
+@operation(read_only=True)
+async def org_requests(call: Call, at: At = "", closed: bool = False) -> View:
+    """List pending requests to the root's holders and, if `closed`, this node's decided ones."""
+    node = call.node
+    pending, silent = await _pending(node, at)
+    shown = [_view(node, each) for each in pending]
+    for entry in () if at else await node.orgs.ledger.entries():
+        sponsor = node.orgs.ledger.org_name
+        if entry.request and closed and not entry.is_open:
+            shown.append(_view(node, Located(entry.request, sponsor)))
+        elif entry.invite and not entry.request and (closed or entry.is_open):
+            state = "invited" if entry.is_open else EXPIRED
+            view = {"name": entry.invite.name, "kind": JOIN, "state": state, "sponsor": sponsor}
+            shown.append({**view, "expires_ms": entry.invite.not_after_ms})
+    return {"requests": shown, "unanswered": silent}
+
+
+@operation(read_only=True)
+async def org_request(call: Call, name: str, fingerprint: str = "", at: At = "") -> View:
+    """Return one pending request with its proposal, for signing outside the node."""
+    located = await _find(call.node, name, fingerprint, at)
+    return {
+        "request": _view(call.node, located),
+        "terms": base64.b64encode(located.request.to_body()).decode(),
+        "proposal": _tally(call.node, located).proposal.decode(),
+    }
+
+
+@operation()
+async def org_approve(
+    call: Call,
+    name: str,
+    fingerprint: str,
+    at: At = "",
+    vote: Annotated[str, "A vote in base64, if the keys are not this node's."] = "",
+) -> View:
+    """Approve the pending request that has this name and fingerprint."""
+    node = call.node
+    if not fingerprint:
+        raise ConfigError("the fingerprint is empty", hint="ask the request's author for it")
+    located = await _find(node, name, fingerprint, at)
+    tally = _tally(node, located)
+    if vote:
+        try:
+            given = Vote.from_body_untrusted(base64.b64decode(vote, validate=True))
+        except ValueError:
+            raise ConfigError("the vote is not base64", hint="use `hive org approve`") from None
+        tally.with_vote(given, now_ms())  # raises for a wrong signature
+        after = await _send(node, located, replace(given, request=located.request.id))
+        return _view(node, after)
+    tally.require_voter(node.keyring)
+    return _view(node, await _approve(node, located))
+
+
+@operation(destructive=True)
+async def org_reject(
+    call: Call, name: str, reason: str = "", fingerprint: str = "", at: At = ""
+) -> View:
+    """Vote against a pending request, or withdraw our own request or unused invite."""
+    node = call.node
+    if not reason.isprintable() or len(reason.encode()) > REASON_BYTES_MAX:
+        raise ConfigError("invalid reason", hint=f"use one line of up to {REASON_BYTES_MAX} bytes")
+    if not at and not fingerprint and await node.orgs.ledger.withdraw(name):
+        return {"name": name, "kind": JOIN, "state": "withdrawn", "reason": reason}
+    located = await _find(node, name, fingerprint, at)
+    vote = Vote(request=located.request.id, reason=reason)
+    return _view(node, await _send(node, located, vote, REJECTED))
+
+
+@operation()
+async def org_extend(call: Call, name: str) -> View:
+    """Ask the root's holders to renew an organisation's record, and approve if this node can."""
+    return await _open(call.node, call.node.orgs.ledger.draft(RENEW, name))
+
+
+@operation(destructive=True)
+async def org_holders(call: Call, holders: Sequence[str], threshold: int) -> View:
+    """Ask for a new root with these holders, and approve if this node can."""
+    draft = call.node.orgs.ledger.draft(ROOT, ROOT)
+    return await _open(
+        call.node, replace(draft, holders=tuple(sorted(holders)), threshold=threshold)
+    )
+
+
+async def _open(node: Node, request: Request) -> View:
+    """Opens a request, or continues a pending one with the same terms."""
+    ledger = node.orgs.ledger
+    located = Located(request, ledger.org_name)
+    _tally(node, located)
+    fingerprint = fingerprint_of(request, ledger.founded)
+    for other in (await _pending(node, ""))[0]:
+        if _view(node, other).get("fingerprint") == fingerprint:
+            located = other
+            break
+        if request.kind == other.request.kind == ROOT and not other.address:
+            hint = "finish it, or withdraw it with `hive org reject root`"
+            raise StateError("another change of the root is pending", hint=hint)
+    else:
+        await ledger.open(request)
+    return _view(node, await _approve(node, located))
+
+
+async def _approve(node: Node, located: Located) -> Located:
+    """Votes with this node's keys, in both rounds if its vote completes the first."""
+    for _ in range(2):
+        if located.request.state != PENDING:
+            break
+        tally = _tally(node, located)
+        if (voter := tally.voter(node.keyring)) not in tally.waiting_for:
+            break
+        vote = await trio.to_thread.run_sync(tally.vote, voter, node.keyring, clocks.entropy)
+        located = await _send(node, located, vote)
+        if vote.signatures:
+            break
+    return located
+
+
+async def _send(node: Node, located: Located, vote: Vote, wanted: str = APPROVED) -> Located:
+    after = await node.orgs.vote(located, vote)
+    if after.request.state not in (PENDING, wanted):
+        hint = "see `hive org list` and `hive org requests`"
+        raise StateError(f"the request is already {after.request.state}", hint=hint)
+    return after
+
+
+def _tally(node: Node, located: Located) -> Tally:
+    return Tally(located.request, node.orgs.ledger.founded, located.sponsor, now_ms())
+
+
+async def _pending(node: Node, at: str) -> tuple[list[Located], list[str]]:
+    found, silent = (await node.orgs.ask(at), []) if at else await node.orgs.survey()
+    entries = () if at else await node.orgs.ledger.entries()
+    own = [Located(each.request, node.orgs.ledger.org_name) for each in entries if each.request]
+    return [each for each in own + found if each.request.state == PENDING], silent
+
+
+async def _find(node: Node, name: str, fingerprint: str, at: str) -> Located:
+    pending, silent = await _pending(node, at)
+    named = [each for each in pending if each.request.name == name]
+    if not named:
+        raise NotFound(
+            f"no request named {name!r} is pending"
+            + (f"; no answer from {', '.join(silent[:8])}" if silent else ""),
+            hint="see `hive org requests --all`, and `hive org list` for what was approved; if "
+            "this node is not connected to the node that has the request, pass --at HOST:PORT",
+        )
+    if fingerprint:
+        named = [each for each in named if _has_fingerprint(node, each, fingerprint)]
+    if not named:
+        raise NotPermitted(
+            f"the request of {name} has a different fingerprint; nothing was signed",
+            hint="compare it again. If it still differs, somebody else made this request: run "
+            f"`hive org reject {name}`",
+        )
+    if len(named) > 1 and (named[0].address or not fingerprint):
+        hint = "choose one from `hive org requests` with --fingerprint or --at"
+        raise StateError(f"{len(named)} requests are named {name!r}", hint=hint)
+    return named[0]
+
+
+def _has_fingerprint(node: Node, located: Located, typed: str) -> bool:
+    with suppress(HiveError):  # an invalid request has none
+        return is_same_fingerprint(fingerprint_of(located.request, node.orgs.ledger.founded), typed)
+    return False
+
+
+def _view(node: Node, located: Located) -> View:
+    request, founded = located.request, node.orgs.ledger.founded
+    view: View = {"name": request.name, "kind": request.kind, "state": request.state}
+    view |= {"sponsor": located.sponsor} | ({"at": located.address} if located.address else {})
+    if request.rejected_by or request.reason:
+        view |= {"rejected_by": list(request.rejected_by), "reason": request.reason}
+    if request.kind == ROOT:
+        view |= {"holders": list(request.holders), "threshold": request.threshold}
+    if request.state != PENDING:
+        return view
+    try:
+        tally = _tally(node, located)
+    except HiveError as error:
+        return view | {"problem": str(error)}
+    if request.kind == ROOT:
+        view["round"] = 2 if tally.proposal else 1
+    else:
+        org = org_of(request, founded)
+        view |= {
+            "namespaces": list(org.namespaces),
+            "shares": [
+                {"namespace": each, "with": owners}
+                for each in org.namespaces
+                if (owners := [name for name in owners_of(founded, each) if name != org.name])
+            ],
+            "regions": list(org.regions) or ["all"],
+            "assertions": list(org.assertions),
+            "nodes": org.node_quota,
+        }
+    newcomers = 0 if tally.proposal else len(tally.newcomers)
+    return view | {
+        "fingerprint": fingerprint_of(request, founded),
+        "approvals_needed": founded.root.record.threshold + newcomers,
+        "approved_by": tally.approved_by,
+        "waiting_for": tally.waiting_for,
+        "expires_ms": request.expires_ms,
+    }

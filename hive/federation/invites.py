@@ -1,0 +1,102 @@
+"""One-line invites, and the messages with which an organisation asks to join.
+
+An organisation's invite admits nobody: it allows one request, which the root's holders decide.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from dataclasses import dataclass
+from typing import Annotated, Final
+
+from hive.errors import MalformedFrame
+from hive.federation.cards import Card
+from hive.trust.capability import (
+    CAPABILITY_COUNT_MAX,
+    NAME_BYTES_MAX,
+    NAMESPACE_BYTES_MAX,
+    REGION_COUNT_MAX,
+)
+from hive.trust.envelope import ENVELOPE_BYTES_MAX
+from hive.trust.invite import ADDRESS_COUNT_MAX, ANSWER_BYTES_MAX, SECRET_BYTES, invite_id
+from hive.trust.keys import SIGNATURE_BYTES
+from hive.trust.records import RECORD_BYTES_MAX
+from hive.wire.codec import Array, Integer, Octets, Text
+from hive.wire.ids import DIGEST_BYTES, Digest, digest
+from hive.wire.schema import Record, record
+
+ORG, WRITER = "org", "writer"
+"""The kinds of one-line invite. They hold an `OrgInvite` and a node's `Invite`."""
+_TOKEN: Final = re.compile(rf"\s*hive:({ORG}|{WRITER}):(.*)", re.DOTALL)
+_CHECK_BYTES: Final = 4
+
+Namespaces = Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), CAPABILITY_COUNT_MAX)]
+Names = Annotated[tuple[str, ...], Array(Text(NAME_BYTES_MAX), REGION_COUNT_MAX)]
+
+
+def write_token(kind: str, body: bytes) -> str:
+    """An invite as one checksummed word."""
+    checked = body + digest(kind, body)[:_CHECK_BYTES]
+    return f"hive:{kind}:{base64.urlsafe_b64encode(checked).decode().rstrip('=')}"
+
+
+def read_token(untrusted: str) -> tuple[str, bytes]:
+    """The kind and body; both are empty for any other text. Line wrapping is tolerated."""
+    found = _TOKEN.match(untrusted.removeprefix("\ufeff"))
+    if found is None:
+        return "", b""
+    try:
+        checked = base64.urlsafe_b64decode("".join(found[2].split()) + "==")
+    except ValueError:
+        checked = b""
+    body, check = checked[:-_CHECK_BYTES], checked[-_CHECK_BYTES:]
+    if digest(found[1], body)[:_CHECK_BYTES] != check:
+        raise MalformedFrame("the invite is truncated or altered", hint="copy the whole line again")
+    return found[1], body
+
+
+@record("org-invite", 1, bytes_max=2 * RECORD_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrgInvite(Record):
+    """Where to ask, and the name and rights that the organisation's card must have."""
+
+    federation: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
+    addresses: Annotated[tuple[str, ...], Array(Text(260), ADDRESS_COUNT_MAX)]
+    name: Annotated[str, Text(NAME_BYTES_MAX)]
+    namespaces: Namespaces
+    shared: Namespaces
+    """Those of `namespaces` that the inviting organisation owns too."""
+    regions: Names
+    assertions: Names
+    node_quota: Annotated[int, Integer(1, 1_000_000)]
+    secret: Annotated[bytes, Octets(SECRET_BYTES, SECRET_BYTES)]
+    not_after_ms: Annotated[int, Integer()]
+
+    def offers(self, card: Card) -> bool:
+        """Whether the card claims exactly what this invite offers."""
+        fields = ("name", "namespaces", "regions", "assertions", "node_quota")
+        return all(getattr(card, each) == getattr(self, each) for each in fields)
+
+    def subject(self, card: bytes) -> Digest:
+        """What the organisation's key signs to prove that the card is its own."""
+        return digest("hive/join-request", invite_id(self.secret) + card)
+
+
+@record("join-request", 1, bytes_max=RECORD_BYTES_MAX + 256)
+@dataclass(frozen=True, slots=True)
+class JoinRequest(Record):
+    """An organisation's card. Sending it again asks for the decision."""
+
+    card: Annotated[bytes, Octets(1, RECORD_BYTES_MAX)]
+    possession: Annotated[bytes, Octets(SIGNATURE_BYTES, SIGNATURE_BYTES)]
+
+
+@record("join-answer", 1, bytes_max=ANSWER_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class JoinAnswer(Record):
+    """The request's state and, once it is approved, the records from R(0) to the organisation."""
+
+    state: Annotated[str, Text(16)]
+    detail: Annotated[str, Text(2_048)]
+    records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 64)] = ()

@@ -1,0 +1,354 @@
+"""Requests to the root's holders: the offline ceremonies, with a node collecting the files.
+
+A request states its terms, never the bytes to sign. Each holder derives the proposal from the terms
+and its own trust records, so the collecting node need not be trusted. The fingerprint covers the
+terms.
+
+A new root takes two rounds, because it must contain the keys that the old root committed to: the
+holders first contribute signed cards, then sign the proposal made from them.
+"""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Annotated, Final
+
+from hive.custody.signer import Entropy, Keyring
+from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
+from hive.federation.cards import ORG_KEY, ROOT_KEY, Card, make_card, make_succession_card
+from hive.federation.ceremony import (
+    PROPOSAL,
+    SIGNATURE,
+    Ceremony,
+    CeremonySignature,
+    propose_enrolment,
+    read_ceremony,
+    sign_ceremony,
+    write_proposal,
+)
+from hive.federation.file import Founded, newest, require_living_root
+from hive.federation.invites import Names, Namespaces
+from hive.federation.renewal import propose_succession, require_holders
+from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
+from hive.trust.armour import unarmour
+from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
+from hive.trust.envelope import Signed
+from hive.trust.keys import SIGNATURE_BYTES, is_sound, verify
+from hive.trust.records import DAY_MS, KEY_COUNT_MAX, RECORD_BYTES_MAX, OrgRecord, RootRecord
+from hive.trust.roots import Partial
+from hive.trust.rotation import renew_org
+from hive.wire.codec import Array, Integer, Octets, Text, encode
+from hive.wire.ids import DIGEST_BYTES, Digest, digest
+from hive.wire.schema import Many, Part, Record, part, record
+
+JOIN, RENEW, ROOT = "join", "renew", "root"
+PENDING, APPROVED, REJECTED, EXPIRED = "pending", "approved", "rejected", "expired"
+REQUEST_LIFE_MS: Final = 7 * DAY_MS
+CLOCK_SKEW_MS_MAX: Final = 300_000
+REQUEST_BYTES_MAX: Final = 64 * 1_024
+SIGNATURE_FILE_BYTES_MAX: Final = 1_024
+REASON_BYTES_MAX: Final = 200
+_FINGERPRINT_BYTES: Final = 15
+_CONSENT: Final = "root-consent"
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class Consent(Part):
+    """A card for the next root, signed by the present root key or a newcomer's organisation key."""
+
+    card: Annotated[bytes, Octets(1, 1_024)]
+    signature: Annotated[bytes, Octets(SIGNATURE_BYTES, SIGNATURE_BYTES)]
+
+
+Consents = Annotated[tuple[Consent, ...], Many(KEY_COUNT_MAX)]
+Signatures = Annotated[tuple[bytes, ...], Array(Octets(1, SIGNATURE_FILE_BYTES_MAX), KEY_COUNT_MAX)]
+
+
+@record("org-request", 1, bytes_max=REQUEST_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request(Record):
+    """The terms of one decision, and the votes so far."""
+
+    kind: Annotated[str, Text(16)]
+    name: Annotated[str, Text(NAME_BYTES_MAX)]
+    root: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
+    at_ms: Annotated[int, Integer()]
+    """The proposal's date."""
+    expires_ms: Annotated[int, Integer()]
+    card: Annotated[bytes, Octets(0, RECORD_BYTES_MAX)] = b""
+    shared: Namespaces = ()
+    holders: Names = ()
+    threshold: Annotated[int, Integer(0, KEY_COUNT_MAX)] = 0
+    consents: Consents = ()
+    signatures: Signatures = ()
+    rejected_by: Annotated[tuple[str, ...], Array(Text(NAME_BYTES_MAX), KEY_COUNT_MAX + 1)] = ()
+    reason: Annotated[str, Text(REASON_BYTES_MAX)] = ""
+    state: Annotated[str, Text(16)] = PENDING
+
+    @property
+    def id(self) -> Digest:
+        """Identifies the request, whatever its votes."""
+        terms = (self.kind, self.name, self.card, self.holders, self.threshold, self.expires_ms)
+        return digest("hive/org-request", encode(terms))
+
+
+@record("org-vote", 1, bytes_max=REQUEST_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Vote(Record):
+    """A consent or a ceremony signature. With neither, the sender's organisation rejects."""
+
+    request: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
+    consents: Consents = ()
+    signatures: Signatures = ()
+    reason: Annotated[str, Text(REASON_BYTES_MAX)] = ""
+
+
+def org_fingerprint(federation: bytes, org: Card | OrgRecord) -> str:
+    """Covers the federation and an organisation's keys, name and rights."""
+    keys = (org.org, org.org_threshold) if isinstance(org, Card) else (org.inception, org.threshold)
+    rights = (org.namespaces, org.regions, org.assertions, org.node_quota)
+    return _fingerprint(encode((federation, org.name, keys, rights)))
+
+
+def _fingerprint(terms: bytes) -> str:
+    text = base64.b32encode(digest("hive/fingerprint", terms)[:_FINGERPRINT_BYTES]).decode().lower()
+    return "-".join(text[at : at + 4] for at in range(0, len(text), 4))
+
+
+def is_same_fingerprint(expected: str, typed: str) -> bool:
+    """Ignores case, spaces and dashes."""
+    return expected.replace("-", "") == "".join(typed.lower().replace("-", " ").split())
+
+
+def member(founded: Founded, name: str) -> Signed[OrgRecord]:
+    """The newest record of the one unrevoked organisation with this name."""
+    orgs = [org for org in newest(founded.orgs) if not founded.state.is_signer_revoked(org.id)]
+    found = [org for org in orgs if org.record.name == name]
+    if len(found) != 1:
+        raise ConfigError(
+            f"{'more than one' if found else 'no'} member is named {name!r}",
+            hint=f"the members are {', '.join(org.record.name for org in orgs)}",
+        )
+    return found[0]
+
+
+def owners_of(founded: Founded, namespace: str) -> list[str]:
+    """The organisations that own any part of a namespace."""
+    return sorted(
+        org.record.name
+        for org in newest(founded.orgs)
+        if any(
+            covers_namespace(owned, namespace) or covers_namespace(namespace, owned)
+            for owned in org.record.namespaces
+        )
+    )
+
+
+def require_available(
+    founded: Founded, name: str, namespaces: Sequence[str], shared: Sequence[str], sponsor: str
+) -> None:
+    """Raises `ConfigError` unless the name is free, and each namespace free or the sponsor's."""
+    for each in (name, *namespaces):
+        if not is_namespace(each):
+            raise ConfigError(f"{each!r} is not a valid name", hint=GRAMMAR_HINT)
+    if any(org.record.name == name for org in founded.orgs):
+        hint = "invite it under another name; `hive org list` shows the names in use"
+        raise ConfigError(f"an organisation named {name!r} already exists", hint=hint)
+    owned = member(founded, sponsor).record.namespaces
+    for each in namespaces:
+        if each in shared and not any(covers_namespace(prefix, each) for prefix in owned):
+            hint = f"share {', '.join(owned)} or a namespace below"
+            raise ConfigError(f"{sponsor} cannot share {each!r}, which it does not own", hint=hint)
+        if each not in shared and (owners := owners_of(founded, each)):
+            raise ConfigError(
+                f"the namespace {each!r} is taken by {', '.join(owners)}",
+                hint="choose another with `hive invite --namespace`; an owner can pass --share",
+            )
+
+
+class Tally:
+    """A pending request, checked against our own trust records. Raises `HiveError` if invalid."""
+
+    def __init__(self, request: Request, founded: Founded, sponsor: str, now_ms: int) -> None:
+        self.request, self._founded = request, founded
+        self._root = founded.root.record
+        self.holders = [entry.holder for entry in self._root.keys]
+        self.newcomers = [name for name in request.holders if name not in self.holders]
+        if request.root != founded.root.id:
+            raise StateError("the request was made under another root", hint="try again shortly")
+        if not -CLOCK_SKEW_MS_MAX <= now_ms - request.at_ms <= REQUEST_LIFE_MS:
+            raise StateError("the request is misdated", hint="synchronise both nodes' clocks")
+        self._cards = {card.name: card for card in map(self._verified_card, request.consents)}
+        if len(self._cards) < len(request.consents):
+            raise StateError("this organisation has already agreed", hint="see `hive org requests`")
+        self.proposal = self._propose(sponsor)
+        """Empty during the first round of a new root."""
+        self.signatures = {self._signer_of(each): each for each in request.signatures}
+
+    @property
+    def approved_by(self) -> list[str]:
+        """Who has voted in the present round."""
+        return sorted(self.signatures if self.proposal else self._cards)
+
+    @property
+    def waiting_for(self) -> list[str]:
+        """Whose vote would count in the present round."""
+        voters = list(self.request.holders)
+        if self.proposal:
+            voters = [name for name in self.holders if name in (self._cards or self.holders)]
+        return [name for name in voters if name not in self.approved_by]
+
+    @property
+    def is_approved(self) -> bool:
+        """Whether the signatures can be combined."""
+        revealed = sum(name in self._cards for name in self.signatures)
+        needed = self._root.next_threshold if self.request.kind == ROOT else 0
+        return len(self.signatures) >= self._root.threshold and revealed >= needed
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether so many rejected the request that the others cannot approve it."""
+        against = self.request.rejected_by
+        voters = (*self.approved_by, *self.waiting_for)
+        left = sum(name in self.holders and name not in against for name in voters)
+        return left < self._root.threshold or any(name in against for name in self.newcomers)
+
+    def voter(self, keyring: Keyring) -> str:
+        """The organisation that a keyring can vote for, or ""."""
+        if ROOT_KEY not in keyring.names():
+            return ""
+        held = (keyring.signer(ROOT_KEY).public, keyring.next_signer(ROOT_KEY).public)
+        names = [entry.holder for entry in self._root.keys if entry.key in held]
+        own = keyring.signer(ORG_KEY).public
+        names += [name for name in self.newcomers if own in member(self._founded, name).record.keys]
+        return names[0] if names else ""
+
+    def require_voter(self, keyring: Keyring) -> str:
+        """The same, but raises `NotPermitted` if the keyring has no vote."""
+        if voter := self.voter(keyring):
+            return voter
+        raise NotPermitted(
+            f"these keys hold no part of the root; its holders are {', '.join(self.holders)}",
+            hint="approve on a holder's first node, or pass a holder's keyring with --dir",
+        )
+
+    def vote(self, voter: str, keyring: Keyring, entropy: Entropy) -> Vote:
+        """Approves the present round. The signer may be slow."""
+        if self.proposal:
+            signature = sign_ceremony(self.proposal, keyring)
+            return Vote(request=self.request.id, signatures=(signature,))
+        card, key = make_card(keyring, name=voter, namespaces=(voter,)), ORG_KEY
+        if card.name in self.holders:
+            card, key = make_succession_card(keyring, card, self._root, entropy), ROOT_KEY
+        signature = keyring.signer(key).sign(_CONSENT, self._subject(card.to_body()))
+        return Vote(request=self.request.id, consents=(Consent(card.to_body(), signature),))
+
+    def with_vote(self, vote: Vote, now_ms: int) -> Request:
+        """The request with an approval added."""
+        request = self.request
+        if vote.consents and not self.proposal:
+            voters = [self._verified_card(each).name for each in vote.consents]
+            request = replace(request, consents=request.consents + vote.consents, at_ms=now_ms)
+        else:
+            signatures = {self._signer_of(each): each for each in vote.signatures}
+            voters = list(signatures)
+            request = replace(request, signatures=tuple((self.signatures | signatures).values()))
+        against = tuple(name for name in request.rejected_by if name not in voters)
+        return replace(request, rejected_by=against)
+
+    def _propose(self, sponsor: str) -> bytes:
+        request, founded = self.request, self._founded
+        if request.kind == ROOT:
+            return self._propose_root()
+        if request.holders or request.kind not in (JOIN, RENEW):
+            raise MalformedFrame("the request is of an unknown kind", hint="upgrade this node")
+        if request.kind == RENEW:
+            require_living_root(founded, request.at_ms)
+            org = member(founded, request.name)
+            renewed = renew_org(founded.root, org, not_before_ms=request.at_ms)
+            return write_proposal(self._root, [renewed])
+        card = Card.from_body_untrusted(request.card)
+        require_available(founded, card.name, card.namespaces, request.shared, sponsor)
+        if card.name != request.name or founded.state.knows_org(card.org):
+            hint = "join with a new home, which has new keys"
+            raise NotPermitted("the card belongs to another organisation", hint=hint)
+        return propose_enrolment(card, founded, request.at_ms)
+
+    def _propose_root(self) -> bytes:
+        request, founded = self.request, self._founded
+        for name in self.newcomers:
+            if len(member(founded, name).record.keys) > 1:
+                hint = "add it offline, with `hive found renew --add`"
+                raise ConfigError(f"{name} has several keepers", hint=hint)
+        require_holders(self._root, request.holders, request.threshold)
+        cards = [card for name, card in self._cards.items() if name in self.holders]
+        added = [self._cards[name] for name in self.newcomers if name in self._cards]
+        if len(cards) < self._root.next_threshold or len(added) < len(self.newcomers):
+            return b""
+        if is_overtaken(request, founded):
+            hint = "try again shortly"
+            raise StateError("the new root would predate an organisation's record", hint=hint)
+        without = [name for name in self.holders if name not in request.holders]
+        return propose_succession(
+            cards, founded, request.at_ms, without, added=added, threshold=request.threshold
+        )
+
+    def _subject(self, card: bytes) -> Digest:
+        return digest("hive/root-consent", self.request.id + self.request.root + card)
+
+    def _verified_card(self, consent: Consent) -> Card:
+        card = Card.from_body_untrusted(consent.card)
+        keys = [entry.key for entry in self._root.keys if entry.holder == card.name]
+        if card.name in self.newcomers:
+            keys = list(member(self._founded, card.name).record.keys)
+        subject = self._subject(consent.card)
+        is_signed = any(verify(key, _CONSENT, subject, consent.signature) for key in keys)
+        if not is_signed or card.name not in self.request.holders or not is_sound(card.root_key):
+            raise NotPermitted(f"the card of {card.name!r} is not signed by a future holder")
+        return card
+
+    def _signer_of(self, untrusted: bytes) -> str:
+        """The holder who signed the proposal with all of its root keys, and with no other key."""
+        signature = CeremonySignature.from_body_untrusted(unarmour(SIGNATURE, untrusted))
+        if self.proposal and signature.ceremony == Ceremony.id_of(
+            unarmour(PROPOSAL, self.proposal)
+        ):
+            proposed = read_ceremony(self.proposal)[0]
+            subject = proposed.id_of(proposed.to_body())
+            partials = [Partial.from_body_untrusted(each) for each in signature.partials]
+            entries = self._root.keys + (proposed.keys if isinstance(proposed, RootRecord) else ())
+            for name in self.holders:
+                keys = {entry.key for entry in entries if entry.holder == name}
+                if (
+                    keys == {each.key for each in partials}
+                    and signature.places == (0,) * len(partials)
+                    and all(each.subject == subject for each in partials)
+                    and all(verify(p.key, proposed.LABEL, subject, p.octets) for p in partials)
+                ):
+                    return name
+        raise NotPermitted(
+            "this is not a root holder's signature of the request's present proposal",
+            hint="get the proposal with `hive org requests NAME -o FILE` and sign it again",
+        )
+
+
+def fingerprint_of(request: Request, founded: Founded) -> str:
+    """What the holders compare before they approve."""
+    if request.kind == ROOT:
+        return _fingerprint(encode((request.root, request.holders, request.threshold)))
+    return org_fingerprint(founded.state.federation, org_of(request, founded))
+
+
+def org_of(request: Request, founded: Founded) -> Card | OrgRecord:
+    """The organisation that would join or be renewed."""
+    if request.kind == JOIN:
+        return Card.from_body_untrusted(request.card)
+    return member(founded, request.name).record
+
+
+def is_overtaken(request: Request, founded: Founded) -> bool:
+    """Whether a root of this date would void an organisation record that was signed since."""
+    return any(org.record.not_before_ms >= request.at_ms for org in founded.orgs)

@@ -1,0 +1,1 @@
+"""Enrols and renews organisations, and changes the root's holders, over the network."""

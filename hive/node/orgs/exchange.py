@@ -1,0 +1,158 @@
+"""Carries requests and votes between the node that collects them and the holders' nodes.
+
+Nothing is gossiped: a holder's node asks its contacts when its operator runs a command.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+import trio
+
+from hive.custody.signer import Signer
+from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
+from hive.federation.file import what_rests_under
+from hive.federation.requests import CLOCK_SKEW_MS_MAX, Request, Vote
+from hive.node import clocks
+from hive.node.issuer.client import exchange
+from hive.node.issuer.messages import EnrolmentReply
+from hive.node.logs import Log
+from hive.node.orgs.ledger import RequestLedger, now_ms
+from hive.node.orgs.messages import (
+    OPEN_COUNT_MAX,
+    JoinMessage,
+    Listing,
+    MemberMessage,
+    message_subject,
+)
+from hive.protocol.peer import Peer
+from hive.transport.addresses import format_address
+from hive.trust.envelope import parse_untrusted
+from hive.trust.keys import verify
+from hive.trust.records import NodeRecord
+from hive.wire.schema import label_of_untrusted
+
+ASKED_AT_ONCE_MAX: Final = 32
+SURVEY_DEADLINE_S: Final = 15
+
+
+@dataclass(frozen=True, slots=True)
+class Located:
+    """A request, the organisation that sponsors it, and its node's address ("" for this node)."""
+
+    request: Request
+    sponsor: str
+    address: str = ""
+
+
+class RequestExchange:
+    """Both ends of the exchange. `key` looks up the node's present signing key."""
+
+    def __init__(
+        self, peer: Peer, ledger: RequestLedger, key: Callable[[], Signer], log: Log
+    ) -> None:
+        self._peer, self.ledger, self._key, self._log = peer, ledger, key, log
+
+    async def answer(self, untrusted: bytes) -> bytes:
+        """The reply to a frame from an anonymous stream; empty to close the stream."""
+        try:
+            match label_of_untrusted(untrusted):
+                case JoinMessage.LABEL:
+                    sealed = JoinMessage.from_body_untrusted(untrusted).sealed
+                    return EnrolmentReply(await self.ledger.answer_joiner(sealed), b"").to_body()
+                case MemberMessage.LABEL:
+                    asked = MemberMessage.from_body_untrusted(untrusted)
+                    listing = await self._listing(asked.body, await self._sender(asked))
+                    return self._signed(listing.to_body(), asked.signature).to_body()
+        except HiveError as error:
+            self._log.write("info", "org_request_refused", reason=str(error))
+        return b""
+
+    async def _listing(self, vote: bytes, sender: str) -> Listing:
+        if not vote:
+            pending = [e.request for e in await self.ledger.entries() if e.request and e.is_open]
+            return Listing(tuple(each.to_body() for each in pending[:OPEN_COUNT_MAX]))
+        try:
+            request = await self.ledger.vote(Vote.from_body_untrusted(vote), sender)
+        except HiveError as error:
+            return Listing((), str(error)[:512])
+        return Listing((request.to_body(),))
+
+    def _signed(self, body: bytes, question: bytes = b"") -> MemberMessage:
+        core, at_ms = self._peer.core, now_ms()
+        signature = self._key().sign(MemberMessage.LABEL, message_subject(at_ms, body, question))
+        return MemberMessage(
+            what_rests_under(core.trust, [core.own.record]), at_ms, body, signature
+        )
+
+    async def _sender(self, message: MemberMessage, question: bytes = b"") -> str:
+        """The organisation whose valid node signed the message just now."""
+        core, id = self._peer.core, None
+        for envelope in message.chain:
+            id = parse_untrusted(envelope).id
+            if core.trust.recalled(id) is None:
+                await self.ledger.admit([envelope])
+            if core.trust.recalled(id) is None:
+                break
+        chain = core.live_chain(id, clocks.read()) if id else None
+        subject = message_subject(message.at_ms, message.body, question)
+        if (
+            chain is None
+            or chain.kind != NodeRecord.LABEL
+            or abs(now_ms() - message.at_ms) > CLOCK_SKEW_MS_MAX
+            or not verify(chain.key, MemberMessage.LABEL, subject, message.signature)
+        ):
+            raise NotPermitted("the message was not recently signed by a node of this federation")
+        return chain.org_name
+
+    async def ask(self, address: str, vote: Vote | None = None) -> list[Located]:
+        """One node's pending requests, or the request as it stands after a vote."""
+        asked = self._signed(vote.to_body() if vote else b"")
+        try:
+            reply = MemberMessage.from_body_untrusted(await exchange(address, asked.to_body()))
+        except TransportError as error:
+            hint = "check that the node is running, upgraded and in this federation; then retry"
+            raise TransportError(str(error), hint=hint) from None
+        sponsor = await self._sender(reply, asked.signature)
+        listing = Listing.from_body_untrusted(reply.body)
+        if listing.refusal:
+            hint = "see `hive org requests`"
+            raise NotPermitted(f"{sponsor} refused the vote: {listing.refusal}", hint=hint)
+        return [Located(Request.from_body_untrusted(r), sponsor, address) for r in listing.requests]
+
+    async def vote(self, located: Located, vote: Vote) -> Located:
+        """Delivers a vote to the node that has the request."""
+        if not located.address:
+            return Located(await self.ledger.vote(vote, located.sponsor), located.sponsor)
+        for after in await self.ask(located.address, vote):
+            if after.request.id == vote.request:
+                return after
+        raise MalformedFrame(f"{located.address} answered about another request")
+
+    async def survey(self) -> tuple[list[Located], list[str]]:
+        """The pending requests at this node's contacts, and the nodes that did not answer."""
+        silent = {
+            format_address((each.endpoint.host, each.record.addresses[0].tls_port)): each.chain
+            for _, each in self._peer.introductions.known.items()
+            if each.record and not each.is_dead
+        }
+        found: list[Located] = []
+        limit = trio.Semaphore(ASKED_AT_ONCE_MAX)
+
+        async def ask(address: str) -> None:
+            try:
+                async with limit:
+                    found.extend(await self.ask(address))
+            except HiveError as error:
+                self._log.write("debug", "org_requests_unanswered", reason=str(error))
+            else:
+                del silent[address]
+
+        with trio.move_on_after(SURVEY_DEADLINE_S):
+            async with trio.open_nursery() as nursery:
+                for address in silent:
+                    nursery.start_soon(ask, address)
+        found.sort(key=lambda each: each.request.expires_ms)
+        return found, sorted(f"{chain.org_name}/{chain.name}" for chain in silent.values())

@@ -1,0 +1,106 @@
+"""Joins a federation as a new organisation.
+
+The card depends only on the invite and the keys, so the keys are all that a retry needs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final
+
+import trio
+
+from hive.custody.folder import is_keyring
+from hive.custody.passphrase import Passphrase
+from hive.errors import NotPermitted, TransportError
+from hive.federation.cards import ORG_KEY, make_card, make_keys
+from hive.federation.file import founded_of, issuer_for
+from hive.federation.invites import JoinAnswer, JoinRequest, OrgInvite
+from hive.federation.requests import APPROVED, PENDING, org_fingerprint
+from hive.node import clocks
+from hive.node.config import NodeConfig
+from hive.node.first_node import settle_first_node
+from hive.node.home import Home, Made, require_org
+from hive.node.issuer.enrolment import ask_inviter, joining_keyring
+from hive.node.orgs.ledger import now_ms
+from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
+from hive.node.placement import require_place, require_region
+from hive.trust.invite import open_message, require_unexpired, seal_message
+from hive.trust.issuing import NodePlace
+from hive.trust.sealing import NONCE_BYTES
+from hive.wire.ids import FederationId
+
+POLL_INTERVAL_S_MAX: Final = 3.0
+_INVITE_AGAIN: Final = "tell the inviting operator; with a new invite, run `hive join` again"
+
+
+class OrgJoin:
+    """Creates the organisation's keys in the home, or opens those of an earlier attempt."""
+
+    def __init__(
+        self,
+        path: Path,
+        invite: OrgInvite,
+        settings: NodeConfig,
+        place: NodePlace,
+        passphrase: Passphrase | None = None,
+    ) -> None:
+        require_org(invite.name, invite.namespaces, invite.assertions)
+        require_place(place)
+        require_region(place.region, invite.regions)
+        if not is_keyring(Home(path).keys):  # a request outlives its invite
+            require_unexpired(invite.not_after_ms, now_ms())
+        self._path, self._invite, self._settings, self._place = path, invite, settings, place
+        self._keyring = joining_keyring(Home(path), passphrase)
+        make_keys(self._keyring, clocks.entropy)
+        card = make_card(
+            self._keyring,
+            name=invite.name,
+            namespaces=invite.namespaces,
+            regions=invite.regions,
+            assertions=invite.assertions,
+            node_quota=invite.node_quota,
+        )
+        self.fingerprint = org_fingerprint(invite.federation, card)
+        body, signer = card.to_body(), self._keyring.signer(ORG_KEY)
+        self.request = JoinRequest(body, signer.sign(JoinRequest.LABEL, invite.subject(body)))
+
+    async def ask(self) -> JoinAnswer:
+        """Sends the request. Raises `NotPermitted` unless it is pending or approved."""
+        secret, nonce = self._invite.secret, clocks.entropy(NONCE_BYTES)
+        message = JoinMessage(seal_message(secret, TO_INVITER, self.request.to_body(), nonce))
+        sealed = (await ask_inviter(self._invite.addresses, message)).sealed
+        if not sealed:
+            raise NotPermitted("the invite is unknown, withdrawn or replaced", hint=_INVITE_AGAIN)
+        answer = JoinAnswer.from_body_untrusted(
+            open_message(secret, TO_JOINER, sealed, len(sealed))
+        )
+        if answer.state not in (PENDING, APPROVED):
+            raise NotPermitted(answer.detail, hint=_INVITE_AGAIN)
+        return answer
+
+    async def wait(self, answer: JoinAnswer, report: Callable[[str], None]) -> JoinAnswer:
+        """Polls until the approval, also through a restart of the inviting node."""
+        pause_s, reported = 0.2, ""
+        while answer.state == PENDING:
+            if answer.detail != reported:
+                report(reported := answer.detail)
+            await trio.sleep(pause_s := min(pause_s * 1.2, POLL_INTERVAL_S_MAX))
+            try:
+                answer = await self.ask()
+            except TransportError:
+                answer = JoinAnswer(PENDING, "the inviting node does not answer; still trying")
+        return answer
+
+    def finish(self, answer: JoinAnswer) -> Made:
+        """Verifies the approval against the invite's federation, and completes the home."""
+        federation = FederationId(self._invite.federation)
+        founded = founded_of(federation, answer.records, now_ms())
+        if org_fingerprint(federation, founded.org_of(self._keyring).record) != self.fingerprint:
+            hint = "do not trust the inviting node; contact the root's holders"
+            raise NotPermitted("the approved record differs from the request", hint=hint)
+        issuer = issuer_for(founded, self._keyring, now_ms())
+        return settle_first_node(
+            self._path, self._keyring, founded, issuer, self._settings, self._place
+        )

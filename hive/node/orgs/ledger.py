@@ -1,0 +1,281 @@
+"""The organisation invites that this node issued, and the requests whose votes it collects.
+
+Every change is on disk before it is answered. A request counts as approved once its record is in
+the trust state, however it got there, so a crash between the two writes loses nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+from typing import Final
+
+import trio
+
+from hive.errors import ConfigError, HiveError, NotFound, NotPermitted, StateError
+from hive.federation.cards import Card
+from hive.federation.ceremony import combine_ceremony
+from hive.federation.file import Founded, lineage, read_federation
+from hive.federation.invites import JoinAnswer, JoinRequest, OrgInvite
+from hive.federation.requests import (
+    APPROVED,
+    EXPIRED,
+    JOIN,
+    PENDING,
+    REASON_BYTES_MAX,
+    REJECTED,
+    RENEW,
+    REQUEST_BYTES_MAX,
+    REQUEST_LIFE_MS,
+    ROOT,
+    Request,
+    Tally,
+    Vote,
+    is_overtaken,
+    member,
+)
+from hive.node import clocks
+from hive.node.orgs.messages import OPEN_COUNT_MAX, TO_INVITER, TO_JOINER
+from hive.protocol.core import Core
+from hive.protocol.ports import PutMeta, noted
+from hive.store.lmdb.store import LmdbStore
+from hive.trust.invite import invite_id, named_invite, open_message, seal_message
+from hive.trust.keys import is_sound, verify
+from hive.trust.sealing import NONCE_BYTES
+from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
+
+META: Final = "org-requests"
+NO_REQUESTS: Final = PutMeta(META, encode(()))
+"""For a restored store, which cannot know what was decided after the backup."""
+ENTRY_COUNT_MAX: Final = 128
+_STORED: Final = Array(Fields((Octets(0, REQUEST_BYTES_MAX),) * 2), ENTRY_COUNT_MAX)
+
+
+def now_ms() -> int:
+    """The wall clock."""
+    return clocks.read().wall_us // 1_000
+
+
+@dataclass(slots=True)
+class Entry:
+    """An unused invite, a request, or both."""
+
+    invite: OrgInvite | None
+    request: Request | None
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it can still be used or voted on."""
+        if self.request:
+            return self.request.state == PENDING
+        return self.invite is not None and now_ms() <= self.invite.not_after_ms
+
+
+def _decoded(stored: bytes) -> list[Entry]:
+    return [
+        Entry(
+            OrgInvite.from_body_untrusted(invite) if invite else None,
+            Request.from_body_untrusted(request) if request else None,
+        )
+        for invite, request in decode_untrusted(stored, _STORED, bytes_max=len(stored))
+    ]
+
+
+def _encoded(entries: Sequence[Entry]) -> bytes:
+    pairs = ((entry.invite, entry.request) for entry in entries)
+    return encode(tuple(tuple(each.to_body() if each else b"" for each in pair) for pair in pairs))
+
+
+class RequestLedger:
+    """`admit` passes records through the node's usual checks, and gossips them."""
+
+    def __init__(
+        self,
+        core: Core,
+        store: LmdbStore,
+        admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
+    ) -> None:
+        self._core, self._store, self.admit = core, store, admit
+        self.founded = Founded(core.trust, ())
+        self._lock = trio.Lock()
+
+    @property
+    def org_name(self) -> str:
+        """This node's organisation, which sponsors the requests here."""
+        orgs = (org.record for org in self.founded.orgs)
+        return next(org.name for org in orgs if org.inception == self._core.own.org)
+
+    @asynccontextmanager
+    async def _transaction(self) -> AsyncIterator[list[Entry]]:
+        async with self._lock:
+            entries = noted(self._store, META, _decoded) or []
+            before = _encoded(entries)
+            for entry in entries:
+                if entry.request and entry.is_open:
+                    entry.request = self._updated(entry.request)
+            yield entries
+            if (after := _encoded(entries)) != before:
+                await trio.to_thread.run_sync(self._store.apply, [PutMeta(META, after)])
+
+    def _updated(self, request: Request) -> Request:
+        """A pending request in the light of the clock and of records that arrived since."""
+        founded, root = self.founded, self.founded.root
+        try:
+            if self._is_in_force(request):
+                return replace(request, state=APPROVED)
+            is_new_root = request.root != root.id
+            if now_ms() > request.expires_ms or (request.kind == ROOT and is_new_root):
+                return replace(request, state=EXPIRED)
+            if is_new_root or (request.kind == ROOT and is_overtaken(request, founded)):
+                request = replace(request, root=root.id, at_ms=now_ms(), signatures=())
+            self._tally(request)
+        except ConfigError as error:  # its name was taken, or its organisation revoked
+            return replace(request, state=REJECTED, reason=str(error)[:REASON_BYTES_MAX])
+        except HiveError:
+            return request  # it may become valid again; listings and votes report the error
+        return request
+
+    def _is_in_force(self, request: Request) -> bool:
+        if request.kind == JOIN:
+            return self._core.trust.knows_org(Card.from_body_untrusted(request.card).org)
+        if request.kind == RENEW:
+            return member(self.founded, request.name).record.not_before_ms >= request.at_ms
+        root = self.founded.root.record
+        return (root.previous, root.not_before_ms) == (request.root, request.at_ms)
+
+    def _tally(self, request: Request) -> Tally:
+        return Tally(request, self.founded, self.org_name, now_ms())
+
+    def draft(self, kind: str, name: str) -> Request:
+        """A request dated now."""
+        at_ms, root = now_ms(), self.founded.root.id
+        ends_ms = at_ms + REQUEST_LIFE_MS
+        return Request(kind=kind, name=name, root=root, at_ms=at_ms, expires_ms=ends_ms)
+
+    async def entries(self) -> list[Entry]:
+        """Oldest first."""
+        async with self._transaction() as entries:
+            return entries
+
+    async def invite(self, invite: OrgInvite) -> None:
+        """Keeps an invite in place of an unused one for the same name."""
+        async with self._transaction() as entries:
+            if any(e.is_open and e.request and e.request.name == invite.name for e in entries):
+                raise StateError(
+                    f"{invite.name} has a pending request",
+                    hint=f"approve it, or first run `hive org reject {invite.name}`",
+                )
+            _withdraw(entries, invite.name)
+            _append(entries, Entry(invite, None))
+
+    async def withdraw(self, name: str) -> bool:
+        """Cancels the unused invite for a name; False if there is none."""
+        async with self._transaction() as entries:
+            return _withdraw(entries, name)
+
+    async def open(self, request: Request) -> None:
+        """Starts collecting votes."""
+        self._tally(request)
+        async with self._transaction() as entries:
+            _append(entries, Entry(None, request))
+
+    async def vote(self, vote: Vote, sender: str) -> Request:
+        """Counts a vote from a node of the organisation `sender`, and acts on a decision."""
+        async with self._transaction() as entries:
+            for entry in entries:
+                if entry.request and entry.request.id == vote.request:
+                    if entry.is_open and (vote.consents or vote.signatures):
+                        entry.request = await self._approve(entry.request, vote)
+                    elif entry.is_open:
+                        entry.request = self._reject(entry.request, vote.reason, sender)
+                    return entry.request
+        raise NotFound("the request is unknown", hint="see `hive org requests`")
+
+    async def _approve(self, request: Request, vote: Vote) -> Request:
+        tally = self._tally(self._tally(request).with_vote(vote, now_ms()))
+        if not tally.is_approved:
+            return tally.request
+        org = member(self.founded, request.name).record.inception if request.kind == RENEW else b""
+        known = replace(self.founded, envelopes=lineage(self._core.trust, org, now_ms()))
+        file = combine_ceremony(tally.proposal, tally.request.signatures, now_ms(), known)
+        made = read_federation(file, now_ms()).envelopes
+        for outcome in await self.admit([each for each in made if each not in known.envelopes]):
+            if outcome != "admitted":
+                raise StateError(f"the record was refused: {outcome}", hint="see `hive doctor`")
+        return replace(tally.request, state=APPROVED)
+
+    def _reject(self, request: Request, reason: str, sender: str) -> Request:
+        against = tuple(dict.fromkeys((*request.rejected_by, sender)))
+        request = replace(request, rejected_by=against, reason=reason or request.reason)
+        if sender == self.org_name:
+            return replace(request, state=REJECTED)
+        tally = self._tally(request)
+        if sender not in (*tally.holders, *tally.newcomers):
+            raise NotPermitted(f"only {self.org_name} and the root's holders can reject it")
+        kept = tuple(each for name, each in tally.signatures.items() if name != sender)
+        return replace(request, signatures=kept, state=REJECTED if tally.is_blocked else PENDING)
+
+    async def answer_joiner(self, untrusted: bytes) -> bytes:
+        """The sealed `JoinAnswer` to a sealed `JoinRequest`; empty if the invite is unknown."""
+        named = named_invite(untrusted)
+        invites = (entry.invite for entry in noted(self._store, META, _decoded) or ())
+        invite = next((each for each in invites if each and invite_id(each.secret) == named), None)
+        if invite is None:
+            return b""
+        opened = open_message(invite.secret, TO_INVITER, untrusted, len(untrusted))
+        async with self._transaction() as entries:
+            entry = next((each for each in entries if each.invite == invite), None)
+            if entry is None:
+                return b""
+            try:
+                answer = self._join(entry, invite, JoinRequest.from_body_untrusted(opened))
+            except (ConfigError, NotPermitted, StateError) as error:
+                answer = JoinAnswer(REJECTED, str(error))
+        return seal_message(invite.secret, TO_JOINER, answer.to_body(), clocks.entropy(NONCE_BYTES))
+
+    def _join(self, entry: Entry, invite: OrgInvite, asked: JoinRequest) -> JoinAnswer:
+        card = Card.from_body_untrusted(asked.card)
+        if not all(map(is_sound, card.org_keys)) or not verify(
+            card.org_key, JoinRequest.LABEL, invite.subject(asked.card), asked.possession
+        ):
+            raise NotPermitted("the request is not signed by the organisation's key")
+        if entry.request is None:
+            if not entry.is_open:
+                raise NotPermitted("the invite has expired")
+            if not invite.offers(card):
+                raise NotPermitted("the card does not match the invite")
+            request = replace(self.draft(JOIN, card.name), card=asked.card, shared=invite.shared)
+            entry.request = self._tally(request).request
+        request = entry.request
+        if request.card != asked.card:
+            raise NotPermitted("the invite was already used with other keys")
+        if request.state == APPROVED:
+            member(self.founded, card.name)  # raises if it was revoked since
+            return JoinAnswer(APPROVED, "", lineage(self._core.trust, card.org, now_ms()))
+        if request.state == PENDING:
+            tally, needed = self._tally(request), self.founded.root.record.threshold
+            count, others = len(tally.approved_by), ", ".join(tally.waiting_for)
+            return JoinAnswer(PENDING, f"{count} of {needed} approvals; waiting for {others}")
+        if request.state == EXPIRED:
+            return JoinAnswer(EXPIRED, "the request expired before it was approved")
+        by = f" by {', '.join(request.rejected_by)}" if request.rejected_by else ""
+        return JoinAnswer(REJECTED, f"the request was rejected{by}: {request.reason}".rstrip(": "))
+
+
+def _withdraw(entries: list[Entry], name: str) -> bool:
+    unused = [e for e in entries if e.invite and e.invite.name == name and not e.request]
+    for entry in unused:
+        entries.remove(entry)
+    return bool(unused)
+
+
+def _append(entries: list[Entry], entry: Entry) -> None:
+    if sum(each.is_open for each in entries) >= OPEN_COUNT_MAX:
+        raise StateError(
+            f"this node already has {OPEN_COUNT_MAX} open invites and requests",
+            hint="approve or reject some; `hive org requests` lists them",
+        )
+    if len(entries) >= ENTRY_COUNT_MAX:
+        entries.remove(next(each for each in entries if not each.is_open))
+    entries.append(entry)

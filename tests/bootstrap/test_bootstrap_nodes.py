@@ -1,0 +1,137 @@
+"""Writing nodes, advertised addresses, and bad options of `init`, `invite` and `join`."""
+
+import socket
+from pathlib import Path
+
+import pytest
+import trio
+
+from hive.errors import ConfigError
+from hive.node.home import Home
+from hive.transport.addresses import parse_advertised
+from tests.node.node_world import address, eventually, found
+
+FOUNDER = "--founder acme-founder --federation federation"
+BAD_EVERYWHERE = [
+    "--advertise http://x",
+    "--advertise 0.0.0.0",
+    "--advertise host:0",
+    "--agent a.b",
+    f"--name {'x' * 60}/{'y' * 60}",
+    "--zone 'a b'",
+    "--region A!",
+]
+
+
+@pytest.mark.parametrize(
+    ("text", "parsed"),
+    [
+        ("192.0.2.1", ("192.0.2.1", 0)),
+        ("192.0.2.1:80", ("192.0.2.1", 80)),
+        ("2001:db8::1:80", ("2001:db8::1:80", 0)),
+        ("[::1]", ("::1", 0)),
+        ("[::1]:80", ("::1", 80)),
+        ("Hive.example", ("hive.example", 0)),
+        ("hive.example:80", ("hive.example", 80)),
+    ],
+)
+def test_advertised_forms(text, parsed):
+    assert parse_advertised(text) == parsed
+
+
+@pytest.mark.parametrize("text", ["a:", ":80", "1.2.3", "a b", "a:65536", "[::1]:0", "[a]", "é"])
+def test_invalid_advertised_forms(text):
+    with pytest.raises(ConfigError, match="to advertise"):
+        parse_advertised(text)
+
+
+@pytest.mark.parametrize("mode", ["", FOUNDER])
+def test_init_writes_nothing_on_bad_options_and_keeps_good_ones(world, tmp_path, mode):
+    found(tmp_path)
+    many = " ".join(f"-n n{number}" for number in range(17))
+    for options in (*BAD_EVERYWHERE, many, "--org bell" if mode else "--founder-passphrase-fd 9"):
+        world.fails("new/home", f"init {mode} {options}", 2, "")
+        assert not Path("new").exists(), options
+    world.ask("new/home", f"init {mode} --org acme --advertise localhost --bootstrap localhost:9")
+    settings = Home(Path("new/home")).settings()
+    assert (settings.advertise, settings.bootstrap) == ("localhost", ("localhost:9",))
+
+
+def test_an_interrupted_init_removes_only_what_it_made(world, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    Path("home").mkdir()
+    Path("home/notes").touch()
+    with monkeypatch.context() as patch:
+        patch.setattr("hive.node.config.write", interrupt)
+        assert world.type("home", "init").exit_code
+    assert [each.name for each in Path("home").iterdir()] == ["notes"]
+    world.ask("home", "init")
+
+
+def test_bad_options_leave_invites_usable(world):
+    world.start()
+    world.ask("acme", "invite two -o plain")
+    world.ask("acme", "invite bell --kind org -o org")
+    for options in (
+        "two --share commons",
+        "two --nodes 64",
+        "two -o missing/file",
+        "two --kind agent --allow acme=all --region eu",
+        "two --kind agent --allow acme=all --writer",
+        "a.b --kind agent --allow acme=all",
+        "bell --kind org --allow acme=all",
+        "bell --kind org --zone a",
+        "bell --kind org --share commons --share-nothing",
+    ):
+        world.fails("acme", f"invite {options}", 2, "")
+    bad = [f"{invite} {options}" for invite in ("plain", "org") for options in BAD_EVERYWHERE]
+    for options in (*bad, "plain --name three", "plain --agent me", "plain --no-wait", "''"):
+        world.fails("two", f"join {options}", 2, "")
+        assert not Path("two").exists(), options
+    assert world.ask("bell", "join org --no-wait")["state"] == "pending"
+
+    world.down("acme")
+    world.fails("two", "join plain --zone a", 4, "responded")
+    world.up("acme")
+    world.fails("two", "join plain --zone b", 2, "already tried with --zone a")
+    assert world.ask("two", "join plain --zone a")["agent"] == ""
+
+
+def test_a_writer_joins_by_name_and_writes_within_its_rights(world):
+    world.start("--advertise localhost")
+    made = world.ask("acme", "invite acme-2 --writer --allow commons=remember,recall")
+    assert made["addresses"][0].startswith("localhost:")
+    wrapped = f"{made['invite'][:70]}\r\n{made['invite'][70:]}\n"
+    assert "acme-2-agent" in world.type("two", f"join - --listen {address()}", wrapped).stdout
+    world.up("two")
+    world.settle()
+    world.share("two", "acme", "commons")
+    world.fails("two", "remember secret -n acme", 3, "")
+    assert world.ask("two", "agent renew acme-2-agent")["valid"]
+    world.fails("three", f"join {made['invite']}", 3, "already used")
+
+
+def test_an_advertised_name_is_followed_and_survives_a_dns_outage(world, monkeypatch):
+    hosts, lookups, real = ["127.0.0.2"], [], trio.socket.getaddrinfo
+
+    async def resolve(name, *arguments, **options):
+        if name != "hive.test":
+            return await real(name, *arguments, **options)
+        lookups.append(name)
+        if not hosts:
+            raise socket.gaierror("no such name")
+        return [(0, 0, 0, "", (host, 0)) for host in hosts]
+
+    monkeypatch.setattr(trio.socket, "getaddrinfo", resolve)
+    monkeypatch.setattr("hive.node.identity.addresses.RESOLVE_INTERVAL_S", 0)
+    monkeypatch.setattr("hive.node.node.WATCH_INTERVAL_S", 0.05)
+    world.start("--advertise hive.test:9000")
+    assert world.ask("acme", "invite two")["addresses"] == ["hive.test:9000", "127.0.0.2:9000"]
+    hosts[0], node = "127.0.0.3", world.nodes["acme"]
+    eventually(lambda: node.address == node.tls_address == ("127.0.0.3", 9000), "it moves")
+    hosts.clear()
+    lookups.clear()
+    eventually(lambda: len(lookups) > 1, "it asks again")
+    assert node.address == ("127.0.0.3", 9000)
