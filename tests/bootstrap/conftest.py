@@ -63,9 +63,6 @@ class World:
         for name in names:
             self._threads.pop(name)[0].result()
 
-    def inside(self, name, function, *arguments):
-        return trio.from_thread.run(function, *arguments, trio_token=self._threads[name][1])
-
     def settle(self):
         cores = [node.peer.core for node in self.nodes.values()]
         eventually(

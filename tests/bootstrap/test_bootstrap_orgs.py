@@ -211,18 +211,27 @@ def test_holders_at_different_nodes_decide_together(world):
 
 
 @pytest.mark.slow
-def test_an_extended_organisation_writes_after_its_first_record_expired(skew, world):
+@pytest.mark.parametrize("age_days", [80, 100])
+def test_an_organisation_is_extended_while_its_node_is_down(skew, world, age_days):
+    skew.ms = -age_days * DAY_MS  # OpenSSL checks certificates against the real clock
     world.start()
-    world.enrol("bell")
-    for day in (80, 100):
-        world.down("acme", "bell")
-        skew.ms = day * DAY_MS
-        world.up("acme")
-        world.up("bell")
-        world.settle()
-        world.ask("acme", "org extend bell")
-        world.share("acme", "bell", f"commons/{day}")
-        world.share("bell", "acme", f"commons/{day}")
+    join, fingerprint = world.apply("bell")
+    world.ask("acme", f"org approve bell --fingerprint {fingerprint}")
+    world.ask("bell", join)
+    world.down("acme")
+    skew.ms = 0
+    assert world.ask("acme", "org extend bell")["state"] == "approved"
+    if age_days > 90:
+        world.ask("acme", "org export -o renewed")
+        world.ask("bell", "org admit renewed")
+    world.up("acme")
+    world.up("bell")
+    world.settle()
+    eventually(lambda: "org_ending" not in world.type("bell", "doctor").output, "it is renewed")
+    world.share("bell", "acme", "commons")
+    world.down("acme", "bell")
+    skew.ms = 60 * DAY_MS
+    world.ask("bell", "remember 'still a member'")
 
 
 @pytest.mark.slow

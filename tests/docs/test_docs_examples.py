@@ -7,10 +7,16 @@ import json
 import pytest
 from docs_pages import PAGES, ROOT, SLOW, Shell, script
 
-FEDERATION = ROOT / "docs" / "federation.md"
+CEREMONIES = ROOT / "docs" / "ceremonies.md"
 EXPECTED_OUTPUT = {
     "README": ["    Pump seven was replaced in May", "Pump seven was replaced in May me home"],
     "getting-started": ["2 imported, 0 ", "0 imported, 2 "],
+    "federation": [
+        "me of bell, through bell-1",
+        "agent: bell-2-agent",
+        "approvals needed: 2",
+        "node: corp-1",
+    ],
     "python-api": ["Pump seven was replaced in May (me of home)", "not_covered"],
 }
 
@@ -26,7 +32,7 @@ def shell(tmp_path):
     [
         pytest.param(page, id=page.stem, marks=[pytest.mark.slow] if SLOW in text else [])
         for page, text in PAGES.items()
-        if script(page) and page != FEDERATION
+        if script(page) and page != CEREMONIES
     ],
 )
 def test_page_runs(page, shell):
@@ -35,8 +41,8 @@ def test_page_runs(page, shell):
         assert expected in output
 
 
-def test_federation_page_builds_a_working_federation(shell):
-    start, separator, rest = script(FEDERATION).partition("export HIVE_HOME")
+def test_ceremonies_page_builds_a_working_federation(shell):
+    start, separator, rest = script(CEREMONIES).partition("export HIVE_HOME")
     shell.output(start)
 
     shell.output("hive remember --home acme-1 --namespace commons 'Bees dance for honey'")
