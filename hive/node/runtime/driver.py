@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final, NamedTuple, Protocol
 
 import trio
@@ -22,6 +23,7 @@ from hive.node.logs import Log
 from hive.node.metrics import Metrics
 from hive.node.network.datagrams import Datagrams
 from hive.node.network.links import Links
+from hive.node.network.push_batcher import PushBatcher
 from hive.node.runtime.alarm import Alarm
 from hive.node.runtime.inbox import Inbox
 from hive.node.runtime.indexer import Indexer
@@ -90,7 +92,9 @@ class Driver:
         self.inbox = Inbox()
         self._precedence = Scheduler()
         self._alarm = Alarm()
+        self._pushes = PushBatcher(self._send_frame)
         self._is_at_work = False
+        self._defect: Exception | None = None
         self._readers: dict[PeerId, trio.Event] = {}
         self._requests: dict[ev.RequestId, _Waiting] = {}
         self._last_request = 0
@@ -107,9 +111,9 @@ class Driver:
             self._alarm.ring()
 
     def attend(self, bring: Callable[[], None]) -> None:
-        """Runs what brings events, and does them at once where the loop sleeps: to wake it costs as
-        much as to take a datagram, and an answer in time spares it the wake-up for asking again."""
-        if not self._alarm.has_sleeper:
+        """Calls `bring`, which posts events. If the loop sleeps, handles them in the calling task,
+        because waking the loop costs as much as a small event."""
+        if not self._alarm.has_sleeper or self._defect:
             bring()
             return
         self._is_at_work = True
@@ -117,6 +121,10 @@ class Driver:
             bring()
             now = self._work()
             self._let_in()
+        except Exception as defect:  # noqa: BLE001 (the loop raises it; a caller might carry on)
+            self._defect = defect
+            self._alarm.ring()
+            return
         finally:
             self._is_at_work = False
         if self.inbox.has_next():
@@ -163,7 +171,7 @@ class Driver:
         self._precedence.begin()
         asked_at_us = clocks.read().monotonic_us
         try:
-            self.post(ev.Asked(request, command))
+            self.attend(partial(self.post, ev.Asked(request, command)))
             return await waiting.answer()
         finally:
             self._precedence.end(asked_at_us, clocks.read().monotonic_us)
@@ -187,8 +195,9 @@ class Driver:
             task_status.started()
             del task_status  # it would keep the starter's nursery
             try:
-                while True:
+                while self._defect is None:
                     await self._turn()
+                raise self._defect
             finally:
                 self._nursery = None
 
@@ -229,6 +238,8 @@ class Driver:
 
     def _tick_due(self, now: Now) -> None:
         now_us = now.monotonic_us
+        if self._pushes.deadline is not None and self._pushes.deadline <= now_us:
+            self._pushes.flush()
         deadline = self.peer.deadline
         if deadline is None or deadline <= now_us:
             self._handle(Ticked(), now)
@@ -243,6 +254,7 @@ class Driver:
         holds_frames = frames_at_us > now_us and self.inbox.has_next()
         due_us = earliest(
             self.peer.deadline,
+            self._pushes.deadline,
             self.datagrams.deadline if self.datagrams is not None else None,
             frames_at_us if holds_frames else None,
         )
@@ -288,8 +300,9 @@ class Driver:
 
         def done(error: HiveError | None) -> None:
             assert self._token is not None
+            stored = partial(self._stored, effect, rest, erased, error)
             try:
-                self._token.run_sync_soon(self._stored, effect, rest, erased, error)
+                self._token.run_sync_soon(self.attend, stored)
             except trio.RunFinishedError:
                 return
 
@@ -382,9 +395,11 @@ class Driver:
             return
         if self.links is None:
             return
+        if isinstance(effect, ev.SendFrame):
+            self._pushes.send(effect.receiver, effect.payload, clocks.read().monotonic_us)
+            return
+        self._pushes.flush()
         match effect:
-            case ev.SendFrame():
-                self.links.send(effect.receiver, effect.payload)
             case ev.OpenStream():
                 self.links.open(effect)
             case ev.CloseStream():
@@ -395,6 +410,10 @@ class Driver:
                 self.links.retire(effect.peer)
             case _:
                 pass
+
+    def _send_frame(self, receiver: PeerId, payload: bytes) -> None:
+        if self.links is not None:
+            self.links.send(receiver, payload)
 
     def _follow_store(self) -> None:
         if self._nursery is not None:  # else the node has stopped

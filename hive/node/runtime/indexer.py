@@ -30,9 +30,9 @@ from hive.wire.ids import DeltaId
 FEED_ROWS: Final = 256
 ERASED_ROWS: Final = 4_096
 """Page size when the store's erased rows are compared with the index."""
-FEW_ROWS: Final = 4
+FEW_ROWS: Final = 16
 """Background batch size while a client is waiting for an answer."""
-GIVE_WAY_S: Final = 0.005
+GIVE_WAY_S: Final = 0.02
 """The pause between such batches."""
 TAIL_COUNT: Final = 8_192
 """With a longer backlog the pause shrinks, so that the index cannot fall far behind."""
@@ -40,6 +40,8 @@ BEHIND_COUNT: Final = 256
 """A longer backlog makes the driver slow down bulk replication."""
 GRAPHED_ROWS: Final = 32
 """Rows added to an HNSW graph per step. A search waits for at most one step."""
+FEW_GRAPHED_ROWS: Final = 4
+"""The same while a client is waiting."""
 FORGOTTEN_ROWS: Final = 128
 """Rows removed per step. A search waits for at most one step."""
 GATHER_S: Final = 0.1
@@ -152,13 +154,17 @@ class Indexer:
             await self.forget_erased()
 
     async def _follow(self, is_awaited: Callable[[], bool]) -> None:
-        """Works off pending removals, new rows and graph building, in that order."""
-        projection = await trio.to_thread.run_sync(lambda: self.projection)
+        """Works off pending removals, new rows and graph building, in that order.
+
+        Rows that arrive meanwhile wait for a full batch or the next pass.
+        """
+        projection = self._projection or await trio.to_thread.run_sync(lambda: self.projection)
+        last = self._reader.last_row()
         while True:
             await self.forget([])
             tail = self._reader.last_row() - self._row
             self.is_behind = tail > BEHIND_COUNT
-            if tail > 0:
+            if tail >= FEED_ROWS or (tail > 0 and self._row < last):
                 await self._feed_background(projection, tail, is_awaited)
             elif not await self._grow_graphs(projection, is_awaited):
                 return
@@ -178,7 +184,7 @@ class Indexer:
         count = GRAPHED_ROWS
         if is_awaited():
             await trio.sleep(GATHER_S)
-            count = FEW_ROWS
+            count = FEW_GRAPHED_ROWS
         grown_count = await trio.to_thread.run_sync(projection.grow_graphs, count)
         self._graphed_count += grown_count
         if max(self._graphed_count, projection.unsaved_count) > SAVE_AFTER_ROWS:

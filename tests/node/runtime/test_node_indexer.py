@@ -25,6 +25,7 @@ from hive.node.home import Home, initialise
 from hive.node.runtime import indexer
 from hive.node.runtime.indexer import (
     FEED_ROWS,
+    FEW_GRAPHED_ROWS,
     FEW_ROWS,
     FORGOTTEN_ROWS,
     GRAPHED_ROWS,
@@ -161,7 +162,7 @@ def test_graphs_grow_in_the_background_and_little_at_once_while_somebody_waits(
     """A flood of rows cost whoever wrote meanwhile up to a second, at some 0.5 ms a row."""
     monkeypatch.setattr(indexer, "GATHER_S", 0)
     store, projection = MemoryStore(), Graphed()
-    store.apply(put(chain_of(2 * FEW_ROWS)))
+    store.apply(put(chain_of(2 * FEW_GRAPHED_ROWS)))
     following = Indexer(store, lambda: projection)
 
     async def main() -> None:
@@ -170,7 +171,7 @@ def test_graphs_grow_in_the_background_and_little_at_once_while_somebody_waits(
         await in_background(following, is_awaited, lambda _: projection.is_grown.wait())
 
     trio.run(main)
-    assert projection.counts == ([FEW_ROWS] * 3 if is_awaited else [GRAPHED_ROWS] * 2)
+    assert projection.counts == ([FEW_GRAPHED_ROWS] * 3 if is_awaited else [GRAPHED_ROWS] * 2)
 
 
 def test_a_crash_takes_little_of_what_graphs_grew(tmp_path: Path, monkeypatch: Any) -> None:

@@ -1,0 +1,61 @@
+"""What the driver does in its callers' tasks, and what it must wake up for."""
+
+from types import SimpleNamespace
+
+import pytest
+import trio
+import trio.testing
+
+from cli.bench.fixtures.in_process_peer import InProcessPeer
+from cli.bench.peers import realm_of
+from hive.protocol.dissemination.messages import Push
+from hive.protocol.events import SendFrame, Stored
+from hive.protocol.peer import Peer
+
+
+@pytest.fixture
+def driver():
+    resident = InProcessPeer(realm_of(1), 0, "peer-0", issues=True)
+    yield resident.driver
+
+    async def close():
+        resident.carrier.close()
+
+    trio.run(close)
+
+
+def test_a_defect_in_a_callers_task_stops_the_driver(driver, monkeypatch):
+    async def main():
+        async with trio.open_nursery() as nursery:
+            nursery.cancel_scope.deadline = trio.current_time() + 60
+            await nursery.start(driver.run)
+            await trio.testing.wait_all_tasks_blocked()
+            with monkeypatch.context() as patch:
+                patch.setattr(Peer, "handle", lambda *_: 1 / 0)
+                driver.attend(lambda: driver.post(Stored(0)))
+            returned.append(True)
+
+    returned = []
+    with pytest.raises(ExceptionGroup) as caught:
+        trio.run(main)
+    assert caught.group_contains(ZeroDivisionError)
+    assert returned
+
+
+def test_the_end_of_a_burst_is_sent_without_a_further_event(driver, monkeypatch):
+    burst = [[SendFrame(bytes(20), Push(1, 0, b"", (b"x",)).to_body())] * 100]
+    monkeypatch.setattr(Peer, "handle", lambda *_: burst.pop() if burst else [])
+    monkeypatch.setattr(Peer, "deadline", 2**62)
+    sent, (sender, receiver) = [], trio.open_memory_channel(100)
+    driver.links = SimpleNamespace(send=lambda _, body: sender.send_nowait(body))
+
+    async def main():
+        with trio.fail_after(60):
+            async with trio.open_nursery() as nursery:
+                await nursery.start(driver.run)
+                while sum(len(each.envelopes) for each in sent) < 100:
+                    sent.append(Push.from_body_untrusted(await receiver.receive()))
+                nursery.cancel_scope.cancel()
+
+    trio.run(main)
+    assert len(sent) < 100
