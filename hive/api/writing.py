@@ -168,8 +168,8 @@ async def authored(call: Call, namespace: Namespace = None, cursor: Cursor = "")
     key = await call.shared.cursors.key(call.node, "authored", call.agent, where)
     position = open_cursor(key, cursor) if cursor else b""
     chain, sequence = position[8:], int.from_bytes(position[:8])
-    for head in sorted(store.heads(where), key=lambda head: head.chain):
-        if head.author == call.agent and (head.chain, head.sequence) > (chain, sequence):
+    for head in store.heads_of(call.agent):
+        if head.namespace == where and (head.chain, head.sequence) > (chain, sequence):
             done = sequence if head.chain == chain else 0
             page = await trio.to_thread.run_sync(
                 store.chain_slice, head.chain, done + 1, AUTHORED_PAGE_COUNT

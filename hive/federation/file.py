@@ -159,7 +159,7 @@ def issuers_of(trust: TrustState) -> tuple[Signed[IssuerRecord], ...]:
 def lineage(
     trust: TrustState, only: bytes | None = None, now_ms: int = FOREVER_MS
 ) -> tuple[bytes, ...]:
-    """Every root, the newest orgs and issuers and what these rest on, in order of admission.
+    """Every root, the newest orgs and issuers and what these rest on, parents first.
 
     `only` names one org; None is all of them. What begins after `now_ms` was signed by a clock that
     was ahead: it stands in for nothing yet.
@@ -174,21 +174,17 @@ def what_rests_under(trust: TrustState, wanted: Iterable[RecordId]) -> tuple[byt
     """Every root that reigned, these records and all they rest on, in order of admission."""
     roots = [signed.id for signed in trust.records_of(RootRecord)]
     waiting = [*(root for root in roots if trust.reign_ends_ms(root)), *wanted]
-    kept: dict[RecordId, None] = {}
+    kept: dict[RecordId, Signed[Record]] = {}
     while waiting:
         record_id = waiting.pop()
-        signed = trust.signed(record_id)
+        signed = trust.recalled(record_id)
         if signed is None or record_id in kept:
             continue
-        kept[record_id] = None
+        kept[record_id] = signed
         named = (signer_id_of(signed.record), previous_id_of(signed.record))
         waiting += [each for each in named if each]
-    return tuple(
-        signed.to_bytes()
-        for kind in (RootRecord, OrgRecord, IssuerRecord, NodeRecord, AgentRecord)
-        for signed in trust.records_of(kind)
-        if signed.id in kept
-    )
+    kinds = RootRecord, OrgRecord, IssuerRecord, NodeRecord, AgentRecord
+    return tuple(each.to_bytes() for each in trust.in_order(kept) if isinstance(each.record, kinds))
 
 
 def remedy_of(refusal: str, otherwise: str) -> str:

@@ -20,10 +20,9 @@ from hive.memory.delta import DELTA_BYTES_MAX, Delta, parse_delta_untrusted
 from hive.memory.evidence import DeltaReport, judge_deltas, proven_forks
 from hive.memory.fork import ForkProof, parse_fork_untrusted
 from hive.memory.receipt import parse_receipt_untrusted
-from hive.trust.checks import begins_ms
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_untrusted
 from hive.trust.links import org_of, previous_id_of, signer_id_of
-from hive.trust.records import TRUST_RECORDS, FreshnessRecord, RevocationRecord, RootRecord
+from hive.trust.records import FreshnessRecord, RevocationRecord, RootRecord
 from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted, TrustRefusal
 from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
@@ -177,15 +176,7 @@ def needed_records(
     for signed in trust.records_of(RevocationRecord):
         if isinstance(signed.record, RevocationRecord) and signed.record.org in orgs:
             _want(trust, kept, signed.id, wanted)
-    dropped = [signed for signed in wanted.values() if trust.signed(signed.id) is None]
-    dropped.sort(key=lambda signed: (begins_ms(signed.record), signed.id))
-    return tuple(
-        signed.to_bytes()
-        for kind in TRUST_RECORDS
-        if kind is not FreshnessRecord
-        for signed in (*dropped, *trust.records_of(kind))
-        if type(signed.record) is kind and signed.id in wanted
-    )
+    return tuple(signed.to_bytes() for signed in trust.in_order(wanted))
 
 
 def _want(
@@ -200,7 +191,7 @@ def _want(
         at = waiting.pop()
         if at in wanted:
             continue
-        signed = trust.signed(at) or _read(kept(at))
+        signed = trust.recalled(at) or _read(kept(at))
         if signed is None:
             continue
         wanted[at] = signed

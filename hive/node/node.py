@@ -264,7 +264,7 @@ class Node:
     def _overlooked(self) -> list[bytes]:
         """Own records that count now, where a clock that was ahead had others taken up."""
         trust, own = self.peer.core.trust, self.peer.core.own
-        used = (own.record, *self.peer.recordkeeping.agents.values())
+        used = {own.record, *self.peer.recordkeeping.agents.values()}
         node = self.desk.newest_of(own.key, own.org)
         newest = (node or own.record, *(each.id for each in self.upkeep.agents().values()))
         found = (trust.signed(each) for each in newest if each not in used)
@@ -324,7 +324,7 @@ class Node:
         if not await self.admits(envelopes):
             return False
         trust, now_ms = self.peer.core.trust, clocks.read().wall_us // 1_000
-        old = trust.signed(RecordId(letter.record_id))
+        old = trust.recalled(RecordId(letter.record_id))
         new = trust.signed(parse_untrusted(envelopes[-1]).id)
         if old is None or new is None:  # a letter that looks for an agent names no record
             return old is None

@@ -21,6 +21,7 @@ from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Head, Held, State
 from hive.memory.metadata import parse_metadata
 from hive.memory.receipt import parse_receipt_untrusted
+from hive.node import clocks
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import StoreReader, binding_forgets, is_dropped
@@ -71,7 +72,7 @@ def content_in(delta: Delta) -> Content | None:
 
 def content_digests(reader: StoreReader, author: Inception, namespace: str) -> list[str]:
     """The `content_digest` of every memory of an agent in a namespace."""
-    heads = [head for head in reader.heads(namespace) if head.author == author]
+    heads = [head for head in reader.heads_of(author) if head.namespace == namespace]
     found = (content_in(each.delta) for head in heads for each in log_of(reader, head))
     return [content_digest(each.text, each.tags) for each in found if each]
 
@@ -98,12 +99,8 @@ def authors(trust: TrustState, name: str) -> frozenset[Inception]:
 
     Raises `NotFound` where nobody is.
     """
-    agents = (signed.record for signed in trust.records_of(AgentRecord))
-    found = {
-        each.inception
-        for each in agents
-        if isinstance(each, AgentRecord) and name in (each.name, each.inception.hex())
-    }
+    agents = (signed.record for signed in trust.named(name, clocks.read().wall_us // 1_000))
+    found = {each.inception for each in agents if isinstance(each, AgentRecord)}
     if not found:
         raise NotFound(
             f"no agent {name!r} is known to this node",

@@ -117,6 +117,7 @@ from hive.protocol.replication import Replication
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
+from hive.trust.archive import RecordArchive
 from hive.trust.state import TrustState
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import FederationId, PeerId, RecordId
@@ -141,6 +142,8 @@ class Peer:
         steps: tuple[Step, ...] = STEPS,
     ) -> None:
         trust = ports.trust or TrustState(federation, config.trust, ports.reader.record)
+        if ports.trust is None:
+            trust.use_store(RecordArchive(ports.reader), ports.custody.holds)
         self.core = Core(
             federation=federation,
             own=own,

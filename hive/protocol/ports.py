@@ -15,6 +15,7 @@ from hive.memory.authority import OrgOf, may_amend, org_in
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.log import Head, Held, State
 from hive.memory.run import Run
+from hive.trust.archive import IndexedRecords
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 
@@ -199,7 +200,7 @@ class KeptFork:
     proof: bytes
 
 
-class StoreReader(Protocol):
+class StoreReader(IndexedRecords, Protocol):
     """The reading side of a store.
 
     What a disk changed so that it does not decode any more is passed over, as if it were not held:
@@ -263,9 +264,6 @@ class StoreReader(Protocol):
 
     def records(self) -> Iterator[bytes]:
         """Every kept trust record, in order of admission."""
-
-    def record(self, id: RecordId) -> bytes | None:
-        """One kept trust record; the trust state may have dropped it since."""
 
     def rows_after(self, row: Row, count_max: int) -> Sequence[Held]:
         """Held deltas in order of arrival, from behind a row: what projections replay.

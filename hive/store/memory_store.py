@@ -31,6 +31,7 @@ from hive.protocol.ports import (
     is_mended,
 )
 from hive.store.errors import full
+from hive.trust.archive import index_entries
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 
@@ -126,6 +127,8 @@ class MemoryStore:
         self._forgets: dict[DeltaId, dict[DeltaId, Forget]] = {}
         self._forks: dict[Digest, KeptFork] = {}
         self._records: dict[bytes, bytes] = {}
+        self._record_index: dict[bytes, bytes] = {}
+        self._index_keys: list[bytes] = []
         self._meta: dict[str, bytes] = {}
 
     def apply(self, writes: Sequence[Write]) -> None:
@@ -164,7 +167,7 @@ class MemoryStore:
             case Truncate():
                 self._truncate(write)
             case PutRecord():
-                self._records.setdefault(write.id, write.envelope)
+                self._put_record(write)
             case PutFork():
                 kept = KeptFork(
                     write.id, write.chain, write.sequence, write.generation, write.proof
@@ -186,6 +189,13 @@ class MemoryStore:
         if state is State.LIVE and self._is_bound(delta):
             state = State.FORGOTTEN
         self._give_row(delta if state is State.LIVE else replace(delta, body=b""), state)
+
+    def _put_record(self, write: PutRecord) -> None:
+        if write.id in self._records:
+            return
+        self._records[write.id], index = write.envelope, self._record_index
+        entries = index_entries(len(self._records), write.envelope, index.get, self._org_of)
+        index.update(entries)
 
     def _put_body(self, write: PutBody) -> None:
         row = self._row_of.get(write.delta)
@@ -343,7 +353,7 @@ class MemoryStore:
         return tuple(islice((id for id in self._missing if self._row_of[id] > row), count_max))
 
     def newest_hlc(self) -> Hlc:
-        return max((head.hlc for head in self._heads.values()), default=Hlc(0))
+        return Hlc(max((times[-1][0] for times in self._times.values() if times), default=0))
 
     def forgets_of(self, target: DeltaId) -> tuple[Forget, ...]:
         kept = self._forgets.get(target, {})
@@ -360,6 +370,17 @@ class MemoryStore:
 
     def record(self, id: RecordId) -> bytes | None:
         return self._records.get(id)
+
+    def record_index(
+        self, prefix: bytes, *, descending: bool = False
+    ) -> Iterator[tuple[bytes, bytes]]:
+        if len(self._index_keys) < len(self._record_index):
+            self._index_keys += islice(self._record_index, len(self._index_keys), None)
+            self._index_keys.sort()
+        keys = self._index_keys
+        keys = keys[bisect_left(keys, prefix) : bisect_left(keys, prefix + b"\xff" * 128)]
+        for key in reversed(keys) if descending else keys:
+            yield key[len(prefix) :], self._record_index[key]
 
     def rows_after(self, row: Row, count_max: int) -> Sequence[Held]:
         found: list[Held] = []

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Callable
 from dataclasses import dataclass
+from itertools import islice
 from typing import Final, TypeAlias
 
 from hive.trust import links
@@ -22,7 +24,8 @@ from hive.wire.schema import Record
 
 _LOOKED_AT_MAX: Final = 64
 """How many leaves one admission looks at for room, so that a full shelf refuses cheaply."""
-
+_RENEWALS_LOOKED_AT: Final = 32
+"""More than an issuer grants one identity in a day."""
 
 _Rank: TypeAlias = tuple[int, int, RecordId]
 """Generation, beginning and id."""
@@ -46,6 +49,8 @@ class Shelf:
         self._revocation_count = 0
         self._seal_entry_count = 0
         self._leaves: OrderedDict[RecordId, Signed[Record]] = OrderedDict()
+        self._cached: OrderedDict[RecordId, None] = OrderedDict()
+        """The leaves that `evict` may drop, oldest first."""
         self._references: dict[RecordId, int] = {}
         self._nodes: dict[bytes, _Node] = {}
         self._members: dict[PublicKey, dict[RecordId, None]] = {}
@@ -87,6 +92,41 @@ class Shelf:
             self._members.setdefault(signed.record.key, {})[signed.id] = None
         return dropped
 
+    def cache(self, signed: Signed[Record], now_ms: int, *, is_pinned: bool) -> None:
+        """Makes a new leaf evictable or, if it is pinned, the expired records of its identity."""
+        record = signed.record
+        if not is_pinned:
+            self._cached[signed.id] = None
+        elif isinstance(record, NodeRecord | AgentRecord):
+            for id in islice(reversed(self._members[record.key]), _RENEWALS_LOOKED_AT):
+                if self._is_superseded(id, now_ms):
+                    self._cached[id] = None
+
+    def _is_superseded(self, record_id: RecordId, now_ms: int) -> bool:
+        record = self._leaves[record_id].record
+        if isinstance(record, NodeRecord):
+            return (
+                record.not_after_ms < now_ms
+                and self._nodes[record.inception].newest[2] != record_id
+            )
+        return getattr(record, "not_after_ms", 0) < now_ms and self._is_renewed(record)
+
+    def evict(
+        self, count_max: int, now_ms: int, is_pinned: Callable[[Record], bool]
+    ) -> tuple[RecordId, ...]:
+        """Drops the oldest evictable leaves beyond a count, except those that others depend on."""
+        dropped = []
+        for _ in range(_LOOKED_AT_MAX):
+            if len(self._cached) <= count_max:
+                break
+            id, _ = self._cached.popitem(last=False)
+            if self._references.get(id):
+                self._cached[id] = None
+            elif not is_pinned(self._leaves[id].record) or self._is_superseded(id, now_ms):
+                self._drop(id)
+                dropped.append(id)
+        return tuple(dropped)
+
     def _refer(self, record: Record) -> None:
         """What a record rests on stays as long as it does: newcomers must be shown both."""
         for named in links.named_by(record):
@@ -122,6 +162,7 @@ class Shelf:
 
     def _drop(self, record_id: RecordId) -> None:
         record = self._leaves.pop(record_id).record
+        self._cached.pop(record_id, None)
         for named in links.named_by(record):
             self._references[named] -= 1
             if not self._references[named]:

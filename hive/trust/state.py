@@ -3,22 +3,27 @@
 Pure, deterministic and bounded. Roots, orgs, issuers and revocations are kept for ever; of nodes,
 agents and sessions at most so many an org that a hostile one crowds out nobody but itself, the
 oldest expired going first (they can be fetched again by their id).
+
+A peer's state is backed by its store (`use_store`). It then pins only nodes and the agents whose
+keys it holds. Other agents pass through a cache, so their number is not limited by memory.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import ClassVar, cast
 
 from hive.errors import ConfigError, MalformedFrame
 from hive.trust import links
+from hive.trust.archive import RecordArchive, parse_stored
 from hive.trust.chain import STEPS, Chain, Step, judge, walk
 from hive.trust.checks import Rank, begins_ms, precedence
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.keys import PublicKey, is_sound
 from hive.trust.records import (
+    TRUST_RECORDS,
     AgentRecord,
     FreshnessRecord,
     IssuerRecord,
@@ -67,6 +72,9 @@ class TrustConfig:
 
     leaf_count_max: int = 20_000
     """Node, agent and session records of one org held at once, about 1 kB each. 100 to 10^6."""
+
+    leaf_cache_count: int = 4_096
+    """How many of those may be other nodes' agents, or superseded, in a peer. 1,024 to 16,384."""
 
     revocation_count_max: int = 10_000
     """Revocations of one org, kept for ever, about 1 kB each without seal. 100 to 10^6."""
@@ -125,6 +133,15 @@ class TrustState:
         self._orgs: dict[bytes, None] = {}
         self._appointed: tuple[bytes, ...] = ()
         self._version = 0
+        self._named: dict[str, dict[RecordId, None]] = {}
+        self.stored: RecordArchive | None = None
+        self._holds: Callable[[Digest], bool] = lambda key: False
+        self.on_drop: Callable[[bytes, Signed[Record]], None] = lambda org, signed: None
+        """Called with each leaf that leaves memory."""
+
+    def use_store(self, stored: RecordArchive, holds: Callable[[Digest], bool]) -> None:
+        """Lets leaves be evicted and looked up again. `holds` tells the keys of this node."""
+        self.stored, self._holds = stored, holds
 
     @property
     def federation(self) -> FederationId:
@@ -186,11 +203,8 @@ class TrustState:
         envelope = self._archive(record_id) if kept is None and record_id else None
         if envelope is None:
             return kept
-        try:
-            found = parse_untrusted(envelope)
-        except MalformedFrame:
-            return None
-        return found if found.id == record_id else None
+        found = parse_stored(envelope)
+        return found if found and found.id == record_id else None
 
     def is_sound(self, key: PublicKey) -> bool:
         """The point check, remembered."""
@@ -232,6 +246,26 @@ class TrustState:
 
     def judge(self, signed: Signed[Record], now_ms: int) -> Verdict:
         """As `admit`, of a record that was parsed already."""
+        verdict = self._judge(signed, now_ms)
+        if isinstance(verdict, Unknown) and [m for m in verdict.missing if self.load(m, now_ms)]:
+            return self._judge(signed, now_ms)
+        return verdict
+
+    def load(self, record_id: RecordId, now_ms: int) -> Signed[Record] | None:
+        """A record from memory, or else from the store, verified again with all it depends on."""
+        path, tried = [record_id], {record_id: None}
+        while path and (signed := self.recalled(path[-1])):
+            verdict = self._judge(signed, max(now_ms, begins_ms(signed.record)))
+            if isinstance(verdict, Admitted):
+                path.pop()
+            elif isinstance(verdict, Unknown) and verdict.missing[0] not in tried:
+                path.append(verdict.missing[0])
+                tried[path[-1]] = None
+            else:
+                break
+        return self._records.get(record_id)
+
+    def _judge(self, signed: Signed[Record], now_ms: int) -> Verdict:
         replayed = self._replayed(signed)
         if replayed is not None:
             return replayed
@@ -270,6 +304,8 @@ class TrustState:
             return refusal
         self._records[signed.id] = signed
         self._of_kind.setdefault(type(record), {})[signed.id] = signed
+        for name in _names_of(record):
+            self._named.setdefault(name, {})[signed.id] = None
         if not isinstance(record, _LEAVES):
             self._version += 1
         return None
@@ -315,7 +351,11 @@ class TrustState:
                 return TrustRefusal(Reason.FULL, "leaf_count_max is reached for its org")
             if isinstance(case.record, NodeRecord):
                 self._org_of_node[case.record.inception] = case.record.org
+            if self.stored is not None:
+                dropped += shelf.evict(self._config.leaf_cache_count, case.now_ms, self._is_pinned)
+                shelf.cache(case.signed, case.now_ms, is_pinned=self._is_pinned(case.record))
             for record_id in dropped:
+                self.on_drop(org or b"", self._records[record_id])
                 self._forget(record_id, shelf)
             return None
         is_online = case.signer is not None and isinstance(case.signer.record, _ONLINE)
@@ -333,6 +373,9 @@ class TrustState:
             self._revocations.add(revocation, case.signer.record)
         return None
 
+    def _is_pinned(self, record: Record) -> bool:
+        return isinstance(record, NodeRecord) or self._holds(links.keys_of(record)[0].digest)
+
     def _shelf(self, org: bytes) -> Shelf:
         return self._shelves.setdefault(org, Shelf())
 
@@ -340,6 +383,10 @@ class TrustState:
         record = self._records.pop(record_id).record
         del self._of_kind[type(record)][record_id]
         self._chains.pop(record_id, None)
+        for name in _names_of(record):
+            del self._named[name][record_id]
+            if not self._named[name]:
+                del self._named[name]
         if (
             isinstance(record, NodeRecord)
             and shelf.newest_node(Inception(record.inception)) is None
@@ -404,10 +451,47 @@ class TrustState:
         return root
 
     def records_of(self, kind: type[Record]) -> tuple[Signed[Record], ...]:
-        """All kept records of one kind, in the order of their admission."""
+        """The records of one kind in memory, in order of admission. For agents, see `named`."""
         if kind is FreshnessRecord:
             return tuple(cast("Signed[Record]", signed) for signed in self._freshness.values())
         return tuple(self._of_kind.get(kind, {}).values())
+
+    def in_order(self, records: Mapping[RecordId, Signed[Record]]) -> list[Signed[Record]]:
+        """The given records by kind, each after those that it depends on."""
+
+        def depth(signed: Signed[Record] | None) -> int:
+            count = 0
+            while signed and (previous := links.previous_id_of(signed.record)):
+                signed, count = records.get(previous), count + 1
+            return count
+
+        ordered: list[Signed[Record]] = []
+        for kind in TRUST_RECORDS:
+            found = {id: each for id, each in records.items() if type(each.record) is kind}
+            if found and kind not in _LEAVES:
+                ordered += [found.pop(s.id) for s in self.records_of(kind) if s.id in found]
+            ordered += sorted(found.values(), key=lambda s: (depth(s), begins_ms(s.record), s.id))
+        return ordered
+
+    def load_series(self, series: Iterable[bytes], now_ms: int) -> list[Signed[Record]]:
+        """Loads the current records of some series of the store's index."""
+        stored = self.stored
+        found = [
+            s for each in series if stored for s in stored.current(each, now_ms, self.chain_of)
+        ]
+        return [signed for signed in found if self.load(signed.id, now_ms)]
+
+    def load_key(self, key: PublicKey, now_ms: int) -> None:
+        """Loads the current records of a key, for `members_of` and `bearers_of`."""
+        self.load_series(self.stored.series_of(key.digest) if self.stored else (), now_ms)
+
+    def named(self, name: str, now_ms: int) -> list[Signed[NodeRecord | AgentRecord]]:
+        """At least the current records of all members with a name, or an inception in hex."""
+        found = {id: self._records[id] for id in self._named.get(name, ())}
+        series = self.stored.series_named(name) if self.stored else ()
+        found |= {signed.id: signed for signed in self.load_series(series, now_ms)}
+        ordered = sorted(found.values(), key=lambda signed: begins_ms(signed.record))
+        return cast("list[Signed[NodeRecord | AgentRecord]]", ordered)
 
     def members_of(self, key: PublicKey, org: bytes) -> tuple[Signed[Record], ...]:
         """The kept node and agent records of a key in an organisation."""
@@ -437,6 +521,12 @@ class TrustState:
         """The bytes of every kept record, in an order in which `admit` takes them again."""
         kept = [signed.to_bytes() for signed in self._records.values()]
         return (*kept, *(signed.to_bytes() for signed in self._freshness.values()))
+
+
+def _names_of(record: Record) -> Iterable[str]:
+    if isinstance(record, NodeRecord | AgentRecord):
+        return dict.fromkeys((record.name, record.inception.hex()))
+    return ()
 
 
 def _inception_of(signed: Signed[Record]) -> bytes:

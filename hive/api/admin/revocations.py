@@ -174,7 +174,7 @@ def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_noth
     voice = _voice(node, subject, by)
     seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject))
     revocation = _revocation(subject, voice.record, reason, seal)
-    evidence = what_rests_under(node.peer.core.trust, [voice.record, _record_of(node, subject)])
+    evidence = what_rests_under(node.peer.core.trust, [voice.record, _record_of(subject)])
     return {
         "proposal": propose_revocation(revocation, voice.keys, evidence).decode("ascii"),
         "signatures_needed": voice.threshold,
@@ -186,15 +186,10 @@ def _member(node: Node, name: str) -> AgentRecord | NodeRecord:
     """The newest generation of whoever bears a name or inception in this organisation."""
     trust, org = node.peer.core.trust, node.peer.core.own.org
     found: dict[bytes, AgentRecord | NodeRecord] = {}
-    for kind in (AgentRecord, NodeRecord):
-        for signed in trust.records_of(kind):
-            record = signed.record
-            assert isinstance(record, AgentRecord | NodeRecord)
-            if record.org != org or name not in (record.name, record.inception.hex()):
-                continue
-            before = found.get(record.inception)
-            if before is None or record.generation >= before.generation:
-                found[record.inception] = record
+    for signed in trust.named(name, clocks.read().wall_us // 1_000):
+        record, before = signed.record, found.get(signed.record.inception)
+        if record.org == org and (before is None or record.generation >= before.generation):
+            found[record.inception] = record
     hint = "see `hive agent list` and `hive peers` for names, or use a hexadecimal inception id"
     return cast("AgentRecord | NodeRecord", _only(list(found.values()), name, hint))
 
@@ -241,10 +236,9 @@ def _only(found: Sequence[Ended], name: str, hint: str) -> Ended:
     raise StateError(f"this node cannot revoke any identity named {name!r}", hint=hint)
 
 
-def _record_of(node: Node, subject: Ended) -> RecordId:
+def _record_of(subject: Ended) -> RecordId:
     """The id of the record that was found."""
-    records = node.peer.core.trust.records_of(type(subject))
-    return next(signed.id for signed in records if signed.record == subject)
+    return RecordId(subject.id_of(subject.to_body()))
 
 
 def _voice(node: Node, subject: Ended, by: str) -> _Voice:

@@ -98,7 +98,7 @@ async def admit_records(call: Call, records: Sequence[str]) -> View:
             f"{len(records)} records", hint=f"at most {ITEM_COUNT_MAX} items per request"
         )
     envelopes = [_decoded(record, "a record") for record in records]
-    new = sum(call.core.trust.signed(parse_untrusted(each).id) is None for each in envelopes)
+    new = sum(call.core.trust.recalled(parse_untrusted(each).id) is None for each in envelopes)
     outcomes = await call.node.admit(envelopes)
     await call.node.renew_what_is_due()
     return {"outcomes": list(outcomes), "new": new}

@@ -8,6 +8,7 @@ from typing import Any, TypedDict
 
 from hive.api.call import Call
 from hive.memory.copies import copies_needed
+from hive.node import clocks
 from hive.policy.actions import Proposal, approver_of
 from hive.policy.approvals import policy_of
 from hive.policy.model import Policy
@@ -104,7 +105,10 @@ def _unknown_approvers(call: Call, new: Policy) -> Iterator[str]:
     if new.approval is None or not call.caller.is_operator:
         return
     trust = call.core.trust
-    chains = (trust.chain_of(each.id) for each in trust.records_of(AgentRecord))
+    now_ms = clocks.read().wall_us // 1_000
+    names = (name.partition("/")[2] for name in new.approval.approvers)
+    named = (each for name in names for each in trust.named(name, now_ms))
+    chains = (trust.chain_of(each.id) for each in named if isinstance(each.record, AgentRecord))
     known = {str(approver_of(each)) for each in chains if each and not trust.is_revoked(each)}
     for name in new.approval.approvers:
         if "/" in name and name not in known:

@@ -7,6 +7,7 @@ identity (see `restore`). A node without the issuer key asks the issuer for eith
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final, Self
 
@@ -29,8 +30,9 @@ from hive.protocol.discovery.records import PeerRecord, SignedRecord
 from hive.protocol.ports import PutMeta, StoreReader, Write, noted
 from hive.store.backup import RESTORED
 from hive.store.backup import compact as compact_store
+from hive.trust.archive import RecordArchive
 from hive.trust.checks import has_begun, precedence
-from hive.trust.envelope import Signed, parse_untrusted
+from hive.trust.envelope import Signed
 from hive.trust.keys import SEED_BYTES, Ed25519Key, PublicKey
 from hive.trust.records import AgentRecord, NodeRecord, RootRecord
 from hive.trust.sealing import DatagramKey
@@ -90,7 +92,7 @@ def find(home: Home, reader: StoreReader, keyring: FileKeyring, boot: int) -> Id
 
 def federation_of(named: str, reader: StoreReader) -> FederationId:
     """The federation that the settings name; `ConfigError` where the store is of another."""
-    records = (parse_untrusted(envelope) for envelope in reader.records())
+    records = RecordArchive(reader).authorities()
     firsts = [
         each.id
         for each in records
@@ -111,8 +113,10 @@ def newest_record(reader: StoreReader, key: PublicKey) -> Signed[NodeRecord] | N
     """The kept node record of a key that began latest."""
     newest: Signed[NodeRecord] | None = None
     now_ms = clocks.read().wall_us // 1_000
-    for envelope in reader.records():
-        signed = parse_untrusted(envelope)
+    stored = RecordArchive(reader)
+    for signed in (
+        s for each in stored.series_of(key.digest) for s in stored.current(each, now_ms)
+    ):
         record = signed.record
         if not isinstance(record, NodeRecord) or record.key != key:
             continue
@@ -123,19 +127,25 @@ def newest_record(reader: StoreReader, key: PublicKey) -> Signed[NodeRecord] | N
 
 def rotations_since(reader: StoreReader, key: PublicKey) -> int:
     """How often a node or agent was rotated after it had this key; 0 for a key not known here."""
-    kept = [parse_untrusted(envelope).record for envelope in reader.records()]
-    members = [record for record in kept if isinstance(record, NodeRecord | AgentRecord)]
-    held = next((record for record in members if record.key == key), None)
-    if held is None:
-        return 0
-    same = (record.generation for record in members if record.inception == held.inception)
-    return max(same) - held.generation
+    stored = RecordArchive(reader)
+    for held in _members(stored, stored.series_of(key.digest)):
+        named = _members(stored, stored.series_named(held.inception.hex()))
+        same = (record.generation for record in named if record.inception == held.inception)
+        return max(same, default=held.generation) - held.generation
+    return 0
+
+
+def _members(stored: RecordArchive, series: Iterable[bytes]) -> list[NodeRecord | AgentRecord]:
+    """The first record of each series, oldest first."""
+    records = (signed.record for signed in map(stored.oldest, series) if signed)
+    members = (record for record in records if isinstance(record, NodeRecord | AgentRecord))
+    return sorted(members, key=lambda record: record.not_before_ms)
 
 
 def _former_record(reader: StoreReader, committed: Digest) -> Signed[NodeRecord] | None:
     """The newest kept record that commits to a key."""
-    for envelope in reader.records():
-        record = parse_untrusted(envelope).record
+    stored = RecordArchive(reader)
+    for record in _members(stored, stored.node_series()):
         if isinstance(record, NodeRecord) and record.next_key_digest == committed:
             return newest_record(reader, record.key)
     return None

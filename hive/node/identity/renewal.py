@@ -265,6 +265,7 @@ class RecordRenewal:
 
     def _newest_agent(self, key: PublicKey) -> Signed[AgentRecord] | None:
         now_ms = clocks.read().wall_us // 1_000
+        self._core.trust.load_key(key, now_ms)
         found = [
             (self._core.trust.precedence(signed, now_ms), order, signed)
             for order, signed in enumerate(self._core.trust.bearers_of(key))

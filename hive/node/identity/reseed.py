@@ -11,7 +11,8 @@ from hive.node.home import Home
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
-from hive.trust.envelope import parse_untrusted
+from hive.store.memory_store import MemoryStore
+from hive.trust.archive import RecordArchive
 from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted
 from hive.wire.codec import encode
@@ -25,15 +26,18 @@ def reseed(home: Home, untrusted_records: Iterable[bytes]) -> None:
     """
     hint = "check `federation` and `postgres_url` in config.toml"
     try:
-        trust = TrustState(FederationId(bytes.fromhex(home.settings().federation)), TrustConfig())
+        federation = FederationId(bytes.fromhex(home.settings().federation))
     except ValueError:
         raise StateError("the federation id is not hexadecimal", hint=hint) from None
     now_ms = clocks.read().wall_us // 1_000
-    writes = [
-        PutRecord(parse_untrusted(each).id, each)
-        for each in untrusted_records
-        if isinstance(trust.admit(each, now_ms), Admitted)
-    ]
+    verified = MemoryStore()  # so that agents beyond the trust state's bounds are kept too
+    trust = TrustState(federation, TrustConfig(), verified.record)
+    trust.use_store(RecordArchive(verified), lambda key: False)
+    writes = []
+    for envelope in untrusted_records:
+        if isinstance(verdict := trust.admit(envelope, now_ms), Admitted):
+            writes.append(PutRecord(verdict.signed.id, envelope))
+            verified.apply(writes[-1:])
     if not writes:
         raise StateError("the database has no records of this federation", hint=hint)
     fresh = home.store.with_suffix(".restored")

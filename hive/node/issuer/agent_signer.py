@@ -27,7 +27,7 @@ def require_same_parent(
     now_ms: int,
 ) -> None:
     """Raises `NotPermitted` where somebody else who still stands renews this agent."""
-    signed = trust.signed(RecordId(agent.record.parent_record))
+    signed = trust.recalled(RecordId(agent.record.parent_record))
     above = signed.record if signed else None
     if not isinstance(above, NodeRecord):
         if isinstance(parent, NodeRecord):

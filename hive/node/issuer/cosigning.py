@@ -97,7 +97,7 @@ def _next_generation(desk: IssuerService, letter: RotationLetter) -> tuple[Renew
 
 def _standing(desk: IssuerService, record: RecordId) -> Signed[Record]:
     """A record of this organisation that nobody revoked."""
-    signed, chain = desk.trust.signed(record), desk.trust.chain_of(record)
+    signed, chain = desk.trust.recalled(record), desk.trust.chain_of(record)
     if signed is None or chain is None:
         raise StateError("the previous record is unknown to this node")
     if chain.org != desk.org:
@@ -124,12 +124,12 @@ def _require_successor(
 
 def _end_of_former(desk: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
     found = desk.newest_of(letter.key, desk.org)
-    new = desk.trust.signed(found) if found else None
+    new = desk.trust.recalled(found) if found else None
     if new is None or not isinstance(new.record, NodeRecord | AgentRecord):
         raise StateError("no member of this organisation has this key")
     _require_signed(letter, RevocationRecord.id_of(letter.body), RevocationRecord.LABEL)
     known = end_of(desk.trust, new.record)
-    before = desk.trust.signed(known) if known else None
+    before = desk.trust.recalled(known) if known else None
     if before is not None:
         return RenewalReply((before.to_bytes(),), b"", ""), b""
     record = RevocationRecord.from_body_untrusted(letter.body)

@@ -7,10 +7,15 @@ they survive a restart.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from hive.errors import ConfigError, NotPermitted
+from hive.trust.checks import begins_ms
+from hive.trust.links import org_of
 from hive.trust.records import DAY_MS, AgentRecord, NodeRecord
 from hive.trust.state import TrustState
+
+MEMBERS_PER_SHARE: Final = 4_096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,8 +29,7 @@ class IssuanceLimitConfig:
     """New identities for copies of one node, by its name. More fills the node quota sooner. 1–64.
     """
     org_count_max: int = 16_384
-    """Of all together: below what a peer keeps of one org, so that a thief of many keys leaves
-    room for enrolments. Agents times three is enough. 100–10^6."""
+    """Of all together, for every 4,096 nodes and agents or part thereof. 100–10^6."""
 
     def __post_init__(self) -> None:
         if min(self.identity_count_max, self.rebirth_count_max, self.org_count_max) < 1:
@@ -41,13 +45,16 @@ class IssuanceLimit:
 
     def require(self, old: NodeRecord | AgentRecord, now_ms: int, *, is_rebirth: bool) -> None:
         """Raises `NotPermitted` where the identity or its organisation had its share of the day."""
-        recent = self._recent(old.org, now_ms)
-        if len(recent) >= self._config.org_count_max:
+        issued, members = self._org_counts(old.org, now_ms - DAY_MS)
+        if issued >= self._config.org_count_max * (1 + members // MEMBERS_PER_SHARE):
             raise NotPermitted(
-                f"the organisation was issued {len(recent)} records within a day",
+                f"the organisation was issued {issued} records within a day",
                 hint="revoke any agents whose keys were stolen; renewals resume as the 24-hour "
                 "window advances",
             )
+        named = self._trust.named(old.name if is_rebirth else old.inception.hex(), now_ms)
+        records = (each.record for each in named if each.record.org == old.org)
+        recent = [each for each in records if each.not_before_ms > now_ms - DAY_MS]
         if is_rebirth:
             self._require_few_copies(old, recent)
             return
@@ -72,13 +79,10 @@ class IssuanceLimit:
                 f"{old.inception.hex()}`",
             )
 
-    def _recent(self, org: bytes, now_ms: int) -> list[NodeRecord | AgentRecord]:
-        """The records of nodes and agents of the org that begin within the last day."""
-        found = []
-        for kind in (NodeRecord, AgentRecord):
-            for signed in self._trust.records_of(kind):
-                record = signed.record
-                assert isinstance(record, NodeRecord | AgentRecord)
-                if record.org == org and record.not_before_ms > now_ms - DAY_MS:
-                    found.append(record)
-        return found
+    def _org_counts(self, org: bytes, since_ms: int) -> tuple[int, int]:
+        """The node and agent records that began since a time, and the stored members."""
+        trust = self._trust
+        if trust.stored is not None:
+            return trust.stored.issued_since(org, since_ms), trust.stored.usage(org).member_count
+        held = *trust.records_of(NodeRecord), *trust.records_of(AgentRecord)
+        return sum(org_of(each) == org and begins_ms(each.record) > since_ms for each in held), 0

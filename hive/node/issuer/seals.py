@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
-from hive.errors import MalformedFrame, StateError
+from hive.errors import StateError
 from hive.memory.log import Head
 from hive.memory.namespaces import COMMONS
 from hive.protocol.core import noted_regions
 from hive.protocol.ports import StoreReader
 from hive.protocol.state.handed_over import with_handed_over
+from hive.trust.archive import RecordArchive
 from hive.trust.capability import covers_namespace
-from hive.trust.envelope import parse_untrusted
 from hive.trust.records import (
     SEAL_ENTRY_COUNT_MAX,
     AgentRecord,
@@ -45,10 +44,9 @@ def seal_of(reader: StoreReader, heads: Sequence[Head]) -> list[SealEntry]:
 def _public(reader: StoreReader, namespaces: set[str]) -> set[str]:
     """The namespaces that every organisation holds, including those that will be admitted."""
     owned: set[tuple[str, ...]] = {(COMMONS,)}
-    for envelope in reader.records():
-        with suppress(MalformedFrame):  # damaged entries are skipped, as in every read
-            if isinstance(record := parse_untrusted(envelope).record, OrgRecord):
-                owned.add(record.namespaces)
+    for signed in RecordArchive(reader).authorities():
+        if isinstance(signed.record, OrgRecord):
+            owned.add(signed.record.namespaces)
     return {
         name
         for name in namespaces

@@ -186,7 +186,7 @@ class IssuerService:
         issuer, deputy = self.issuer(), self.deputy()
         if issuer is not None or deputy is None or not isinstance(subject, AgentRecord):
             return issuer
-        parent = self.trust.signed(RecordId(subject.parent_record))
+        parent = self.trust.recalled(RecordId(subject.parent_record))
         issued_by = getattr(parent.record, "inception", b"") if parent else b""
         return deputy if issued_by == deputy[0].record.inception else None
 
@@ -313,6 +313,7 @@ class IssuerService:
         """The newest node or agent record of a key in an organisation."""
         newest: tuple[tuple[bool, Rank], RecordId] | None = None
         now_ms = clocks.read().wall_us // 1_000
+        self.trust.load_key(key, now_ms)
         for signed in self.trust.members_of(key, org):
             found = self.trust.precedence(signed, now_ms), signed.id
             newest = max(newest or found, found)

@@ -35,7 +35,9 @@ from hive.protocol.messages import (
 from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.persistence.truncation import Truncation
 from hive.protocol.ports import Write
+from hive.trust.archive import RecordArchive
 from hive.trust.chain import Chain
+from hive.trust.checks import begins_ms
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.records import (
     AgentRecord,
@@ -55,6 +57,7 @@ from hive.wire.schema import Record
 
 STATEMENTS_KEPT: Final = 16
 """Freshness statements admitted last, by digest of their envelope: they come again and again."""
+SENT_COUNT_MAX: Final = 4_096
 _PASSED_ON = (RootRecord, OrgRecord, IssuerRecord, RevocationRecord)
 _NOT_TO_BE_HELD = (Reason.FULL, Reason.QUOTA_EXCEEDED, Reason.NOT_YET_VALID)
 _OF_ANOTHER_ROOT = (Reason.SIGNER_SUPERSEDED, Reason.FRESHNESS_NOT_NAMED)
@@ -124,6 +127,8 @@ class RecordSync:
             config.orphan_count_max, config.orphan_bytes_max
         )
         self._statements: BoundedMap[Digest, Signed[FreshnessRecord]] = BoundedMap(STATEMENTS_KEPT)
+        self._sent: BoundedMap[tuple[PeerId, RecordId], None] = BoundedMap(SENT_COUNT_MAX)
+        """The parents of agent records that each peer was sent, with their chains."""
         self.agents: dict[Inception, RecordId] = {}
         self.sessions: dict[Inception, RecordId] = {}
 
@@ -133,12 +138,23 @@ class RecordSync:
         return len(self._orphans)
 
     def recover(self, now: Now) -> None:
-        """Rebuilds the trust state from what the store kept; every record is verified again."""
-        for envelope in self._core.reader.records():
-            verdict = self._core.trust.readmit(envelope, now.wall_us // MILLISECOND_US)
-            if isinstance(verdict, Admitted):
-                self._note(verdict.signed, now)
-                self.leaves.charge(verdict.signed)
+        """Verifies the stored authorities, and the current records of nodes and of own keys.
+
+        Other records stay on disk until something cites them.
+        """
+        core, now_ms = self._core, now.wall_us // MILLISECOND_US
+        stored = RecordArchive(core.reader)
+        for signed in stored.authorities():
+            core.trust.readmit(signed.to_bytes(), now_ms)
+        nodes = list(stored.node_series())
+        # The node quota counts each node from its first record on.
+        leaves = [signed for signed in map(stored.oldest, nodes) if signed]
+        for series in dict.fromkeys((*nodes, *stored.series_held(core.custody.holds))):
+            leaves += stored.current(series, now_ms, core.trust.chain_of)
+        for signed in sorted(leaves, key=lambda signed: begins_ms(signed.record)):
+            if isinstance(core.trust.readmit(signed.to_bytes(), now_ms), Admitted):
+                self._note(signed, now)
+        self.leaves.recover(stored)
 
     def take(
         self,
@@ -334,7 +350,7 @@ class RecordSync:
         envelopes: dict[RecordId, bytes] = {}
         size = 0
         for record in request.ids:
-            for link in self._path(RecordId(record)):
+            for link in self._path(RecordId(record), sender):
                 signed = self._core.trust.signed(link)
                 envelope = signed.to_bytes() if signed else self._core.reader.record(link)
                 if envelope is None or link in envelopes:
@@ -348,8 +364,13 @@ class RecordSync:
             for portion in portions(list(envelopes.values()), bytes_max)
         ]
 
-    def _path(self, record: RecordId) -> tuple[RecordId, ...]:
+    def _path(self, record: RecordId, peer: PeerId) -> tuple[RecordId, ...]:
+        """Many agents share one chain, so it is sent once. A peer that lost it asks for it."""
         chain = self._core.trust.chain_of(record)
+        if chain is not None and chain.kind == AgentRecord.LABEL:
+            if (peer, chain.record_ids[-2]) in self._sent:
+                return (record,)
+            self._sent.put((peer, chain.record_ids[-2]), None)
         return chain.record_ids if chain else (record,)
 
     def revocations_wanted(self, request: WantRevocations, sender: PeerId) -> Effects:

@@ -382,7 +382,7 @@ class Handshakes:
 
     def member_of(self, known: KnownPeer) -> Introduction:
         """The contact as membership knows it, by its newest record."""
-        key, leaf = known.chain.key, self._core.trust.signed(known.chain.leaf)
+        key, leaf = known.chain.key, self._core.trust.recalled(known.chain.leaf)
         record = None if leaf is None else leaf.record
         place = Place(known.chain.region)
         if isinstance(record, NodeRecord):

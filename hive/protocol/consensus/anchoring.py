@@ -15,7 +15,6 @@ from hive.memory.log import Head
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.consensus.anchors import (
     ANCHOR,
-    ANCHOR_COUNT_MAX,
     CLOSE,
     Anchor,
     AnchoredHead,
@@ -33,12 +32,12 @@ from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.members import Member
 from hive.protocol.consensus.messages import WantClose
+from hive.protocol.consensus.unanchored import UnanchoredLogs
 from hive.protocol.messages import WantRecords
-from hive.trust.capability import covers_namespace
 from hive.trust.records import OrgRecord
 from hive.trust.state import TrustState
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
-from hive.wire.codec import INTEGER_MAX, Array, Octets
+from hive.wire.codec import Array, Octets
 from hive.wire.ids import DIGEST_BYTES, RecordId
 from hive.wire.schema import Record, record
 
@@ -63,7 +62,7 @@ class Anchoring(Application):
 
     def __init__(self, log: GovernanceLog) -> None:
         self._log, self._core, self._config = log, log.core, log.config
-        self.index = AnchorIndex(log.storage, log.ledger)
+        self.index = AnchorIndex(log.storage, log.ledger, log.core.federation)
         self.finality = Finality(log.core, self.index, log.members)
         self._due_us = self._wanted_ms = 0
         self._is_proposing = False
@@ -100,10 +99,7 @@ class Anchoring(Application):
         self.frontier_ms = kept.frontier_ms
         self._anchored_ms = kept.anchored_ms
         self._reported = dict.fromkeys(kept.reported)
-        self._covered: dict[bytes, bytes] = {}
-        self._reported_at: dict[bytes, int] = {}
-        self._noticed: dict[bytes, int] = {}
-        self._scanned: tuple[int, int] | None = None
+        self._unanchored: UnanchoredLogs | None = None
 
     def awaited(self, now: Now) -> list[Member]:
         """The nodes that must anchor their existing history before the frontier first moves."""
@@ -136,10 +132,12 @@ class Anchoring(Application):
             self._wanted_ms = max(self._wanted_ms, at_ms)
 
     def poll(self, now: Now) -> None:
-        has_more = self.index.advance()
         is_due = now.monotonic_us >= self._due_us
         if is_due:
             self._due_us = now.monotonic_us + self._config.anchor_us
+            held = self._core.holders.prefixes(self._core.own.org)
+            self.index.cover((*held, *_owned(self._core.trust, self._core.own.record)))
+        has_more = self.index.advance()
         self.deadline = now.monotonic_us + MILLISECOND_US if has_more else self._due_us
         if not is_due or self._is_proposing or self._log.is_catching_up:
             return
@@ -181,45 +179,24 @@ class Anchoring(Application):
         return is_due or self.is_closable(self._wanted_ms, now)
 
     def _anchor(self, now: Now) -> None:
-        core, due = self._core, []
-        is_first = not self.frontier_ms and core.own.inception not in self._reported
-        version = core.reader.last_row(), core.trust.version
-        if version != self._scanned:
-            due = self._unanchored(is_first=is_first)
-            self._scanned = None if self._noticed else version
-        anchors = tuple(filter(None, (self._describe(*each) for each in due[:ANCHOR_COUNT_MAX])))
-        if not anchors and not is_first:
-            self._close(now)
-            return
-        self._is_proposing, is_complete = True, len(due) <= ANCHOR_COUNT_MAX
-        done = partial(self._anchored, now, is_complete)
-        self._log.propose(ANCHOR, Anchors(anchors, is_complete).to_body(), now, done)
-
-    def _unanchored(self, *, is_first: bool) -> list[tuple[Head, str]]:
-        core, due, noticed = self._core, [], {}
+        core, logs = self._core, self._unanchored
         owned = _owned(core.trust, core.own.record)
-        for namespace in core.reader.namespaces():
-            scope = next((each for each in owned if covers_namespace(each, namespace)), None)
-            if scope is None:
-                continue
-            for head in core.reader.heads(namespace):
-                if self._covered.get(head.chain) == head.delta:
-                    continue
-                sequence, is_held = self.finality.anchored(head, INTEGER_MAX)
-                is_overdue = is_first or self._noticed.get(head.chain, 0) > sequence
-                if sequence >= head.sequence:
-                    self._covered[head.chain] = head.delta
-                elif head.writer == core.own.inception or (is_held and is_overdue):
-                    due.append((head, scope))
-                if sequence < head.sequence:
-                    noticed[bytes(head.chain)] = head.sequence
-        # Logs that were left over last time go first, so that busy ones starve none.
-        due.sort(key=lambda each: self._reported_at.get(each[0].chain, 0))
-        self._noticed = noticed
-        return due
+        if logs is None or logs.owned != owned:
+            logs = self._unanchored = UnanchoredLogs(core, self.finality, owned)
+        is_first = not self.frontier_ms and core.own.inception not in self._reported
+        due, is_complete = logs.due(now.monotonic_us, self._config.anchor_us, is_first=is_first)
+        described = (self._describe(head, logs.scope_of(head.namespace) or "") for head in due)
+        anchors = tuple(filter(None, described))
+        if not due and not is_complete:
+            self.deadline = self._due_us = now.monotonic_us + MILLISECOND_US
+        elif anchors or is_first:
+            self._is_proposing = True
+            done = partial(self._anchored, now, is_complete)
+            self._log.propose(ANCHOR, Anchors(anchors, is_complete).to_body(), now, done)
+        else:
+            self._close(now)
 
     def _describe(self, head: Head, scope: str) -> Anchor | None:
-        self._reported_at[head.chain] = self._log.index
         held = self._core.reader.delta(head.delta)
         if held is None:
             return None

@@ -6,11 +6,13 @@ a namespace's name can be confirmed by guessing it.
 
 The index is derived from the whole governance log and lives on disk. Each row notes the frontier
 at the time of anchoring; the anchored deltas belong only to as-of answers for later times.
+It covers the prefixes that this node's organisation may hold, and is rebuilt if those grow.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
@@ -18,9 +20,14 @@ from hive.errors import StoreError
 from hive.protocol.consensus.entries import PAYLOAD_BYTES_MAX, Command, Id, Number
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.storage import R, Storage
-from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX, REGION_COUNT_MAX
+from hive.trust.capability import (
+    NAME_BYTES_MAX,
+    NAMESPACE_BYTES_MAX,
+    REGION_COUNT_MAX,
+    covers_namespace,
+)
 from hive.wire.codec import Array, Flag, Octets, Text
-from hive.wire.ids import digest
+from hive.wire.ids import ZERO_DIGEST, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 ANCHOR: Final = "anchor"
@@ -28,6 +35,9 @@ CLOSE: Final = "close"
 ANCHOR_COUNT_MAX: Final = 64
 TAG_BYTES: Final = 16
 ENTRIES_PER_STEP: Final = 16
+ANCHORS_PER_STEP: Final = 1_024
+INDEX: Final = "anchor-index"
+GROUP_BITS: Final = 32
 
 
 def tag_of(federation: bytes, namespace: str) -> bytes:
@@ -127,20 +137,70 @@ class Cursor(Record):
     log_count: Number = 0
 
 
-class AnchorIndex:
-    """Every anchor in the log. Memory holds one listing per author log."""
+@record("governance-anchor-slot", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class Slot(Record):
+    """An author log's position in its group."""
 
-    def __init__(self, storage: Storage, ledger: Ledger) -> None:
-        self._storage, self._ledger = storage, ledger
+    position: Number
+
+
+@record("governance-anchor-prefixes", 1, bytes_max=2**24)
+@dataclass(frozen=True, slots=True)
+class Prefixes(Record):
+    """The namespaces whose anchors are indexed."""
+
+    prefixes: Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), 2**16)] = ()
+
+
+class AnchorIndex:
+    """The anchors in the log. Memory holds one entry per namespace.
+
+    Author logs that differ only in their `chain` form a group. A group is described by a `Listing`
+    with a zero chain, whose count is that of its logs. The cursor counts the groups.
+    """
+
+    def __init__(self, storage: Storage, ledger: Ledger, federation: bytes) -> None:
+        self._storage, self._ledger, self._federation = storage, ledger, federation
         self.cursor = Cursor()
-        self.chains: dict[bytes, dict[AuthorLog, Listing]] = {}
+        self.groups: dict[tuple[bytes, ...], dict[AuthorLog, Listing]] = {}
+        """By the blinded path of their namespace."""
+        self._prefixes: tuple[str, ...] = ()
 
     def recover(self) -> None:
-        """Loads the listings."""
-        self.cursor = self._storage.get("anchors", Cursor) or Cursor()
+        """Loads the groups."""
+        self.cursor = self._storage.get(INDEX, Cursor) or Cursor()
+        self._prefixes = (self._storage.get(f"{INDEX}/prefixes", Prefixes) or Prefixes()).prefixes
         for number in range(self.cursor.log_count):
-            listing = self._load(f"anchors/{number}", Listing)
-            self.chains.setdefault(listing.log.chain, {})[listing.log] = listing
+            group = self._load(f"{INDEX}/group/{number}", Listing)
+            self.groups.setdefault(group.log.path, {})[group.log] = group
+
+    def covers(self, namespace: str) -> bool:
+        """Whether the anchors of a namespace are indexed."""
+        return any(covers_namespace(each, namespace) for each in self._prefixes)
+
+    def cover(self, prefixes: tuple[str, ...]) -> None:
+        """Extends the index to these prefixes. A new one starts a rebuild."""
+        if new := tuple(each for each in prefixes if not self.covers(each)):
+            self._prefixes += new
+            self.cursor, self.groups = Cursor(self.cursor.rollbacks), {}
+            self._storage.put(f"{INDEX}/prefixes", Prefixes(self._prefixes))
+            self._storage.put(INDEX, self.cursor)
+
+    def listings(self, group: Listing) -> Iterator[Listing]:
+        """The author logs of a group."""
+        return (self._listing(group, position) for position in range(group.count))
+
+    def find(self, group: Listing, chain: bytes) -> Listing | None:
+        """One author log of a group, by its blinded id."""
+        slot = self._storage.get(f"{INDEX}/group/{group.number}/{chain.hex()}", Slot)
+        if slot is None or slot.position >= group.count:
+            return None
+        listing = self._listing(group, slot.position)
+        return listing if listing.log.chain == chain else None  # else left from before a rebuild
+
+    def _listing(self, group: Listing, position: int) -> Listing:
+        return self._load(f"{INDEX}/{group.number << GROUP_BITS | position}", Listing)
 
     def _load(self, name: str, cls: type[R]) -> R:
         value = self._storage.get(name, cls)
@@ -151,7 +211,7 @@ class AnchorIndex:
 
     def row(self, listing: Listing, number: int) -> Row:
         """One row of an author log."""
-        return self._load(f"anchors/{listing.number}/{number}", Row)
+        return self._load(f"{INDEX}/{listing.number}/{number}", Row)
 
     def count_before(self, listing: Listing, at_ms: int) -> int:
         """How many of an author log's rows were added before this time was closed."""
@@ -164,35 +224,58 @@ class AnchorIndex:
         """Indexes some more entries. Returns whether further ones are ready."""
         position = self._ledger.position
         if self.cursor.rollbacks != position.rollbacks:
-            self.cursor, self.chains = Cursor(position.rollbacks), {}
+            self.cursor, self.groups = Cursor(position.rollbacks), {}
+        count = 0
         for _ in range(ENTRIES_PER_STEP):
             certified = self._ledger.entry(self.cursor.index + 1)
             if certified is None:
                 return False
-            for command in certified.entry.commands:
-                self._index(command)
+            count += sum(map(self._index, certified.entry.commands))
             self.cursor = replace(self.cursor, index=certified.entry.index)
-            self._storage.put("anchors", self.cursor)
+            self._storage.put(INDEX, self.cursor)
+            if count >= ANCHORS_PER_STEP:
+                break
         return True
 
-    def _index(self, command: Command) -> None:
+    def _index(self, command: Command) -> int:
+        """Returns the number of anchors that it read."""
         if command.kind == CLOSE:
             at_ms = max(self.cursor.frontier_ms, Close.from_body_untrusted(command.payload).at_ms)
             self.cursor = replace(self.cursor, frontier_ms=at_ms)
-        elif command.kind == ANCHOR:
-            for anchor in Anchors.from_body_untrusted(command.payload).anchors:
+        if command.kind != ANCHOR or not self._may_concern(command.payload):
+            return 0
+        anchors = Anchors.from_body_untrusted(command.payload).anchors
+        for anchor in anchors:
+            scope = anchor.log.scope
+            if self.covers(scope) or any(covers_namespace(scope, p) for p in self._prefixes):
                 self._add(anchor, command.record)
+        return len(anchors)
+
+    def _may_concern(self, payload: bytes) -> bool:
+        """Saves decoding most commands: a covered log's path starts with a known tag."""
+        tops = dict.fromkeys(each.partition("/")[0] for each in self._prefixes)
+        return "" in tops or any(tag_of(self._federation, top) in payload for top in tops)
+
+    def _listing_for(self, log: AuthorLog) -> Listing:
+        groups = self.groups.setdefault(log.path, {})
+        shared = AuthorLog(ZERO_DIGEST, log.scope, log.path, log.residency)
+        group = groups.get(shared)
+        if group is None:
+            group = Listing(shared, self.cursor.log_count, 0)
+            self.cursor = replace(self.cursor, log_count=group.number + 1)
+        elif listing := self.find(group, log.chain):
+            return listing
+        groups[shared] = Listing(shared, group.number, group.count + 1)
+        self._storage.put(f"{INDEX}/group/{group.number}", groups[shared])
+        self._storage.put(f"{INDEX}/group/{group.number}/{log.chain.hex()}", Slot(group.count))
+        return Listing(log, group.number << GROUP_BITS | group.count, 0)
 
     def _add(self, anchor: Anchor, reporter_record: bytes) -> None:
-        listings = self.chains.setdefault(anchor.log.chain, {})
-        listing = listings.get(anchor.log)
-        if listing is None:
-            listing = Listing(anchor.log, self.cursor.log_count, 0)
-            self.cursor = replace(self.cursor, log_count=listing.number + 1)
+        listing = self._listing_for(anchor.log)
         higher = listing.count
         while higher and (row := self.row(listing, higher)).head.sequence <= anchor.head.sequence:
             higher = row.higher
-        listings[anchor.log] = listing = replace(listing, count=listing.count + 1)
+        listing = Listing(listing.log, listing.number, listing.count + 1)
         row = Row(anchor.head, reporter_record, self.cursor.frontier_ms, higher)
-        self._storage.put(f"anchors/{listing.number}", listing)
-        self._storage.put(f"anchors/{listing.number}/{listing.count}", row)
+        self._storage.put(f"{INDEX}/{listing.number}", listing)
+        self._storage.put(f"{INDEX}/{listing.number}/{listing.count}", row)

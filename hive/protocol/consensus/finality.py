@@ -63,6 +63,8 @@ class Finality:
         held = {path_of(core.federation, name): name for name in core.reader.namespaces()}
         names = {n: None for n in held.values() if covers_namespace(prefix, n) and may_read(n)}
         is_final = self._holds_revocations() and self._holds_bodies(names, at_ms)
+        is_final &= all(map(self._index.covers, (*names, *core.holders.prefixes(core.own.org))))
+        names = dict.fromkeys(filter(self._index.covers, names))
         hidden: list[DeltaId] = []
         heads = {blinded(head.chain): head for name in names for head in core.reader.heads(name)}
         for head in heads.values():
@@ -73,11 +75,12 @@ class Finality:
             if revived_at_ms(core.reader, head.chain):  # rare, so the whole log may be scanned
                 stamped = self._late(head, 1, at_ms)
                 hidden += [id for id in stamped if revived_at_ms(core.reader, id) >= at_ms]
-        for chain, listings in self._index.chains.items():
-            for log, listing in listings.items() if is_final and chain not in heads else ():
-                name = held.get(log.path)
+        for path, groups in self._index.groups.items():
+            name = held.get(path)
+            for log, group in groups.items() if is_final else ():
                 if self._is_expected(log, prefix) if name is None else name in names:
-                    is_final &= self._resolve(listing, name, at_ms)[1]
+                    absent = (x for x in self._index.listings(group) if x.log.chain not in heads)
+                    is_final &= all(self._resolve(each, name, at_ms)[1] for each in absent)
         return Past(is_final, frozenset(hidden))
 
     def _is_expected(self, log: AuthorLog, prefix: str) -> bool:
@@ -94,12 +97,9 @@ class Finality:
     def anchored(self, head: Head, at_ms: int) -> tuple[int, bool]:
         """Up to which sequence a held log was anchored before `at_ms` was closed, as far as this
         node can check, and whether it could check every anchor."""
-        path, listings = path_of(self._core.federation, head.namespace), self._index.chains
-        results = [
-            self._resolve(listing, head.namespace, at_ms)
-            for log, listing in listings.get(blinded(head.chain), {}).items()
-            if log.path == path
-        ]
+        groups = self._index.groups.get(path_of(self._core.federation, head.namespace), {})
+        listings = (self._index.find(group, blinded(head.chain)) for group in groups.values())
+        results = [self._resolve(each, head.namespace, at_ms) for each in listings if each]
         return max((each[0] for each in results), default=0), all(each[1] for each in results)
 
     def _resolve(self, listing: Listing, namespace: str | None, at_ms: int) -> tuple[int, bool]:

@@ -27,7 +27,7 @@ from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Core
 from hive.protocol.machine import earliest
 from hive.protocol.ports import PutMeta
-from hive.trust.envelope import parse_untrusted
+from hive.trust.archive import RecordArchive
 from hive.trust.records import NodeRecord
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
@@ -208,9 +208,8 @@ class GovernanceLog:
     @cached_property
     def _enrolled_ms(self) -> int:
         """The start of the first record of this node that entered this store."""
-        for envelope in self.core.reader.records():
-            record = parse_untrusted(envelope).record
-            if isinstance(record, NodeRecord) and record.inception == self.core.own.inception:
-                return record.not_before_ms
+        first = RecordArchive(self.core.reader).first_of_node(self.core.own.inception)
+        if first and isinstance(first.record, NodeRecord):
+            return first.record.not_before_ms
         chain = self.core.trust.chain_of(self.core.own.record)
         return chain.not_before_ms if chain else 0

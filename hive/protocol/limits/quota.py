@@ -198,10 +198,11 @@ class StorageQuotas:
         self._count(org, run, 1)
         self._since_usage += size_of_run(run)
 
-    def charge_record(self, org: Inception, bytes_count: int) -> None:
-        """A trust record of an organisation is stored, and stays."""
-        self._record_bytes[org] = self._record_bytes.get(org, 0) + bytes_count + ROW_BYTES
-        self._since_usage += bytes_count + ROW_BYTES
+    def charge_record(self, org: Inception, bytes_count: int, count: int = 1) -> None:
+        """Charges for `count` stored trust records with `bytes_count` bytes in total."""
+        size = bytes_count + count * ROW_BYTES
+        self._record_bytes[org] = self._record_bytes.get(org, 0) + size
+        self._since_usage += size
 
     def refund(self, org: Inception, run: Run) -> None:
         """A run that was charged for will not be stored."""

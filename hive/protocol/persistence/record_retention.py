@@ -16,10 +16,11 @@ from hive.memory.receipt import ReceiptProof, parse_receipt_untrusted
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
 from hive.protocol.ports import PutDelta, PutFork, PutRecord, PutRun, Write
+from hive.trust.archive import RecordArchive
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.links import named_by
-from hive.trust.records import AgentRecord, NodeRecord, SessionRecord
-from hive.wire.ids import RecordId
+from hive.trust.links import named_by, org_of
+from hive.trust.records import AgentRecord, NodeRecord, OrgRecord, SessionRecord
+from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 
 KEPT_COUNT_MAX: Final = 16_384
@@ -38,6 +39,22 @@ class RecordRetention:
         self._coming: dict[RecordId, None] = {}
         """Those on their way to the disk: each is counted once."""
         self._late: SharedMap[RecordId, Signed[Record]] = SharedMap(LATE_COUNT_MAX, LATE_BYTES_MAX)
+        if core.trust.stored is not None:
+            core.trust.on_drop = self._dropped
+
+    def _dropped(self, org: bytes, signed: Signed[Record]) -> None:
+        """A delta that cites the record may be between its checks and the store."""
+        if signed.id not in self._kept:
+            self._late.pop(signed.id)
+            self._late.put(org, signed.id, signed, len(signed.body))
+
+    def recover(self, stored: RecordArchive) -> None:
+        """Charges other organisations for their stored records."""
+        core = self._core
+        for org in dict.fromkeys(map(org_of, core.trust.records_of(OrgRecord))):
+            if org and org != core.own.org:
+                usage = stored.usage(org)
+                core.shares.charge_record(Inception(org), usage.bytes_count, usage.record_count)
 
     def admitted(self, signed: Signed[Record]) -> list[Write]:
         """What is stored of a new record at once."""
@@ -52,10 +69,11 @@ class RecordRetention:
         core, record = self._core, signed.record
         if not isinstance(record, NodeRecord | AgentRecord | SessionRecord):
             return True
-        return core.trust.org_of(signed.id) == core.own.org or core.custody.holds(record.key.digest)
+        org = org_of(signed) or core.trust.org_of(signed.id)
+        return org == core.own.org or core.custody.holds(record.key.digest)
 
     def charge(self, signed: Signed[Record]) -> None:
-        """The store has this record from now on, or had it when this peer started."""
+        """The store has this record from now on."""
         org = self._core.trust.org_of(signed.id)
         if org is not None and not self._is_kept_at_once(signed):
             self._core.shares.charge_record(org, len(signed.to_bytes()))

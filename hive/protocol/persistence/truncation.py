@@ -16,6 +16,7 @@ from hive.memory.log import Head
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.protocol.core import Core
 from hive.protocol.ports import Truncate, Write
+from hive.trust.archive import RecordArchive
 from hive.trust.envelope import Signed
 from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord, RootRecord, SessionRecord
 from hive.trust.verdicts import Sealed
@@ -92,8 +93,9 @@ class Truncation:
         """The logs of an author, and those written through it where it is a node."""
         undecided = self._core.pending.undecided_heads()
         own = {head.chain: head for head in self._core.reader.heads_of(identity)}
-        own |= {head.chain: head for head in undecided if head.author == identity}
-        if not own or self._core.trust.node_chain(identity) is not None:
+        own |= {head.chain: head for head in undecided if identity in (head.author, head.writer)}
+        stored = RecordArchive(self._core.reader)
+        if self._core.trust.node_chain(identity) or stored.first_of_node(identity):
             own |= {head.chain: head for head in heads() if head.writer == identity}
         return list(own.values())
 

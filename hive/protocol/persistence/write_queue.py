@@ -206,7 +206,9 @@ class WriteQueue:
     def recover(self) -> None:
         """Who takes how much of the store, as it stands."""
         self._core.shares.recover(self._core.reader)
-        if self._core.signed_regions and self._core.reader.meta(REGIONS_META) is None:
+        # Without the note, even an empty one, every start reads the heads of all logs.
+        is_large = self._core.reader.last_row() > _PAGE
+        if (self._core.signed_regions or is_large) and self._core.reader.meta(REGIONS_META) is None:
             self._owed.append(self._core.regions_note())
         self._observe()
 

@@ -19,6 +19,7 @@ from hive.protocol.ports import Forget, KeptFork, Row, Summary, Usage
 from hive.store.errors import fault_of
 from hive.store.lmdb.blocks import place_of, row_at
 from hive.store.lmdb.entries import EntryReader
+from hive.store.lmdb.record_index import index_page
 from hive.store.lmdb.schema import (
     TABLE_NAMES,
     Tables,
@@ -282,6 +283,18 @@ class LmdbReader:
         with View(self._file) as (txn, tables):
             order = txn.get(id, db=tables.record_ids)
             return None if order is None else txn.get(order, db=tables.records)
+
+    def record_index(
+        self, prefix: bytes, *, descending: bool = False
+    ) -> Iterator[tuple[bytes, bytes]]:
+        after, count = None, 4  # most callers stop early, so pages start small
+        while True:
+            with View(self._file) as (txn, tables), txn.cursor(db=tables.meta) as cursor:
+                page = index_page(cursor, prefix, after, count, descending=descending)
+            yield from page
+            if len(page) < count:
+                return
+            after, count = page[-1][0], min(4 * count, _PAGE)
 
     def records_by_id(self) -> list[tuple[RecordId, bytes]]:
         """Every kept trust record with its id, in order of admission."""

@@ -28,6 +28,7 @@ from hive.store.lmdb.compaction import copy_entries
 from hive.store.lmdb.integrity import mark_directory, require_sound_file
 from hive.store.lmdb.journal import Journal
 from hive.store.lmdb.reader import LmdbReader, OpenFile
+from hive.store.lmdb.record_index import catch_up
 from hive.store.lmdb.schema import TABLE_COUNT_MAX, Tables, open_tables
 from hive.store.lmdb.transaction import CHAINS_KEPT, Heads, WriteTransaction
 from hive.store.lmdb.writer import Writer
@@ -257,7 +258,10 @@ def open_environment(
     except (lmdb.Error, OSError) as error:
         raise fault_of(error) from None
     try:
-        return env, open_tables(env, is_writable=not is_readonly)
+        tables = open_tables(env, is_writable=not is_readonly)
+        if not is_readonly:
+            catch_up(env, tables)
+        return env, tables
     except lmdb.Error as error:
         env.close()
         raise fault_of(error) from None

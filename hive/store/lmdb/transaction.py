@@ -32,6 +32,7 @@ from hive.protocol.ports import (
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at
 from hive.store.lmdb.entries import STATE_BYTES, EntryWriter, identity_in
+from hive.store.lmdb.record_index import index_new_records
 from hive.store.lmdb.schema import (
     Tables,
     Transaction,
@@ -367,14 +368,20 @@ class WriteTransaction:
             order = number_key(self._counters.record)
             self._put(order, write.envelope, self._tables.records)
             self._put(write.id, order, self._tables.record_ids)
+            index_new_records(self._txn, self._tables)
 
     # tables
 
     def _newest_hlc(self) -> int:
-        """Reads every chain: once a transaction, as a revocation may cut thousands of them."""
-        with self._txn.cursor(db=self._tables.chains) as cursor:
-            stamps = (unpack_head(Digest(chain), value)[1].hlc for chain, value in cursor)
-            return max(stamps, default=0)
+        """Reads the last entry of each namespace's time index."""
+        newest = 0
+        with self._txn.cursor(db=self._tables.times) as cursor:
+            has_more = cursor.last()
+            while has_more:
+                space, hlc, _ = split_time_key(cursor.key())
+                newest = max(newest, hlc)
+                has_more = cursor.set_range(space) and cursor.prev()
+        return newest
 
     def _chain(self, chain: Digest) -> tuple[int, Head] | None:
         known = self._heads.get(chain) or self._known_heads.get(chain)

@@ -37,8 +37,8 @@ def restarted(federation: Federation, node: Node) -> Node:
 
 
 def knows(node: Node, *records: RecordId) -> list[bool]:
-    """Which of these records the trust state holds."""
-    return [node.peer.core.trust.signed(record) is not None for record in records]
+    """Which of these records the trust state holds, or can verify from the store."""
+    return [node.peer.core.trust.load(record, AT_MS) is not None for record in records]
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])

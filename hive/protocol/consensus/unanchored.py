@@ -1,0 +1,109 @@
+"""Tracks the author logs that may lack an anchor, at a cost that follows the writes.
+
+A node's own logs are urgent, because the frontier waits for them only so long. Other writers' logs
+are watched in turns, and become due if they stay unanchored for an interval. After a start, the
+stored logs of other writers join the watched ones a page at a time, newest first.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Final
+
+from hive.memory.log import Head, head_after
+from hive.protocol.consensus.anchors import ANCHOR_COUNT_MAX
+from hive.protocol.consensus.finality import Finality
+from hive.protocol.core import Core
+from hive.protocol.ports import Row
+from hive.trust.capability import covers_namespace
+from hive.wire.codec import INTEGER_MAX
+from hive.wire.ids import Digest
+
+CHECK_COUNT_MAX: Final = 512
+"""Urgent logs checked in one call, and as many watched ones."""
+PAGE_COUNT: Final = 256
+HEADS_PER_ROW: Final = 4
+"""About how many heads can be read for the cost of one delta."""
+
+
+class UnanchoredLogs:
+    """The candidates under the prefixes that this node's organisation owns."""
+
+    def __init__(self, core: Core, finality: Finality, owned: tuple[str, ...]) -> None:
+        self._core, self._finality, self.owned = core, finality, owned
+        self._row = Row(0)
+        self._is_initial = True
+        self._urgent: dict[Digest, None] = {}
+        self._watched: dict[Digest, tuple[int, int]] = {}
+        """The sequence that was seen unanchored, or 0, and when it becomes overdue."""
+        self._backlog: list[Digest] = []
+
+    def scope_of(self, namespace: str) -> str | None:
+        return next((each for each in self.owned if covers_namespace(each, namespace)), None)
+
+    def due(self, now_us: int, patience_us: int, *, is_first: bool) -> tuple[list[Head], bool]:
+        """The heads for one command, and whether nothing else is known to be due.
+
+        Before a node's first report (`is_first`), every log is urgent.
+        """
+        self._collect(is_first=is_first)
+        due: list[Head] = []
+        is_complete = len(self._urgent) <= CHECK_COUNT_MAX
+        chains = *islice(self._urgent, CHECK_COUNT_MAX), *islice(self._watched, CHECK_COUNT_MAX)
+        for chain in chains:
+            seen, overdue_us = self._watched.get(chain, (0, 0))
+            head = self._core.reader.head(chain)
+            sequence, is_held = self._finality.anchored(head, INTEGER_MAX) if head else (0, True)
+            is_open = head is not None and sequence < head.sequence
+            if is_open and len(due) == ANCHOR_COUNT_MAX:
+                return due, False
+            # What stays open moves to the end of its queue, so that busy logs starve none.
+            self._urgent.pop(chain, None)
+            self._watched.pop(chain, None)
+            if head is None or not is_open:
+                continue
+            if head.writer == self._core.own.inception or (is_first and is_held):
+                self._urgent[chain] = None
+                due.append(head)
+            elif seen > sequence:
+                self._watched[chain] = seen, overdue_us
+                due += [head] if is_held and now_us >= overdue_us else []
+            else:
+                self._watched[chain] = head.sequence, now_us + patience_us
+        return due, is_complete
+
+    def _collect(self, *, is_first: bool) -> None:
+        for head in self._changed():
+            if head.chain in self._watched or head.chain in self._urgent:
+                continue
+            if is_first or head.writer == self._core.own.inception:
+                self._urgent[head.chain] = None
+            elif self._is_initial:
+                self._backlog.append(head.chain)
+            else:
+                self._watched[head.chain] = 0, 0
+        self._is_initial = False
+        for chain in self._backlog[-PAGE_COUNT:]:
+            self._watched.setdefault(chain, (0, 0))
+        del self._backlog[-PAGE_COUNT:]
+
+    def _changed(self) -> list[Head]:
+        """The logs with new rows. Reads those rows or all heads, whichever is cheaper."""
+        reader = self._core.reader
+        row, self._row = self._row, reader.last_row()
+        count_max = (self._row - row) * HEADS_PER_ROW
+        heads: list[Head] = []
+        for name in reader.namespaces() if count_max else ():
+            if len(heads) < count_max and self.scope_of(name) is not None:
+                heads += reader.heads(name, count_max - len(heads))
+        if len(heads) < count_max and not row:
+            return sorted(heads, key=lambda head: head.hlc)
+        if len(heads) < count_max:
+            return [
+                h for h in heads if max(reader.chain_rows(h.chain, h.sequence), default=0) > row
+            ]
+        heads = []
+        while row < self._row and (page := reader.rows_after(row, PAGE_COUNT)):
+            heads += [head_after(held.delta) for held in page]
+            row = Row(page[-1].row)
+        return [head for head in heads if self.scope_of(head.namespace) is not None]

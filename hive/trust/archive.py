@@ -1,0 +1,173 @@
+"""An index of stored trust records, so that a node reads only those that it needs.
+
+A store keeps every record that a delta cites, two per agent and day. A *series* is one identity's
+renewals under one key. The index is an ordered map that the store derives from its records:
+
+    A order id             roots, organisations, issuers and revocations
+    R series start id      node, agent and session records
+    K key series           the series of a key
+    M name series          the series of a node's or agent's name, and of its inception in hex
+    N series               the series of nodes
+    E inception            the id of the first stored record of a node
+    O org                  the number and size of its leaves, and the number of its series
+    H org hour             how many of its node and agent records start in an hour
+
+The index only locates records. `TrustState` verifies them before it holds them again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from struct import Struct
+from typing import Final, NamedTuple, Protocol
+
+from hive.errors import MalformedFrame
+from hive.trust import links
+from hive.trust.envelope import Signed, parse_untrusted
+from hive.trust.records import DAY_MS, HOUR_MS, AgentRecord, NodeRecord, SessionRecord
+from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
+from hive.wire.schema import Record
+
+_TAG_BYTES: Final = 16
+_USAGE: Final = Struct(">3Q")
+
+
+class OrgUsage(NamedTuple):
+    """An organisation's stored node, agent and session records."""
+
+    record_count: int = 0
+    bytes_count: int = 0
+    member_count: int = 0
+    """Nodes and agents; one that rotated counts once per key."""
+
+
+class IndexedRecords(Protocol):
+    """The part of a store that holds trust records."""
+
+    def record(self, id: RecordId) -> bytes | None:
+        """The envelope of one stored trust record."""
+
+    def record_index(
+        self, prefix: bytes, *, descending: bool = False
+    ) -> Iterator[tuple[bytes, bytes]]:
+        """The index entries under a prefix, in key order and without the prefix; read lazily."""
+
+
+def parse_stored(envelope: bytes | None) -> Signed[Record] | None:
+    """None for a missing or damaged entry, which is skipped as in every read of a store."""
+    try:
+        return parse_untrusted(envelope) if envelope else None
+    except MalformedFrame:
+        return None
+
+
+def index_entries(
+    order: int,
+    envelope: bytes,
+    get: Callable[[bytes], bytes | None],
+    org_of: Callable[[RecordId], bytes | None],
+) -> dict[bytes, bytes]:
+    """The entries that a newly stored record adds or replaces. `get` reads the index."""
+    signed = parse_stored(envelope)
+    if signed is None:
+        return {}
+    record = signed.record
+    if not isinstance(record, NodeRecord | AgentRecord | SessionRecord):
+        return {b"A" + order.to_bytes(8) + signed.id: b""}
+    member = None if isinstance(record, SessionRecord) else record
+    key, org = record.key.digest, links.org_of(signed) or org_of(signed.id) or b""
+    # Any organisation can attest any key, so a key alone must not name a series.
+    who = member.inception + f"{member.generation} {member.name}".encode() if member else b""
+    series = _tag(key + who)
+    entries = {b"R" + series + record.not_before_ms.to_bytes(8) + signed.id: b""}
+    if is_new := get(b"K" + key + series) is None:
+        entries[b"K" + key + series] = b""
+        for name in (member.name, member.inception.hex()) if member else ():
+            entries[b"M" + _tag(name.encode()) + series] = b""
+        if isinstance(record, NodeRecord):
+            entries[b"N" + series] = b""
+            entries[b"E" + record.inception] = get(b"E" + record.inception) or signed.id
+    if member:
+        hour = b"H" + org + (record.not_before_ms // HOUR_MS).to_bytes(8)
+        entries[hour] = (int.from_bytes(get(hour) or b"") + 1).to_bytes(8)
+    count, size, members = _usage(get(b"O" + org))
+    members += is_new and member is not None
+    entries[b"O" + org] = _USAGE.pack(count + 1, size + len(envelope), members)
+    return entries
+
+
+def _tag(value: bytes) -> bytes:
+    return digest("hive/record-index", value)[:_TAG_BYTES]
+
+
+def _usage(value: bytes | None) -> OrgUsage:
+    return OrgUsage(*_USAGE.unpack(value)) if value and len(value) == _USAGE.size else OrgUsage()
+
+
+class RecordArchive:
+    """Queries on the index of one store."""
+
+    def __init__(self, store: IndexedRecords) -> None:
+        self._store = store
+
+    def _keys(self, prefix: bytes, *, descending: bool = False) -> Iterator[bytes]:
+        return (key for key, _ in self._store.record_index(prefix, descending=descending))
+
+    def _records(self, prefix: bytes, *, descending: bool = False) -> Iterator[Signed[Record]]:
+        for key in self._keys(prefix, descending=descending):
+            if signed := parse_stored(self._store.record(RecordId(key[-DIGEST_BYTES:]))):
+                yield signed
+
+    def authorities(self) -> Iterator[Signed[Record]]:
+        """Roots, organisations, issuers and revocations, in order of admission."""
+        return self._records(b"A")
+
+    def node_series(self) -> Iterator[bytes]:
+        return self._keys(b"N")
+
+    def series_of(self, key: Digest) -> Iterator[bytes]:
+        return self._keys(b"K" + key)
+
+    def series_named(self, name: str) -> Iterator[bytes]:
+        """The series of every node and agent with this name, or this inception in hex."""
+        return self._keys(b"M" + _tag(name.encode(errors="replace")))
+
+    def series_held(self, holds: Callable[[Digest], bool]) -> Iterator[bytes]:
+        """The series whose key passes a test. Reads one short entry per key, and no record."""
+        keys = self._keys(b"K")
+        return (key[DIGEST_BYTES:] for key in keys if holds(Digest(key[:DIGEST_BYTES])))
+
+    def oldest(self, series: bytes) -> Signed[Record] | None:
+        return next(self._records(b"R" + series), None)
+
+    def current(
+        self, series: bytes, now_ms: int, counts: Callable[[RecordId], object] = lambda id: True
+    ) -> list[Signed[Record]]:
+        """The records that may be valid now or later, oldest first.
+
+        They are preceded by the last older one that `counts`, so an absent member stays known.
+        """
+        found = []
+        for signed in self._records(b"R" + series, descending=True):
+            found.append(signed)
+            if getattr(signed.record, "not_before_ms", 0) < now_ms - DAY_MS and counts(signed.id):
+                break
+        return found[::-1]
+
+    def first_of_node(self, node: Inception) -> Signed[Record] | None:
+        """The record with which a node first entered this store."""
+        for _, id in self._store.record_index(b"E" + node):
+            return parse_stored(self._store.record(RecordId(id)))
+        return None
+
+    def usage(self, org: bytes) -> OrgUsage:
+        return _usage(dict(self._store.record_index(b"O" + org)).get(b""))
+
+    def issued_since(self, org: bytes, since_ms: int) -> int:
+        """How many node and agent records start after the hour that contains `since_ms`."""
+        total = 0
+        for hour, count in self._store.record_index(b"H" + org, descending=True):
+            if int.from_bytes(hour) <= since_ms // HOUR_MS:
+                break
+            total += int.from_bytes(count)
+        return total
