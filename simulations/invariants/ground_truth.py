@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from hive.memory.delta import Delta
+from hive.trust.envelope import parse_untrusted
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.wire.ids import DeltaId, Digest, Inception
 
@@ -84,4 +85,6 @@ class GroundTruth:
     def is_ended_at(self, node: Node, agent: Inception) -> bool:
         """Whether the node's disk holds the revocation of an agent."""
         revocation = self.revocations.get(agent)
-        return revocation is not None and revocation in node.disk.store.records()
+        if revocation is None:
+            return False
+        return node.disk.store.record(parse_untrusted(revocation).id) == revocation

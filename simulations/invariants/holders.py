@@ -15,17 +15,20 @@ from hive.protocol.discovery.records import provider_key
 from hive.protocol.dissemination.messages import ID_BYTES
 from hive.wire import merkle
 
+from .substrings import Substrings
+
 
 class Ownership:
     """The true owner of each namespace, and the traces of private deltas."""
 
     def __init__(self, orgs: Iterable[str]) -> None:
-        self._forbidden: dict[str, dict[bytes, str]] = {org: {} for org in orgs}
+        self._has_data = dict.fromkeys(orgs, False)
+        self._traces: Substrings[tuple[str, str]] = Substrings()
 
     def owner(self, namespace: str) -> str | None:
         """The only organisation that may hold a namespace; None if all may."""
         top = namespace.partition("/")[0]
-        return top if top in self._forbidden else None
+        return top if top in self._has_data else None
 
     def may_hold(self, org: str, namespace: str) -> bool:
         """Whether the organisation's nodes may hold the namespace."""
@@ -49,15 +52,17 @@ class Ownership:
             traces[delta.body] = "a body"
         if namespace != owner:
             traces[namespace.encode()] = "the name"
-        for org, forbidden in self._forbidden.items():
-            if org != owner:
-                forbidden |= {trace: f"{kind} of {namespace}" for trace, kind in traces.items()}
+        self._has_data[owner] = True
+        for trace, kind in traces.items():
+            self._traces.add(trace, (kind, namespace))
 
     def is_at_stake(self, org: str) -> bool:
         """Whether anything exists yet that the organisation may not see."""
-        return bool(self._forbidden[org])
+        return any(has_data for owner, has_data in self._has_data.items() if owner != org)
 
     def leak(self, org: str, payload: bytes) -> str:
         """Describes the first forbidden trace in a message; empty if there is none."""
-        forbidden = self._forbidden[org]
-        return forbidden.get(next(filter(payload.__contains__, forbidden), b""), "")
+        for kind, namespace in self._traces.found_in(payload):
+            if not self.may_hold(org, namespace):
+                return f"{kind} of {namespace}"
+        return ""

@@ -34,6 +34,7 @@ from ..invariants.coverage import SITUATIONS
 from ..invariants.guarantees import PROMISES
 from ..world.federation import COMMONS
 from ..world.workload import UserConfig
+from .agents import AGENT_SITUATIONS, AgentSettings
 from .durability import DURABILITY_SITUATIONS, DurabilitySettings
 from .line_numbers import line_of
 
@@ -144,6 +145,7 @@ class Scenario:
     liars: LiarConfig = field(default_factory=LiarConfig)
     governance: GovernanceSettings = field(default_factory=GovernanceSettings)
     durability: DurabilitySettings = field(default_factory=DurabilitySettings)
+    agents: AgentSettings = field(default_factory=AgentSettings)
     exercises: tuple[str, ...] = ()
     occurs: tuple[str, ...] = ()
     residency: tuple[tuple[str, tuple[str, ...]], ...] = ()
@@ -172,6 +174,7 @@ _SECTIONS: Final[dict[str, type]] = {
     "liars": LiarConfig,
     "governance": GovernanceSettings,
     "durability": DurabilitySettings,
+    "agents": AgentSettings,
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
 _KINDS: Final = {
@@ -219,7 +222,10 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     about, faults = data.get("about", ""), _chances(file, data)
     exercises = _names(file, data, "exercises", PROMISES)
     occurs = _names(
-        file, data, "occurs", (*SITUATIONS, *GOVERNANCE_SITUATIONS, *DURABILITY_SITUATIONS)
+        file,
+        data,
+        "occurs",
+        (*SITUATIONS, *GOVERNANCE_SITUATIONS, *DURABILITY_SITUATIONS, *AGENT_SITUATIONS),
     )
     residency = _bounds(file, data, parts["world"].regions)
     if parts["governance"].voters > parts["world"].nodes:
@@ -412,6 +418,8 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         del data["governance"]  # keeps the fingerprints of recorded results
     if not scenario.durability.writes:
         del data["durability"]
+    if scenario.agents == AgentSettings():
+        del data["agents"]
     data["world"]["matrix"] = ""
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from typing import Any, Final, TypeVar
 
@@ -30,6 +31,7 @@ from ..faults import catalogue as fault_data
 from ..faults.byzantine import ASKED_FOR, LIES, wrap
 from ..faults.catalogue import Absent, Fault, start_again
 from ..faults.swarm import Ground, draw_faults
+from ..fleet.shards import young_only
 from ..governance.policies import race_faults, race_of
 from ..governance.workload import GovernanceWorkload, shortened
 from ..invariants.coverage import Coverage, note_rings
@@ -43,6 +45,7 @@ from ..world.livelock import StormError
 from ..world.nodes import Identity
 from ..world.simulation import Make, World
 from ..world.workload import Deed, Revoke, draw_deeds
+from .agents import AgentWorkload, region_loss
 from .durability import DurabilityWorkload
 from .line_numbers import line_of
 from .scenario import SCENARIOS, Scenario, of_plain, to_plain
@@ -160,6 +163,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     ground = Ground(_topology(scenario, seed, world.nodes), world.nodes, first, last)
     races = scenario.governance.races
     planted = race_faults(race_of(key, races), world.nodes, last) if races else []
+    planted += region_loss(scenario.agents, ground, seed)
     return Case(
         scenario=scenario,
         seed=seed,
@@ -259,6 +263,9 @@ class Trial:
             self.durability = DurabilityWorkload(
                 self.world, scenario.durability, self.promises, case.faults
             )
+        self.agents: AgentWorkload | None = None
+        if scenario.agents.population:
+            self.agents = AgentWorkload(self.world, scenario.agents, self.promises)
         questions = scenario.users.question_count
         self.reach = ReachWorkload(self.world, questions, self.promises) if questions else None
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
@@ -270,7 +277,8 @@ class Trial:
         began = time.process_time()
         converged_us = None
         try:
-            converged_us = self._pass_phases(on_second)
+            with young_only() if self.agents else nullcontext():
+                converged_us = self._pass_phases(on_second)
         except StormError as storm:
             self.promises.stormed(self.world.nodes[storm.number], str(storm))
         return self._outcome(converged_us, time.process_time() - began)
@@ -297,6 +305,8 @@ class Trial:
                 self.promises.expect_revocations()
             left = self._is_unsettled()
         self.promises.conclude()
+        if self.agents is not None:
+            self.agents.conclude()
         for workload in self._workloads():
             workload.conclude()
         return None if left else world.now_us - healed_us
@@ -305,6 +315,9 @@ class Trial:
         return [each for each in (self.governance, self.durability) if each is not None]
 
     def _is_unsettled(self) -> bool:
+        if self.agents is not None and not self.agents.is_done:
+            self.agents.tick()
+            return True
         has_recovered = self.governance is None or self.governance.recover()
         return not has_recovered or bool(self.promises.unconverged())
 
@@ -327,7 +340,7 @@ class Trial:
             actions.append((fault.ends_us, 0, number, self._ending(number, fault)))
         for number, deed in enumerate(self.case.deeds):
             actions.append((deed.at_us, 2, number, self._doing(deed)))
-        for workload in (self.governance, self.durability, self.reach):
+        for workload in (self.governance, self.durability, self.agents, self.reach):
             if workload is None:
                 continue
             phases = self.case.scenario.phases
