@@ -56,16 +56,17 @@ def finish(session: Session, made: Made, *, is_up: bool, **more: Any) -> None:
             f"Note: the node advertises {kept.advertise} but listens only on {kept.listen}. "
             f'Unless you forward the port, set listen = "0.0.0.0" in {path}.'
         )
-    emit_made(session, made, **more, **(_start(session) if is_up else {}))
+    emit_made(
+        session, made, has_peers=bool(kept.bootstrap), **more, **(_start(session) if is_up else {})
+    )
 
 
 def _start(session: Session) -> dict[str, Any]:
     """Starts the node, and waits until it has the freshness statements that writes need."""
-    from .commands.up import LOG_FILE
     from .detached import start
 
     try:
-        started = start(session, session.home / LOG_FILE, ())
+        started = start(session, session.home / "node.log", ())
     except (Failure, HiveError) as error:
         failure = error if isinstance(error, Failure) else Failure(error)
         failure.hint += f"; the home is complete, so go on with `hive up --home {session.home}`"

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from .command import command
-from .commands.found import OUTPUT
 from .files import write_once
 from .flags import refuse_flags
 from .inputs import NAMESPACE, NEW_FILE, OLD_FILE, SEED, read_file_bounded
@@ -231,7 +230,7 @@ def holders(session: Session, names: tuple[str, ...], threshold: int) -> None:
 
 
 @command("export", example="hive org export -o federation.root")
-@OUTPUT
+@click.option("-o", "--output", type=NEW_FILE, required=True, help="The file to create.")
 def export(session: Session, output: Path) -> None:
     """Write the federation file, for offline ceremonies and verification."""
     from hive.federation.file import write_federation

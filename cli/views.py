@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from hive.node.home import Made
 
 
-def emit_made(session: Session, made: Made, **more: object) -> None:
+def emit_made(session: Session, made: Made, *, has_peers: bool = False, **more: object) -> None:
     """A new home, and what comes next."""
     data = {
         "home": str(made.path),
@@ -31,6 +31,10 @@ def emit_made(session: Session, made: Made, **more: object) -> None:
         step = "`hive remember` to store a memory" if made.agent else "`hive doctor`"
         session.say(f"The node runs until `hive down`. Next: {step}.")
     elif made.agent:
-        session.say("Next: `hive remember` to store a memory, or `hive up` to connect to peers.")
+        session.say(
+            "Next: `hive up` to connect to peers, then `hive remember`."
+            if has_peers
+            else "Next: `hive remember` to store a memory, or `hive up` to connect to peers."
+        )
     else:
         session.say("Next: run `hive up`, then add an agent; `hive doctor` shows how.")
