@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hive.errors import MalformedFrame, StoreError
+from hive.memory.delta import Delta
 from hive.memory.joined import Joined
 from hive.memory.run import parse_own_joined
 from hive.store.errors import DAMAGED_HINT
@@ -62,6 +63,12 @@ def run_in(value: bytes) -> Joined:
         return parse_own_joined(value[end:], ids)
     except (MalformedFrame, ValueError) as error:
         raise StoreError(f"a block does not decode: {error}", hint=DAMAGED_HINT) from None
+
+
+@lru_cache(maxsize=2)
+def deltas_in(value: bytes) -> tuple[Delta, ...]:
+    """The deltas in a block. Cached, because the indexer reads one block in several steps."""
+    return run_in(value).deltas
 
 
 def place_of(txn: Transaction, tables: Tables, row: bytes) -> Place | None:

@@ -16,7 +16,7 @@ from hive.memory.log import Held, State
 from hive.memory.receipt import Receipt
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.audit_paths import pick, plant
-from hive.store.lmdb.blocks import is_block, place_of, run_in
+from hive.store.lmdb.blocks import deltas_in, is_block, place_of
 from hive.store.lmdb.schema import (
     Counters,
     Tables,
@@ -181,7 +181,7 @@ class EntryReader:
         if not is_block(value):
             return [self.unpack(row, value)]
         first = number_of(row)
-        deltas = enumerate(run_in(value).deltas, first)
+        deltas = enumerate(deltas_in(value), first)
         return [Held(number, delta, State.LIVE) for number, delta in deltas]
 
     def unpack(self, row: bytes, value: bytes, id: DeltaId | None = None) -> Held:

@@ -1,0 +1,36 @@
+"""What a short command must not spend its start-up on."""
+
+import json
+import subprocess
+import sys
+
+import hive
+
+UNUSED = {
+    *("cedarpy", "httpx", "hypercorn", "mcp", "numba", "onnxruntime", "opendp", "pkcs11"),
+    *("psycopg", "pydantic", "rich", "starlette", "tokenizers", "wordllama"),
+    *("hive.api.admin.monitoring", "hive.importers", "hive.server", "hive.simulations"),
+}
+RECALL = """
+import json, sys
+from cli.main import main
+from hive.wire import codec
+
+compiled, compile_shape = [], codec._compiled
+codec._compiled = lambda fields: compiled.append(fields) or compile_shape(fields)
+main(["recall", "otters", "--home", sys.argv[1]], standalone_mode=False)
+print(json.dumps([list(sys.modules), len(compiled)]))
+"""
+
+
+def test_recall_without_a_node_loads_and_compiles_little(tmp_path, pytestconfig):
+    home = tmp_path / "home"
+    hive.initialise(home)
+    with hive.connect(home) as client:
+        client.remember("otters hold hands")
+    command = [sys.executable, "-c", RECALL, home]
+    output = subprocess.check_output(command, cwd=pytestconfig.rootpath, text=True)
+    modules, compiled_count = json.loads(output.splitlines()[-1])
+    assert "otters hold hands" in output
+    assert not UNUSED.intersection(modules)
+    assert 0 < compiled_count < 50, "of several hundred wire shapes"
