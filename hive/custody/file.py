@@ -5,24 +5,35 @@ directory and fixes salt and cost; a lost one is made anew from any key. `<name>
 key, its successor and, during a rotation, the key staged after that. Rotation: `stage`, sign and
 store the new record, then `promote`. After a crash between them the node finds its newest record
 under `next_signer` and promotes again; no step loses a key that any record commits to.
+
+Any of these keys may be in a device instead. The file then holds a reference in place of the seed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TypeAlias
 
+from hive.custody import device
+from hive.custody.device import DeviceSigner
 from hive.custody.folder import MARK, SUFFIX, is_keyring, key_files
 from hive.custody.keyfile import (
     KEY_COUNT_MAX,
-    KeyEntry,
+    STAGED_COUNT_MAX,
+    DeviceKey,
     Keys,
+    KeySeries,
     Lock,
+    Material,
+    pack,
     parse_file,
     read_private,
     require_private,
+    unpack,
     write_private,
 )
+from hive.custody.location import FILE, is_device
 from hive.custody.passphrase import UNLOCK, Passphrase
 from hive.custody.signer import (
     CorruptKeyFile,
@@ -36,7 +47,7 @@ from hive.custody.signer import (
     not_staged,
 )
 from hive.errors import StateError, StoreError
-from hive.trust.keys import ED25519, PublicKey
+from hive.trust.keys import ED25519, SEED_BYTES, PublicKey
 from hive.trust.secrets_at_rest import (
     INTERACTIVE,
     NONCE_BYTES,
@@ -44,6 +55,13 @@ from hive.trust.secrets_at_rest import (
     SALT_BYTES,
     PassphraseCost,
 )
+
+StoredKey: TypeAlias = HeldKey | DeviceSigner
+
+
+def custody_of(key: Material) -> str:
+    """The `custody` argument that generated a key."""
+    return FILE if isinstance(key, bytes) else key.uri
 
 
 class FileKeyring:
@@ -68,9 +86,34 @@ class FileKeyring:
         return tuple(path.stem for path in key_files(self._directory))
 
     def create(
-        self, name: str, seed: bytes, next_seed: bytes, algorithm: int = ED25519
+        self, name: str, seed: Material, next_seed: Material, algorithm: int = ED25519
     ) -> PublicKey:
         """Keeps a new key and its successor, durably."""
+        self._require_free(name)
+        self._write(KeySeries.of(name, algorithm, (seed, next_seed)))
+        return self._signer(algorithm, seed).public
+
+    def generate(self, name: str, custody: str = "") -> PublicKey:
+        """Generates a key and its successor, in files or in the device of a URI."""
+        self._require_free(name)
+        return self.create(name, self._generated(name, custody), self._generated(name, custody))
+
+    def ensure(self, name: str, custody: str = "") -> None:
+        """Generates the key if it is missing. `KeyExists` if it is not where `custody` says."""
+        if name not in self.names():
+            self.generate(name, custody)
+        elif custody and (found := custody_of(self.material(name)[0])) != custody:
+            raise KeyExists(
+                f"the key {name!r} already exists, with custody {found}",
+                hint="omit --custody to use it; an existing identity moves by rotation",
+            )
+
+    def _generated(self, name: str, custody: str) -> Material:
+        if not is_device(custody):
+            return self._entropy(SEED_BYTES)
+        return device.generate(custody, f"hive-{name}-{self._entropy(8).hex()}", self._directory)
+
+    def _require_free(self, name: str) -> None:
         names = self.names()
         if check_name(name) in names:
             raise KeyExists(f"a key named {name!r} already exists", hint="choose another name")
@@ -78,40 +121,102 @@ class FileKeyring:
             raise StateError(
                 f"the keyring is full ({KEY_COUNT_MAX} keys)", hint="use another directory"
             )
-        self._write(KeyEntry(name, algorithm, seed, next_seed, b""))
-        return key_of(algorithm, seed).public
 
-    def signer(self, name: str) -> HeldKey:
+    def signer(self, name: str) -> StoredKey:
         """The present key."""
         entry = self._read(name)
-        return HeldKey(key_of(entry.algorithm, entry.seed), self.custody_class)
+        return self._signer(entry.algorithm, entry.keys[0])
 
-    def next_signer(self, name: str) -> HeldKey:
+    def next_signer(self, name: str) -> StoredKey:
         """The key that the next rotation reveals."""
         entry = self._read(name)
-        return HeldKey(key_of(entry.algorithm, entry.next_seed), self.custody_class)
+        return self._signer(entry.algorithm, entry.keys[1])
 
-    def stage(self, name: str, seed: bytes) -> PublicKey:
+    def signers(self, name: str) -> list[StoredKey]:
+        """The current, next and staged keys."""
+        entry = self._read(name)
+        return [self._signer(entry.algorithm, key) for key in entry.keys]
+
+    def material(self, name: str) -> tuple[Material, Material]:
+        """The current and next key, as `create` takes them. Seeds are secret."""
+        keys = self._read(name).keys
+        return keys[0], keys[1]
+
+    def _signer(self, algorithm: int, key: Material) -> StoredKey:
+        if isinstance(key, bytes):
+            return HeldKey(key_of(algorithm, key), self.custody_class)
+        return DeviceSigner(key, self._directory)
+
+    def stage(self, name: str, seed: Material) -> PublicKey:
         """Keeps the key after the next one, durably, and gives it; staged once, it stays."""
         entry = self._read(name)
-        if not entry.staged_seed:
-            entry = KeyEntry(name, entry.algorithm, entry.seed, entry.next_seed, seed)
-            self._write(entry)
-        return key_of(entry.algorithm, entry.staged_seed).public
+        if not entry.staged:
+            self._replace(entry, (*entry.keys, seed))
+        return self.signers(name)[2].public
+
+    def rotations_to(self, name: str, custody: str) -> int:
+        """How many rotations bring a key to `custody`: two if its successor is elsewhere."""
+        return 1 if custody in ("", custody_of(self.material(name)[1])) else 2
+
+    def prepare(self, name: str, custody: str = "", count: int = 1) -> list[StoredKey]:
+        """Stages `count` keys in `custody`, by default where the next key is. Idempotent.
+
+        Keys that were staged elsewhere are kept, because a record may commit to them.
+        """
+        entry = self._read(name)
+        custody = custody or custody_of(entry.keys[1])
+        unused = [key for key in entry.keys[2:] if key not in entry.keys[:2]]
+        found = [key for key in unused if custody_of(key) == custody][:count]
+        for key in found:
+            if isinstance(key, DeviceKey):
+                DeviceSigner(key, self._directory).check()
+        if len(entry.staged) + count - len(found) > STAGED_COUNT_MAX:
+            hint = "finish one of the rotations that were started"
+            raise StateError(f"too many keys are staged for {name!r}", hint=hint)
+        if made := [self._generated(name, custody) for _ in range(count - len(found))]:
+            entry = self._read(name)  # the device may have been slow
+            self._replace(entry, (*entry.keys, *made))
+        return [self._signer(entry.algorithm, key) for key in (*found, *made)]
 
     def promote(self, name: str) -> PublicKey:
         """The next key becomes the present one and the staged key the next; all or nothing."""
         entry = self._read(name)
-        if not entry.staged_seed:
+        if not entry.staged:
             raise not_staged(name)
-        self._write(KeyEntry(name, entry.algorithm, entry.next_seed, entry.staged_seed, b""))
-        return key_of(entry.algorithm, entry.next_seed).public
+        self._replace(entry, entry.keys[1:])
+        return self.signer(name).public
 
-    def supplant(self, name: str, seed: bytes, next_seed: bytes) -> PublicKey:
-        """A key and successor of their own in the place of those that a copy shares."""
-        entry = self._read(name)
-        self._write(KeyEntry(name, entry.algorithm, seed, next_seed, b""))
-        return key_of(entry.algorithm, seed).public
+    def advance(self, name: str, keys: Sequence[PublicKey], commitments: Sequence[bytes]) -> bool:
+        """Follows a verified record that rotated this key, and erases the keys before it.
+
+        Returns False, and changes nothing, unless the new key and its successor are both here.
+        """
+        entry, held = self._read(name), [each.public for each in self.signers(name)]
+        current = next((at for at, key in enumerate(held) if key in keys), 0)
+        for at in range(current + 1, len(held)) if current else ():
+            if held[at].digest in commitments:
+                self._replace(entry, (entry.keys[current], *entry.keys[at:]))
+                return True
+        return False
+
+    def supplant(self, name: str, seed: Material, next_seed: Material) -> PublicKey:
+        """Replaces a key and its successor."""
+        self._replace(self._read(name), (seed, next_seed))
+        return self.signer(name).public
+
+    def relocate(self, old_uri: str, new_uri: str) -> list[str]:
+        """Changes the URI of keys, once each has signed at the new one. Returns their names."""
+        changed = {}
+        for name in self.names():
+            keys = list(self._read(name).keys)
+            for at, key in enumerate(keys):
+                if isinstance(key, DeviceKey) and key.uri == old_uri:
+                    moved = DeviceKey(new_uri, key.label, key.public)
+                    DeviceSigner(moved, self._directory).check()
+                    keys[at], changed[name] = moved, keys
+        for name, keys in changed.items():
+            self._replace(self._read(name), keys)
+        return list(changed)
 
     def backup(
         self,
@@ -130,7 +235,7 @@ class FileKeyring:
             )
         entries = tuple(self._read(name) for name in only or self.names())
         lock = Lock.of(passphrase, self._entropy(SALT_BYTES), cost)
-        write_private(path, lock.seal(Keys(entries=entries), self._entropy(NONCE_BYTES)))
+        write_private(path, lock.seal(pack(entries), self._entropy(NONCE_BYTES)))
         return tuple(entry.name for entry in entries)
 
     def recover(self, path: Path, passphrase: bytes, only: Sequence[str] = ()) -> tuple[str, ...]:
@@ -142,7 +247,7 @@ class FileKeyring:
         sealed = parse_file(path, read_private(path))
         keys = Lock.of(passphrase, sealed.salt, sealed.cost).open(path, sealed)
         names = self.names()
-        entries = _chosen(keys.entries, only)
+        entries = _chosen(unpack(keys), only)
         for entry in entries:
             if check_name(entry.name) in names and self._read(entry.name) != entry:
                 raise KeyExists(
@@ -159,11 +264,14 @@ class FileKeyring:
     def _path(self, name: str) -> Path:
         return self._directory / f"{check_name(name)}{SUFFIX}"
 
-    def _write(self, entry: KeyEntry) -> None:
-        content = self._lock.seal(Keys(entries=(entry,)), self._entropy(NONCE_BYTES))
+    def _replace(self, entry: KeySeries, keys: Sequence[Material]) -> None:
+        self._write(KeySeries.of(entry.name, entry.algorithm, keys))
+
+    def _write(self, entry: KeySeries) -> None:
+        content = self._lock.seal(pack([entry]), self._entropy(NONCE_BYTES))
         write_private(self._path(entry.name), content)
 
-    def _read(self, name: str) -> KeyEntry:
+    def _read(self, name: str) -> KeySeries:
         path = self._path(name)
         if not path.exists():
             raise missing(name, self.names())
@@ -178,7 +286,7 @@ class FileKeyring:
                 f"{path} contains a key with a different name",
                 hint="restore the file's original name",
             )
-        return keys.entries[0]
+        return unpack(keys)[0]
 
 
 def require_keyring(directory: Path) -> None:
@@ -191,7 +299,7 @@ def require_keyring(directory: Path) -> None:
         )
 
 
-def _chosen(entries: Sequence[KeyEntry], only: Sequence[str]) -> list[KeyEntry]:
+def _chosen(entries: Sequence[KeySeries], only: Sequence[str]) -> list[KeySeries]:
     held = {entry.name: entry for entry in entries}
     for name in only:
         if name not in held:

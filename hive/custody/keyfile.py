@@ -9,15 +9,17 @@ from __future__ import annotations
 
 import os
 import stat
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Final, TypeAlias
 
 from hive import system
+from hive.custody.location import URI_BYTES_MAX
 from hive.custody.signer import CorruptKeyFile, ExposedKeys, WrongPassphrase
-from hive.errors import MalformedFrame, StoreError
+from hive.errors import MalformedFrame, StateError, StoreError
 from hive.trust.armour import ARMOUR_BYTES_MAX, armour, unarmour
-from hive.trust.keys import ED25519, P256, SEED_BYTES
+from hive.trust.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.trust.secrets_at_rest import (
     NONCE_BYTES,
     SALT_BYTES,
@@ -26,11 +28,12 @@ from hive.trust.secrets_at_rest import (
     seal_secret,
     stretch,
 )
-from hive.wire.codec import Integer, Octets, Text
-from hive.wire.schema import Many, Part, Record, part, record
+from hive.wire.codec import Integer, Octets, Text, encode
+from hive.wire.schema import Many, Part, Record, label_of_untrusted, part, record
 
 KEY_TITLE: Final = "HIVE SEALED KEYS"
 KEY_COUNT_MAX: Final = 128
+STAGED_COUNT_MAX: Final = 16
 _SEALED_BYTES_MAX: Final = 40_000
 
 
@@ -52,6 +55,88 @@ class Keys(Record):
     """What is inside the box; a key file holds one entry, a backup all, a keyring's mark none."""
 
     entries: Annotated[tuple[KeyEntry, ...], Many(KEY_COUNT_MAX)]
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class DeviceKey(Part):
+    """A reference to a key in a token or in Vault. Not secret."""
+
+    uri: Annotated[str, Text(URI_BYTES_MAX)]
+    label: Annotated[str, Text(127)]
+    public: PublicKey
+
+
+Material: TypeAlias = bytes | DeviceKey
+"""What a keyring stores of one key: its seed, or a reference."""
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class KeySlot(Part):
+    """`Material` as it is encoded: the reference if there is one, else the seed."""
+
+    seed: Annotated[bytes, Octets(SEED_BYTES, SEED_BYTES)]
+    reference: Annotated[tuple[DeviceKey, ...], Many(1)]
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class KeySeries(Part):
+    """The current, next and staged keys of one name. `algorithm` applies to the seeds."""
+
+    name: Annotated[str, Text(63)]
+    algorithm: Annotated[int, Integer(ED25519, P256)]
+    current: KeySlot
+    next: KeySlot
+    staged: Annotated[tuple[KeySlot, ...], Many(STAGED_COUNT_MAX)]
+
+    @classmethod
+    def of(cls, name: str, algorithm: int, keys: Iterable[Material]) -> KeySeries:
+        """The series of two or more keys."""
+        current, following, *staged = (
+            KeySlot(key, ()) if isinstance(key, bytes) else KeySlot(bytes(SEED_BYTES), (key,))
+            for key in keys
+        )
+        return cls(name, algorithm, current, following, tuple(staged))
+
+    @property
+    def keys(self) -> tuple[Material, ...]:
+        """All keys, in order."""
+        slots = (self.current, self.next, *self.staged)
+        return tuple(slot.reference[0] if slot.reference else slot.seed for slot in slots)
+
+
+@record("key-series", 1, bytes_max=_SEALED_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeySeriesList(Record):
+    """Takes the place of `Keys` if a key is in a device, or if several are staged."""
+
+    entries: Annotated[tuple[KeySeries, ...], Many(KEY_COUNT_MAX)]
+
+
+def pack(entries: Sequence[KeySeries]) -> Keys | KeySeriesList:
+    """Uses `Keys` whenever it suffices, so that earlier releases can read the file."""
+    plain = []
+    for entry in entries:
+        seeds = [key for key in entry.keys if isinstance(key, bytes)]
+        if len(seeds) < len(entry.keys) or len(entry.staged) > 1:
+            if len(encode(tuple(each.to_plain() for each in entries))) > _SEALED_BYTES_MAX - 64:
+                hint = "make several backups with --only"
+                raise StateError("these keys do not fit in one file", hint=hint)
+            return KeySeriesList(entries=tuple(entries))
+        plain.append(KeyEntry(entry.name, entry.algorithm, *[*seeds, b""][:3]))
+    return Keys(entries=tuple(plain))
+
+
+def unpack(keys: Keys | KeySeriesList) -> tuple[KeySeries, ...]:
+    """The entries of either format."""
+    if isinstance(keys, KeySeriesList):
+        return keys.entries
+    return tuple(
+        KeySeries.of(e.name, e.algorithm, filter(None, (e.seed, e.next_seed, e.staged_seed)))
+        for e in keys.entries
+    )
 
 
 @record("sealed-keys", 1, bytes_max=_SEALED_BYTES_MAX + 512)
@@ -82,13 +167,13 @@ class Lock:
         """Whether the file was sealed under this salt and cost."""
         return sealed.salt == self.salt and sealed.cost == self.cost
 
-    def seal(self, keys: Keys, nonce: bytes) -> bytes:
+    def seal(self, keys: Keys | KeySeriesList, nonce: bytes) -> bytes:
         """The bytes of the file."""
         box = seal_secret(self.key, nonce, keys.to_body())
         sealed = SealedKeys(cost=self.cost, salt=self.salt, nonce=nonce, box=box)
         return armour(KEY_TITLE, sealed.to_body())
 
-    def open(self, path: Path, sealed: SealedKeys) -> Keys:
+    def open(self, path: Path, sealed: SealedKeys) -> Keys | KeySeriesList:
         """What the file holds; `WrongPassphrase` where the box does not open."""
         opened = open_secret(self.key, sealed.nonce, sealed.box)
         if opened is None:
@@ -97,6 +182,8 @@ class Lock:
                 hint="the file is intact; try again, or recover from a backup",
             )
         try:
+            if label_of_untrusted(opened) == KeySeriesList.LABEL:
+                return KeySeriesList.from_body_untrusted(opened)
             return Keys.from_body_untrusted(opened)
         except MalformedFrame as error:
             raise CorruptKeyFile(

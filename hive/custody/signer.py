@@ -45,6 +45,10 @@ class CustodyUnavailable(ResourceError):
     """Whoever holds the key does not answer, or answers wrongly."""
 
 
+class WrongPin(CustodyUnavailable):
+    """A device rejected its PIN or token."""
+
+
 class Signer(Protocol):
     """A key that signs without being seen; `sign` may be slow: call it in a worker thread."""
 

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
+from hive.custody.file import FileKeyring
 from hive.custody.signer import Entropy, Keyring
 from hive.errors import ConfigError, MalformedFrame
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
@@ -75,10 +76,14 @@ class Card(Record):
         return identity_of(IssuerRecord, self.org, self.issuer_key, self.issuer_next)
 
 
-def make_keys(keyring: Keyring, entropy: Entropy) -> None:
+def make_keys(keyring: Keyring, entropy: Entropy, custody: str = "") -> None:
     """Makes the founder's keys, each with its successor; those that are there stay."""
     for name in KEY_NAMES:
-        if name not in keyring.names():
+        if custody:
+            if not isinstance(keyring, FileKeyring):
+                raise ConfigError("only a FileKeyring can use a device", hint="omit `custody`")
+            keyring.ensure(name, custody)
+        elif name not in keyring.names():
             keyring.create(name, entropy(SEED_BYTES), entropy(SEED_BYTES))
 
 

@@ -16,10 +16,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from hive.custody.file import FileKeyring, create_keyring, require_keyring
+from hive.custody.device import require_ready
+from hive.custody.file import FileKeyring, StoredKey, create_keyring, require_keyring
 from hive.custody.folder import is_keyring
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
-from hive.custody.signer import HeldKey, KeyExists, MissingPassphrase, check_name
+from hive.custody.signer import KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
@@ -286,10 +287,9 @@ def require_org(name: str, namespaces: Sequence[str], assertions: Sequence[str])
         raise ConfigError("invalid assertions", hint=hint)
 
 
-def make_pair(keyring: FileKeyring, name: str) -> Pair:
-    """A new key with its successor under a name, or the one that an earlier attempt made."""
-    if name not in keyring.names():
-        keyring.create(name, clocks.entropy(SEED_BYTES), clocks.entropy(SEED_BYTES))
+def make_pair(keyring: FileKeyring, name: str, custody: str = "") -> Pair:
+    """A key with its successor. Generated if missing, in files or in the device of `custody`."""
+    keyring.ensure(name, custody)
     return Pair(keyring.signer(name).key, keyring.next_signer(name).public.digest)
 
 
@@ -315,6 +315,7 @@ def initialise(
     assertions: tuple[str, ...] = (),
     advertise: str = "",
     bootstrap: tuple[str, ...] = (),
+    custody: str = "",
 ) -> Made:
     """Starts a federation of one organisation in a new folder; a failure leaves nothing."""
     owned = namespaces or (org_name, COMMONS)
@@ -324,6 +325,7 @@ def initialise(
     require_place(place)
     settings = first_settings(name, agent_name, listen, advertise, bootstrap)
     path = Path(path)
+    require_ready(custody)
     with new_folder(path, passphrase) as keyring:
         plan = LaptopPlan(
             name=org_name,
@@ -334,11 +336,12 @@ def initialise(
             assertions=assertions,
             place=place,
             custody_class=keyring.custody_class,
-            root=make_pair(keyring, ROOT),
-            org=make_pair(keyring, ORG),
-            issuer=make_pair(keyring, ISSUER),
+            root=make_pair(keyring, ROOT, custody),
+            org=make_pair(keyring, ORG, custody),
+            issuer=make_pair(keyring, ISSUER, custody),
             node=make_pair(keyring, NODE),
-            agent=make_pair(keyring, AGENT_PREFIX + agent_name),
+            agent=make_pair(keyring, AGENT_PREFIX + agent_name, custody),
+            agent_custody_class=keyring.signer(AGENT_PREFIX + agent_name).custody_class,
             datagram_key=make_datagram_key(keyring),
             now_ms=clocks.read().wall_us // 1_000,
         )
@@ -364,12 +367,12 @@ def make_datagram_key(keyring: FileKeyring) -> bytes:
     return datagram_key(keyring.signer(DATAGRAM)).public
 
 
-def datagram_key(held: HeldKey) -> DatagramKey:
+def datagram_key(held: StoredKey) -> DatagramKey:
     """The X25519 key whose seed the keyring keeps."""
     return DatagramKey(software_key(held).seed)
 
 
-def software_key(held: HeldKey) -> Ed25519Key:
+def software_key(held: StoredKey) -> Ed25519Key:
     """A key whose secret is at hand: TLS and datagrams need it; raises `StateError`."""
     if not isinstance(held.key, Ed25519Key):
         raise StateError("this key is not a software Ed25519 key", hint="generate a new node key")

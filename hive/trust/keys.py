@@ -112,6 +112,31 @@ def _compressed(key: ec.EllipticCurvePublicKey) -> bytes:
     return key.public_bytes(Encoding.X962, PublicFormat.CompressedPoint)
 
 
+def from_point(algorithm: int, point: bytes) -> PublicKey:
+    """The key of a point that a device returned; `ValueError` unless it passes the point check."""
+    if algorithm == P256:
+        point = _compressed(ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), point))
+    if not is_sound(key := PublicKey(algorithm, point)):
+        raise ValueError("invalid public key")
+    return key
+
+
+def point_of_pem(pem: str) -> bytes:
+    """The point of a PEM elliptic-curve public key; raises `ValueError`."""
+    from cryptography.hazmat.primitives.serialization import load_pem_public_key
+
+    key = load_pem_public_key(pem.encode())
+    if not isinstance(key, ec.EllipticCurvePublicKey):
+        raise ValueError("not an elliptic-curve key")
+    return _compressed(key)
+
+
+def low_s(signature: bytes) -> bytes:
+    """The equivalent P-256 signature r‖s that `verify` accepts."""
+    s = int.from_bytes(signature[32:], "big") % _P256_ORDER
+    return signature[:32] + min(s, _P256_ORDER - s).to_bytes(32, "big")
+
+
 class SigningKey(Protocol):
     """A private key that can sign a digest under a label at once."""
 
@@ -158,7 +183,9 @@ class P256Key:
 
     def sign(self, label: str, subject: Digest) -> bytes:
         """64 bytes r‖s with low S; not deterministic."""
-        der = self._private.sign(signing_bytes(label, subject), ec.ECDSA(hashes.SHA256()))
-        r, s = utils.decode_dss_signature(der)
-        s = min(s, _P256_ORDER - s)
-        return r.to_bytes(32, "big") + s.to_bytes(32, "big")
+        return self.sign_bytes(signing_bytes(label, subject))
+
+    def sign_bytes(self, message: bytes) -> bytes:
+        """A raw signature; for X.509, not for records."""
+        r, s = utils.decode_dss_signature(self._private.sign(message, ec.ECDSA(hashes.SHA256())))
+        return low_s(r.to_bytes(32, "big") + s.to_bytes(32, "big"))

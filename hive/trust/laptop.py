@@ -39,6 +39,7 @@ class LaptopPlan:
     datagram_key: bytes
     now_ms: int
     assertions: tuple[str, ...] = ()
+    agent_custody_class: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +129,7 @@ def _below_laptop_root(plan: LaptopPlan, root: Signed[RootRecord]) -> LaptopFede
         name=plan.agent_name,
         key=plan.agent.key.public,
         next_key_digest=plan.agent.next_key_digest,
-        custody_class=plan.custody_class,
+        custody_class=plan.agent_custody_class or plan.custody_class,
         capabilities=without_assertions(everything),
         not_before_ms=plan.now_ms,
     )

@@ -16,12 +16,12 @@ from __future__ import annotations
 
 import datetime
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Protocol
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils
 from cryptography.hazmat.primitives.serialization import (
     Encoding,
     NoEncryption,
@@ -73,6 +73,17 @@ class LeafName:
     node_record_id: RecordId
 
 
+class CertificateSigner(Protocol):
+    """A key, in software or in a device, that signs raw bytes."""
+
+    @property
+    def public(self) -> PublicKey:
+        """The public key."""
+
+    def sign_bytes(self, message: bytes) -> bytes:
+        """64 bytes; r‖s over SHA-256 for P-256."""
+
+
 def issuer_anchor(record: IssuerRecord) -> bytes:
     """The DER trust anchor of an issuer whose record was verified."""
     everybodys_key = ed25519.Ed25519PrivateKey.from_private_bytes(digest("hive/tls-anchor", b""))
@@ -94,7 +105,7 @@ def issuer_anchor(record: IssuerRecord) -> bytes:
 def issue_leaf(
     record: NodeRecord,
     issuer: IssuerRecord,
-    issuer_key: SoftwareKey,
+    issuer_key: CertificateSigner,
     tls_key: PublicKey | None = None,
 ) -> bytes:
     """The DER leaf of a node record, signed by the issuer whose key is at hand.
@@ -130,7 +141,19 @@ def issue_leaf(
             x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer_public), critical=False
         )
     )
-    return builder.sign(*_signing(issuer_key)).public_bytes(Encoding.DER)
+    return _signed(builder, issuer_key)
+
+
+def _signed(builder: x509.CertificateBuilder, key: CertificateSigner) -> bytes:
+    """The library needs a software key to encode a certificate, so its signature is replaced."""
+    algorithm = key.public.algorithm
+    placeholder = Ed25519Key(bytes(32)) if algorithm == ED25519 else P256Key(bytes(32))
+    body = builder.sign(*_signing(placeholder)).tbs_certificate_bytes
+    signature = key.sign_bytes(body)
+    if algorithm == P256:
+        r, s = int.from_bytes(signature[:32]), int.from_bytes(signature[32:])
+        signature = utils.encode_dss_signature(r, s)
+    return _der(0x30, body + _ALGORITHM[algorithm] + _der(0x03, b"\x00" + signature))
 
 
 def read_leaf_untrusted(untrusted_der: bytes) -> LeafName:

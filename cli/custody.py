@@ -1,0 +1,63 @@
+"""The `--custody` option, and passing PINs to a running node."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from hive.errors import ConfigError
+
+from .output import Failure
+from .session import Session
+
+if TYPE_CHECKING:
+    from hive.client.client import Client
+
+
+def _validated(context: click.Context, option: click.Parameter, custody: str) -> str:
+    from hive.custody.location import is_device, parse
+
+    try:
+        return parse(custody).uri if is_device(custody) else custody
+    except ConfigError as error:
+        raise Failure(error) from None
+
+
+CUSTODY = click.option(
+    "--custody",
+    default="",
+    metavar="URI",
+    callback=_validated,
+    help="Where to generate new keys: `file`, a pkcs11: URI or a vault:// URI.",
+)
+
+
+def call_with_custody(session: Session, verb: str, custody: str, **given: Any) -> dict[str, Any]:
+    """Calls an operation that generates keys, after unlocking their device."""
+    with session.client() as client:
+        unlock_if_needed(client, custody)
+        return client.call(verb, **given, **({"custody": custody} if custody else {}))
+
+
+def unlock_if_needed(client: Client, custody: str) -> None:
+    """Passes the device's secret to the node, unless the node has it."""
+    from hive.custody.location import is_device, parse
+
+    if not is_device(custody) or parse(custody).secret_file:
+        return
+    devices = client.call("keys")["devices"]
+    if not any(each["uri"] == custody and each["state"] != "locked" for each in devices):
+        unlock(client, [custody])
+
+
+def unlock(client: Client, uris: Sequence[str]) -> list[str]:
+    """Asks for each device's secret and passes it on. Returns the devices that were unlocked."""
+    from hive.custody.device import read_secrets
+    from hive.custody.location import parse
+
+    given = [each for each in read_secrets(map(parse, uris)) if each[1]]
+    for location, secret in given:
+        client.call("keys_unlock", custody=location.uri, secret=secret)
+    return [location.name for location, _ in given]

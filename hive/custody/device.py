@@ -1,0 +1,347 @@
+"""Keys in a *device*: a PKCS#11 token or a Vault transit engine.
+
+A process has one `Device` per key store, shared by all keyrings, because a token counts wrong PINs
+whoever sends them. It serves one request at a time, each with a deadline. A failure closes the
+connection and the next request opens a new one, which is all that recovery needs.
+
+A rejected PIN is not sent again unless the operator gives it again. If it came from a file, a
+marker in the keyring's directory extends this to later processes, until the file is rewritten.
+"""
+
+from __future__ import annotations
+
+import atexit
+import hashlib
+import os
+import threading
+import time
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future
+from contextvars import ContextVar
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, Protocol, Self, TypeVar
+
+from hive.custody import pins
+from hive.custody.keyfile import DeviceKey, write_private
+from hive.custody.location import PKCS11, Location, is_device, parse
+from hive.custody.signer import CustodyUnavailable, WrongPin, require_genuine
+from hive.errors import ConfigError, HiveError, StoreError
+from hive.trust.keys import ED25519, P256, PublicKey, from_point, low_s, signing_bytes
+from hive.wire.ids import ZERO_DIGEST, Digest
+
+ALGORITHMS: Final = {ED25519: "ed25519", P256: "p256"}
+COOLDOWN_S: Final = 3.0
+"""After a timeout, requests fail at once for this long, so that their waits do not add up."""
+_NOT_RETRIED: Final = (
+    "hive does not try it again: correct its file, or give the right one (to a running node with "
+    "`hive keys unlock`)"
+)
+
+T = TypeVar("T")
+
+
+class Connection(Protocol):
+    """A session with a device. Calls may block indefinitely, and results are not trusted."""
+
+    def open(self) -> list[str]:
+        """Returns the names of the algorithms on offer, the preferred one first."""
+
+    def login(self, secret: str) -> None:
+        """Raises `WrongPin` if the device rejects the secret."""
+
+    def generate(self, label: str, algorithm: str) -> bytes:
+        """Returns the new key's public point."""
+
+    def sign(self, label: str, algorithm: str, message: bytes) -> bytes:
+        """Returns 64 bytes; S may be high."""
+
+    def close(self) -> None:
+        """May be called while another thread is blocked in a call."""
+
+
+class Device:
+    """The connection, secret and health of one key store. Thread-safe."""
+
+    def __init__(self) -> None:
+        self.secret = ""
+        """Given by the operator; takes precedence over the URI's file."""
+        self.failure: CustodyUnavailable | None = None
+        """Why the last request failed; None if it succeeded."""
+        self.request_count = self.failure_count = 0
+        self.algorithms: list[str] = []
+        self._lock = threading.Lock()
+        self._connection: Connection | None = None
+        self._accepted = ""
+        self._rejected: dict[str, str] = {}
+        self._deadline = self._retry_at = 0.0
+
+    def request(
+        self,
+        location: Location,
+        action: Callable[[Connection], T],
+        directory: Path | None = None,
+        *,
+        new_secret: str = "",
+    ) -> T:
+        """Runs `action` on a logged-in connection. Raises `CustodyUnavailable`."""
+        if not new_secret and threading.current_thread() is threading.main_thread():
+            ask_for_secrets([location])  # a node signs in worker threads, and must not prompt
+        if not self._lock.acquire(timeout=location.timeout_s):
+            raise CustodyUnavailable(f"{location.name} is busy", hint="try again")
+        try:
+            if self.failure and time.perf_counter() < self._retry_at:
+                raise CustodyUnavailable(str(self.failure), hint=self.failure.hint)
+            self.request_count += 1
+            self._deadline = time.perf_counter() + location.timeout_s
+            try:
+                result = self._request(location, action, directory, new_secret)
+            except (HiveError, OSError) as error:
+                self.close()
+                self.failure_count += 1
+                self.failure = _explained(location, error)
+                raise self.failure from None
+            self.failure, self.secret = None, new_secret or self.secret
+            return result
+        finally:
+            self._lock.release()
+
+    def close(self) -> None:
+        """Closes the connection; the next request opens another."""
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.close()
+
+    def _request(
+        self,
+        location: Location,
+        action: Callable[[Connection], T],
+        directory: Path | None,
+        new_secret: str,
+    ) -> T:
+        self._rejected.pop(new_secret, None)
+        secret, marker = (new_secret, None) if new_secret else self._secret_for(location, directory)
+        try:
+            if secret in self._rejected:
+                raise WrongPin(self._rejected[secret])
+            if self._connection is not None and secret == self._accepted:
+                try:
+                    return self._timed(action, self._connection)
+                except CustodyUnavailable as error:  # the session may predate a reconnection
+                    if isinstance(error, WrongPin):
+                        raise
+            return self._timed(action, self._connect(location, secret))
+        except WrongPin as error:
+            self._rejected[secret] = str(error)
+            if marker is not None:
+                try:
+                    write_private(marker, b"")
+                except StoreError as failure:
+                    raise WrongPin(f"{error} (not remembered: {failure})") from None
+            raise
+
+    def _secret_for(self, location: Location, directory: Path | None) -> tuple[str, Path | None]:
+        """The secret to use, and the marker to write if it is rejected."""
+        what, path = location.secret_name, location.secret_file
+        if self.secret and not (path and self.secret in self._rejected):
+            return self.secret, None
+        if not path:
+            raise CustodyUnavailable(
+                f"no {what} was given",
+                hint=f"enter it at the prompt or set {pins.VARIABLE} to an open file descriptor; "
+                "for a running node, use `hive keys unlock`",
+            )
+        secret, version = pins.from_file(path)
+        name = hashlib.sha256(f"{location.name} {version}".encode()).hexdigest()[:16]
+        marker = directory / f"{name}.rejected" if directory else None
+        if marker is not None and marker.exists():
+            raise WrongPin(f"the {what} in {path} was rejected")
+        return secret, marker
+
+    def _connect(self, location: Location, secret: str) -> Connection:
+        self.close()
+        connection = self._connection = _connection_to(location)
+        self.algorithms = self._timed(lambda opened: opened.open(), connection)
+        try:
+            self._timed(lambda opened: opened.login(secret), connection)
+        except (CustodyUnavailable, TimeoutError) as error:
+            is_untested = location.custody_class == PKCS11 and secret != self._accepted
+            if is_untested and not isinstance(error, WrongPin):  # the token may have counted it
+                why = str(error) or "timed out"
+                raise WrongPin(f"the first login with this PIN failed: {why}") from None
+            raise
+        self._accepted = secret
+        return connection
+
+    def _timed(self, action: Callable[[Connection], T], connection: Connection) -> T:
+        outcome: Future[T] = Future()
+
+        def run() -> None:
+            try:
+                outcome.set_result(action(connection))
+            except Exception as error:  # noqa: BLE001 - raised again in the caller's thread
+                outcome.set_exception(error)
+
+        threading.Thread(target=run, name="hive-custody", daemon=True).start()
+        try:
+            return outcome.result(self._deadline - time.perf_counter())
+        except TimeoutError:
+            self._retry_at = time.perf_counter() + COOLDOWN_S
+            raise
+        except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
+            problem = f"malformed response ({type(error).__name__})"
+            raise CustodyUnavailable(problem, hint="check the URI") from None
+
+
+def _connection_to(location: Location) -> Connection:
+    if location.custody_class == PKCS11:
+        from hive.custody.pkcs11 import TokenConnection
+
+        return TokenConnection(location)
+    from hive.custody.vault import VaultConnection
+
+    return VaultConnection(location)
+
+
+def _explained(location: Location, error: Exception) -> CustodyUnavailable:
+    if isinstance(error, WrongPin):
+        return WrongPin(f"{error} ({location.name})", hint=_NOT_RETRIED)
+    is_late = isinstance(error, TimeoutError)
+    problem = f"no response within {location.timeout_s} s" if is_late else error
+    hint = getattr(error, "hint", "check the device; hive reconnects when it responds again")
+    return CustodyUnavailable(f"{problem} ({location.name})", hint=hint)
+
+
+_DEVICES: Final[dict[str, Device]] = {}
+
+
+def device_at(location: Location) -> Device:
+    """This process's `Device` for a key store. Does not connect."""
+    return _DEVICES.setdefault(location.name, Device())
+
+
+@atexit.register
+def close_all() -> None:
+    """Closes every connection and forgets every secret."""
+    while _DEVICES:
+        _DEVICES.popitem()[1].close()
+
+
+def lacks_secret(location: Location) -> bool:
+    """Whether the operator still has to give the PIN or token."""
+    return not location.secret_file and not device_at(location).secret
+
+
+def ask_for_secrets(locations: Iterable[Location]) -> None:
+    """Gets the missing secrets from `HIVE_PIN_FD` or the prompt, if either is there."""
+    for location, secret in read_secrets(filter(lacks_secret, locations)):
+        device_at(location).secret = secret
+
+
+def read_secrets(locations: Iterable[Location]) -> list[tuple[Location, str]]:
+    """Asks once per device. A secret that was not given is empty."""
+    wanted = {each.name: each for each in locations}
+    if len(wanted) > 1 and os.environ.get(pins.VARIABLE):
+        raise ConfigError(
+            f"{pins.VARIABLE} holds one secret, but these each need one: {', '.join(wanted)}",
+            hint="start the node without it, then run `hive keys unlock URI` for each",
+        )
+    return [(each, pins.ask(f"{each.secret_name} for {name}")) for name, each in wanted.items()]
+
+
+def unlock(uri: str, secret: str) -> None:
+    """Logs in with a PIN or token, and keeps it in this process's memory if it is accepted."""
+    location, secret = parse(uri), pins.checked(secret, "the input")
+    device_at(location).request(location, lambda _: None, new_secret=secret)
+
+
+def require_ready(custody: str) -> None:
+    """Raises unless keys can be generated there. Call it before writing anything."""
+    if is_device(custody):
+        _algorithm_at(parse(custody), None)
+
+
+def _algorithm_at(location: Location, directory: Path | None) -> int:
+    device = device_at(location)
+    device.request(location, lambda _: None, directory)
+    for algorithm, name in ALGORITHMS.items():
+        if name in device.algorithms and location.options.get("algorithm", name) == name:
+            return algorithm
+    raise ConfigError(
+        f"{location.name} cannot generate {location.options.get('algorithm', 'suitable')} keys",
+        hint=f"it offers {', '.join(device.algorithms) or 'neither ed25519 nor p256'}",
+    )
+
+
+def generate(uri: str, label: str, directory: Path | None = None) -> DeviceKey:
+    """Generates a key in a device and checks that it signs."""
+    location = parse(uri)
+    algorithm = _algorithm_at(location, directory)
+
+    def action(connection: Connection) -> PublicKey:
+        return from_point(algorithm, connection.generate(label, ALGORITHMS[algorithm]))
+
+    key = DeviceKey(uri, label, device_at(location).request(location, action, directory))
+    DeviceSigner(key, directory).check()
+    return key
+
+
+INTERCEPT: Final[ContextVar[Callable[[DeviceSigner, bytes], bytes] | None]] = ContextVar(
+    "intercept", default=None
+)
+"""Replaces blocking signatures in code that runs on an event loop; see `hive.node.signing`."""
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceSigner:
+    """A `Signer` whose key is in a device. Only signing contacts the device."""
+
+    reference: DeviceKey
+    directory: Path | None = None
+    evidence: bytes = b""
+
+    @property
+    def key(self) -> Self:
+        """Itself, where a `HeldKey` has its software key."""
+        return self
+
+    @property
+    def public(self) -> PublicKey:
+        """The public key."""
+        return self.reference.public
+
+    @property
+    def algorithm(self) -> int:
+        """`ED25519` or `P256`."""
+        return self.public.algorithm
+
+    @property
+    def location(self) -> Location:
+        """Where the key is."""
+        return parse(self.reference.uri)
+
+    @property
+    def custody_class(self) -> str:
+        """`pkcs11` or `vault`."""
+        return self.location.custody_class
+
+    def check(self) -> None:
+        """Raises `CustodyUnavailable` unless the key can sign now."""
+        self.sign("custody-check", ZERO_DIGEST)
+
+    def sign(self, label: str, subject: Digest) -> bytes:
+        """Blocks until the device answers or its deadline passes."""
+        return self.sign_bytes(signing_bytes(label, subject))
+
+    def sign_bytes(self, message: bytes) -> bytes:
+        """A verified signature over raw bytes, with low S."""
+        if intercept := INTERCEPT.get():
+            return intercept(self, message)
+
+        def action(connection: Connection) -> bytes:
+            raw = connection.sign(self.reference.label, ALGORITHMS[self.algorithm], message)
+            signature = low_s(raw) if self.algorithm == P256 else raw
+            return require_genuine("the device", self.public, message, signature)
+
+        location = self.location
+        return device_at(location).request(location, action, self.directory)
