@@ -9,6 +9,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from hive.custody.device import require_ready
 from hive.custody.file import FileKeyring
 from hive.custody.folder import is_keyring
 from hive.errors import ConfigError, HiveError, MalformedFrame, StateError
@@ -34,7 +35,6 @@ from hive.federation.requests import org_fingerprint
 from hive.node import clocks
 from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX
 from hive.trust.envelope import sign_record
-from hive.trust.keys import SEED_BYTES
 from hive.trust.records import IssuerRecord, OrgRecord, RevocationRecord, RootKey, RootRecord
 from hive.trust.roots import Proposable, federation_of
 
@@ -55,17 +55,24 @@ CARD_FILE: Final = "founder.card"
 
 
 def make_card_file(
-    session: Session, directory: Path, output: Path, *, keepers: Sequence[Path], **wanted: Any
+    session: Session,
+    directory: Path,
+    output: Path,
+    *,
+    keepers: Sequence[Path],
+    custody: str = "",
+    **wanted: Any,
 ) -> None:
     """Keys in the folder, and the card; the same again is no change."""
     others = [_parsed(path, read_card) for path in keepers]
+    require_ready(custody)
     keyring = (opened if is_keyring(directory) else make)(session, directory)
     if set(keyring.names()) - set(KEY_NAMES):
         raise StateError(
             f"{directory} contains a node's keys",
             hint="use a separate directory for the founder's keys",
         )
-    make_keys(keyring, clocks.entropy)
+    make_keys(keyring, clocks.entropy, custody)
     card = make_card(keyring, keepers=others, **wanted)
     write_once(directory / CARD_FILE, write_card(card))
     write_made(session, output, write_card(card), _card_shown(card))
@@ -143,6 +150,14 @@ def _require_own(session: Session, directory: Path, records: Sequence[Proposable
                     f"with a threshold of {proposed.threshold}. Do not sign unless you expect the "
                     "other keys."
                 )
+        if (
+            isinstance(proposed, OrgRecord)
+            and proposed.inception == own.org
+            and proposed.generation
+        ):
+            counts = {len(proposed.keys), len(proposed.next_digests), len(own.org_keys)}
+            is_same = len(counts) == 1 and _is_as_told(proposed, own, records)
+            is_changed = _is_misnamed(proposed, own) or not is_same
         if is_changed:
             raise StateError(
                 "the proposal does not match your card",
@@ -167,10 +182,10 @@ def _require_succession(
     for entry in first.keys:
         if entry.holder != name and entry.key not in (present, upcoming):
             continue
-        following = upcoming
-        if entry.key == upcoming:
-            following = keyring.stage(ROOT_KEY, clocks.entropy(SEED_BYTES))
-        if entry.key not in (present, upcoming) or following.digest not in first.next_digests:
+        later = keyring.signers(ROOT_KEY)[2:]
+        following = [each.public for each in later] if entry.key == upcoming else [upcoming]
+        is_committed = any(key.digest in first.next_digests for key in following)
+        if entry.key not in (present, upcoming) or not is_committed:
             raise StateError(
                 "the proposal lists a different root key or successor key for you",
                 hint="do not sign; contact the proposal's author",
@@ -329,6 +344,8 @@ def _record_shown(proposed: Proposable, evidence: Founded | None) -> dict[str, A
         return revocation_shown(proposed, evidence)
     life = f"{moment(proposed.not_before_ms)} to {moment(proposed.not_after_ms)}"
     plain: dict[str, Any] = {"record": proposed.LABEL, "life": life}
+    if not isinstance(proposed, RootRecord) and proposed.generation:
+        plain["generation"] = proposed.generation
     match proposed:
         case RootRecord():
             plain |= {

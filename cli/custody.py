@@ -47,12 +47,12 @@ def unlock_if_needed(client: Client, custody: str) -> None:
 
     if not is_device(custody) or parse(custody).secret_file:
         return
-    devices = client.call("keys")["devices"]
-    if not any(each["uri"] == custody and each["state"] != "locked" for each in devices):
-        unlock(client, [custody])
+    name, devices = parse(custody).name, client.call("keys")["devices"]
+    if not any(each["device"] == name and each["state"] != "locked" for each in devices):
+        pass_secrets(client, [custody])
 
 
-def unlock(client: Client, uris: Sequence[str]) -> list[str]:
+def pass_secrets(client: Client, uris: Sequence[str]) -> list[str]:
     """Asks for each device's secret and passes it on. Returns the devices that were unlocked."""
     from hive.custody.device import read_secrets
     from hive.custody.location import parse

@@ -9,8 +9,10 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from hive.errors import StateError
+from hive.custody import pins
+from hive.errors import HiveError, ResourceError, StateError
 
+from .custody import pass_secrets
 from .output import FAILED, Failure
 from .session import VARIABLE, Session
 
@@ -31,6 +33,7 @@ def start(
     command += [part for address in bootstrap for part in ("--bootstrap", address)]
     command += [] if http is None else ["--http", http]
     environment = {name: value for name, value in os.environ.items() if name != VARIABLE}
+    environment.pop(pins.VARIABLE, None)
     passed = [writing]
     if secret is not None:
         descriptor = _pipe_with(secret.secret)
@@ -58,7 +61,23 @@ def start(
         process.wait()
         raise _not_started(found["error"], found["hint"], found["exit_code"])
     process.returncode = 0  # it lives on without us
+    if (locked := found.pop("locked", None)) is not None:
+        _unlock(session, locked)
     return {**found, "log": str(log)}
+
+
+def _unlock(session: Session, uris: list[str]) -> None:
+    """Passes PINs over the control socket. The node keeps running whatever the outcome."""
+    try:
+        with session.client() as client:
+            pass_secrets(client, uris)
+            failing = [each for each in client.call("keys")["devices"] if each["error"]]
+    except HiveError as error:
+        hint = "run `hive keys unlock` to give the PIN or token again"
+        raise ResourceError(f"the node is running, but locked: {error}", hint=hint) from None
+    for each in failing:
+        session.say(f"warning: {each['error']}")
+        session.say(f"hint: {each['hint']}")
 
 
 def _pipe_with(secret: bytes) -> int:

@@ -7,8 +7,17 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from hive.custody.file import FileKeyring
 from hive.errors import NotPermitted, StateError
-from hive.federation.cards import ISSUER_KEY, make_card, make_succession_card, read_card, write_card
+from hive.federation.cards import (
+    ISSUER_KEY,
+    ROOT_KEY,
+    make_card,
+    make_succession_card,
+    read_card,
+    write_card,
+)
+from hive.federation.ceremony import read_ceremony
 from hive.federation.file import Founded, founded_of, remedy_of, write_federation
 from hive.federation.renewal import (
     ENROL_ANEW,
@@ -18,8 +27,8 @@ from hive.federation.renewal import (
     propose_succession,
     renewed_issuer,
 )
+from hive.federation.rotation import follow_rotations, propose_issuer_rotation, propose_org_rotation
 from hive.node import clocks
-from hive.node.home import software_key
 from hive.trust.armour import ARMOUR_BYTES_MAX
 from hive.trust.envelope import Signed
 from hive.trust.records import IssuerRecord
@@ -33,6 +42,7 @@ from .ceremonies import (
     write_made,
     write_made_proposal,
 )
+from .custody import unlock_if_needed
 from .inputs import read_file_bounded
 from .keyrings import opened
 from .session import Session
@@ -49,9 +59,7 @@ def renew_at_node(
     keyring = opened(session, directory, descriptor)
     with session.client() as client:
         known = client.call("org_records")
-        envelopes = [base64.b64decode(record) for record in known["records"]]
-        federation = FederationId(bytes.fromhex(known["federation"]))
-        founded = founded_of(federation, envelopes, present_ms())
+        founded = _followed(keyring, known)
         issuer = renewed_issuer(founded, keyring, present_ms())
         if issuer.record.inception.hex() in known.get("revoked", ()):  # an older node does not say
             raise NotPermitted("this issuer was revoked", hint=ENROL_ANEW)
@@ -67,11 +75,24 @@ def renew_at_node(
     session.emit(data, text)
 
 
+def _followed(keyring: FileKeyring, known: dict[str, Any]) -> Founded:
+    """Verifies a node's records, and brings the keyring up to date with their rotations."""
+    envelopes = [base64.b64decode(record) for record in known["records"]]
+    founded = founded_of(FederationId(bytes.fromhex(known["federation"])), envelopes, present_ms())
+    follow_rotations(keyring, founded.state)
+    return founded
+
+
 def make_standby(session: Session, directory: Path, descriptor: int | None) -> None:
-    """Copies the issuer key from the founder's keyring to the node."""
-    seed = software_key(opened(session, directory, descriptor).signer(ISSUER_KEY)).seed
+    """Copies the issuer key, or the reference to it, from the founder's keyring to the node."""
+    keyring = opened(session, directory, descriptor)
     with session.client() as client:
-        done = client.call("issuer_standby", key=base64.b64encode(seed).decode("ascii"))
+        _followed(keyring, client.call("org_records"))
+        key, place = keyring.material(ISSUER_KEY)[0], {}
+        if not isinstance(key, bytes):
+            unlock_if_needed(client, key.uri)
+            key, place = key.public.octets, {"custody": key.uri, "label": key.label}
+        done = client.call("issuer_standby", key=base64.b64encode(key).decode("ascii"), **place)
     session.emit(done, f"{done['node']} holds the issuer key")
     if not done["issues"]:
         session.say("It cannot issue yet: see `hive doctor`.")
@@ -82,6 +103,7 @@ def renew_in_file(
 ) -> None:
     """The federation's file with a new issuer record, to be admitted at a node."""
     keyring, founded = opened(session, directory, descriptor), read_founded(federation)
+    follow_rotations(keyring, founded.state)
     if output.exists() and _holds_renewed(output, founded):
         session.emit({"file": str(output)}, str(output))
         session.say("The file already exists and is unchanged.")
@@ -117,7 +139,31 @@ def propose_renewed(
     write_made_proposal(session, output, lambda at_ms: make(founded, names, at_ms))
 
 
-def make_succession_file(session: Session, directory: Path, federation: Path, output: Path) -> None:
+def propose_rotation(
+    session: Session,
+    key: str,
+    custody: str,
+    directory: Path,
+    federation: Path,
+    output: Path,
+    extend: Path | None,
+) -> None:
+    """A proposal of the next generations of the organisation's or the issuer's key."""
+    keyring, founded = opened(session, directory), read_founded(federation)
+    other = read_ceremony(read_file_bounded(extend, ARMOUR_BYTES_MAX)) if extend else ()
+
+    def make_at(at_ms: int) -> bytes:
+        if key == ISSUER_KEY:
+            return propose_issuer_rotation(founded, keyring, custody, at_ms)
+        return propose_org_rotation(founded, keyring, custody, at_ms, other)
+
+    write_made_proposal(session, output, make_at)
+    session.say(f"{directory} now holds new keys that earlier backups lack. Back it up again.")
+
+
+def make_succession_file(
+    session: Session, directory: Path, federation: Path, output: Path, custody: str = ""
+) -> None:
     """A holder's card for the root's successor; the same again is no change."""
     keyring, founded = opened(session, directory), read_founded(federation)
     if (directory / CARD_FILE).exists():
@@ -125,9 +171,13 @@ def make_succession_file(session: Session, directory: Path, federation: Path, ou
     else:  # the keys of a home
         org = founded.org_of(keyring).record
         own = make_card(keyring, name=org.name, namespaces=org.namespaces)
-    card = make_succession_card(keyring, own, founded.root.record, clocks.entropy)
+    card = make_succession_card(keyring, own, founded.root.record, clocks.entropy, custody)
     shown = {"organisation": card.name, "root_key": card.root_key.digest.hex()[:16]}
     write_made(session, output, write_card(card), shown)
+    if keyring.rotations_to(ROOT_KEY, custody) > 1:
+        session.say(
+            "The next root only commits to the new key. A second succession starts using it."
+        )
     session.say(
         f"{directory} now holds a new root key that earlier backups lack. Back it up again."
     )

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from hive.custody import pins
 from hive.custody.folder import UNLOCK_FILE, is_keyring
 from hive.errors import ConfigError, StateError, TransportError
 
@@ -41,6 +42,9 @@ class Session:
     is_stdout_taken: bool = False
     """Whether the file that the command makes goes there: then all else is talk."""
     _read: dict[int | None, Passphrase] = field(default_factory=dict, repr=False)
+
+    def __post_init__(self) -> None:
+        pins.prompt = _prompt_for_pin
 
     # Saying.
 
@@ -195,6 +199,12 @@ class Session:
                 return None
             self._read[named] = found
         return self._read[named]
+
+
+def _prompt_for_pin(question: str) -> str:
+    if not _is_person():
+        return ""
+    return str(click.prompt(question, "", hide_input=True, show_default=False, err=True))
 
 
 def _typed(text: str) -> Passphrase:

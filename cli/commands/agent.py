@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from ..command import command, group
+from ..custody import CUSTODY, call_with_custody
 from ..inputs import ALLOW, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
 from ..output import table
 from ..session import Session
@@ -45,10 +46,10 @@ def agent() -> None:
 )
 @click.option(
     "--custody",
-    type=click.Choice(["file", "ssh-agent"]),
+    metavar="URI",
     default="file",
     show_default=True,
-    help="Where the agent's key is stored.",
+    help="Where the agent's key is: `file`, `ssh-agent`, a pkcs11: URI or a vault:// URI.",
 )
 @click.option(
     "--ssh-key",
@@ -70,9 +71,9 @@ def issue(
     """Issue an agent with a subset of the issuer's or this node's capabilities.
 
     A node invited with `issue_agent` can grant only the capabilities it holds. The agent's key is
-    generated on this node and stays there. Alternatively, use a key in the ssh-agent at the node's
-    `SSH_AUTH_SOCK`; a one-hour session key then signs on its behalf. The agent's record is renewed
-    automatically while the node is running.
+    generated on this node and stays there. Alternatively, use a token, Vault or the ssh-agent at
+    the node's `SSH_AUTH_SOCK`; a one-hour session key then signs on its behalf. The agent's record
+    is renewed automatically while the node is running.
     """
     if (custody == "ssh-agent") != (len(ssh_keys) == 2):
         raise click.UsageError(
@@ -83,8 +84,10 @@ def issue(
     capabilities = [
         {**each, "regions": list(regions), "assertions": list(assertions)} for each in allowed
     ]
-    made = session.call(
+    made = call_with_custody(
+        session,
         "agent_issue",
+        "" if custody in ("file", "ssh-agent") else custody,
         name=name,
         capabilities=capabilities,
         hours=hours,
@@ -95,14 +98,17 @@ def issue(
 
 @command("join", example="hive agent join scout.invite")
 @click.argument("invite", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
-def join(session: Session, invite: Path) -> None:
+@CUSTODY
+def join(session: Session, invite: Path, custody: str = "") -> None:
     """Enrol an agent with an invite, on a node that cannot issue agents.
 
     INVITE is a file created by `hive invite NAME --kind agent` on a node that holds the issuer key,
     or `-` for stdin. The agent's key is generated on this node and stays there.
     """
     untrusted = read_file_bounded(invite, INVITE_BYTES_MAX)
-    made = session.call("agent_join", invite=untrusted.decode("utf-8", "replace"))
+    made = call_with_custody(
+        session, "agent_join", custody, invite=untrusted.decode("utf-8", "replace")
+    )
     session.emit(made, _shown([made]))
 
 

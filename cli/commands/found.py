@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from ..command import command, group
+from ..custody import CUSTODY
 from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
 from ..session import Session
 
@@ -110,6 +111,7 @@ def found() -> None:
 )
 @FOUNDER
 @OUTPUT
+@CUSTODY
 def card(
     session: Session,
     org: str,
@@ -121,6 +123,7 @@ def card(
     keys_needed: int,
     directory: Path,
     output: Path,
+    custody: str = "",
 ) -> None:
     """Generate an organisation's keys and its public card.
 
@@ -128,7 +131,8 @@ def card(
     One of them then creates the joint card with --keeper and --keys-needed.
 
     The private keys stay in DIR; keep it offline and back it up (`hive keys backup --dir`).
-    Repeating the command produces the same card.
+    With --custody they stay in that device instead, and DIR refers to them. Repeating the command
+    produces the same card.
     """
     from ..ceremonies import make_card_file
 
@@ -143,6 +147,7 @@ def card(
         node_quota=nodes,
         keepers=keepers,
         org_threshold=keys_needed,
+        custody=custody,
     )
 
 
@@ -207,14 +212,17 @@ def show(session: Session, file: Path) -> None:
 @FOUNDER
 @FEDERATION
 @OUTPUT
-def succeed(session: Session, directory: Path, federation: Path, output: Path) -> None:
+@CUSTODY
+def succeed(
+    session: Session, directory: Path, federation: Path, output: Path, custody: str = ""
+) -> None:
     """Create a root holder's card for the next root, using its pre-committed key.
 
     A root is valid for 400 days. One holder collects these cards and runs `hive found renew`.
     """
     from ..renewals import make_succession_file
 
-    make_succession_file(session, directory, federation, output)
+    make_succession_file(session, directory, federation, output, custody)
 
 
 @command(

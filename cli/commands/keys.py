@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING
 import click
 
 from hive.custody.folder import is_keyring
+from hive.errors import StateError
 
 from ..command import command, group
+from ..custody import CUSTODY, call_with_custody, pass_secrets
 from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
-from ..output import outline
+from ..output import outline, table
 from ..session import Session
 from ..times import moment
 
@@ -42,7 +44,52 @@ _ONLY = click.option(
 
 @group("keys", example="hive keys rotate node")
 def keys() -> None:
-    """Rotate, back up and recover the keys of this node or of a founder."""
+    """List, unlock, rotate, back up and recover the keys of this node or of a founder."""
+
+
+@command("list", example="hive keys list")
+@_DIRECTORY
+def list_(session: Session, directory: Path | None) -> None:
+    """List the current, next and staged keys, and where each is."""
+    found = {"keys": _opened(session, directory).describe()} if directory else session.call("keys")
+    columns = ("name", "role", "algorithm", "custody_class", "label", "uri")
+    session.emit(found, table([tuple(key[name] for name in columns) for key in found["keys"]]))
+
+
+@command("unlock", example="hive keys unlock")
+@click.argument("uri", required=False)
+def unlock(session: Session, uri: str | None) -> None:
+    """Give the running node the PIN or token of a device, by default of each locked one.
+
+    The secret comes from the prompt or from the file descriptor in HIVE_PIN_FD. It is tried once,
+    and the node keeps it in memory.
+    """
+    devices = session.call_node("keys")["devices"]
+    wanted = [uri] if uri else [each["uri"] for each in devices if each["state"] == "locked"]
+    with session.client() as client:
+        unlocked = pass_secrets(client, wanted)
+    if wanted and not unlocked:
+        raise click.UsageError("enter the secret at the prompt, or set HIVE_PIN_FD")
+    session.emit({"unlocked": unlocked}, "\n".join(unlocked) or "No device is locked.")
+
+
+@command(
+    "relocate", example="hive keys relocate vault://a.example/transit vault://b.example/transit"
+)
+@click.argument("old")
+@click.argument("new")
+@_DIRECTORY
+def relocate(session: Session, old: str, new: str, directory: Path | None) -> None:
+    """Change the stored URI of keys, after a module, server or PIN file has moved.
+
+    Each key must sign at the NEW URI first. Stop the node before you run this.
+    """
+    if directory is None and session.is_node_running():
+        raise StateError("the node is running", hint="stop it first with `hive down`")
+    names = _opened(session, directory).relocate(old, new)
+    if not names:
+        raise StateError("no key has the old URI", hint="copy it from `hive keys list`")
+    session.emit({"relocated": names}, ", ".join(names))
 
 
 @command("rotate", example="hive keys rotate scribe")
@@ -53,13 +100,14 @@ def keys() -> None:
     metavar="KEY",
     help="For ssh-agent keys: the key to commit to for the following rotation.",
 )
-def rotate(session: Session, name: str, ssh_key: str) -> None:
+@CUSTODY
+def rotate(session: Session, name: str, ssh_key: str, custody: str = "") -> None:
     """Replace a key with its pre-committed successor and seal the old generation.
 
     NAME is `node` or an agent on this node. The issuer must co-sign: if this node does not hold the
-    issuer key, it contacts a running node that does.
+    issuer key, it contacts a running node that does. With --custody, an agent's key moves there.
     """
-    done = session.call("rotate", name=name, ssh_key=ssh_key)
+    done = call_with_custody(session, "rotate", custody, name=name, ssh_key=ssh_key)
     session.emit(done, outline(done))
 
 
@@ -68,8 +116,8 @@ def rotate(session: Session, name: str, ssh_key: str) -> None:
 def session_(session: Session, name: str) -> None:
     """Create a one-hour session key that signs on behalf of an agent.
 
-    The agent's own key signs the session key. For agents whose keys are in an ssh-agent, the node
-    does this automatically every half hour.
+    The agent's own key signs the session key. For agents whose keys are in a device or in
+    ssh-agent, the node does this automatically every half hour.
     """
     made = session.call("agent_session", name=name)
     until = moment(made["not_after_ms"])
@@ -97,6 +145,11 @@ def backup(
     names = keyring.backup(file, secret, only=only)
     data = {"file": str(file), "keys": list(names)}
     session.emit(data, f"{file}: {', '.join(names)}")
+    if outside := sorted({k["name"] for k in keyring.describe() if k["uri"]} & set(names)):
+        session.say(
+            f"The backup holds only references to the device keys of {', '.join(outside)}. "
+            "Back up the device with its own tools."
+        )
 
 
 @command("recover", example="hive keys recover keys.backup --backup-passphrase-fd 3 3<secret")
@@ -167,5 +220,5 @@ def _opened(session: Session, directory: Path | None, *, is_made: bool = False) 
     return opened(session, where)
 
 
-for _command in (rotate, session_, backup, recover):
+for _command in (list_, unlock, relocate, rotate, session_, backup, recover):
     keys.add_command(_command)

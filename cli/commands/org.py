@@ -7,6 +7,8 @@ from pathlib import Path
 import click
 
 from ..command import command, group
+from ..custody import CUSTODY, call_with_custody
+from ..flags import refuse_flags
 from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
 from ..org_requests import COMMANDS, FOUNDER_PASSPHRASE
 from ..session import Session
@@ -129,6 +131,52 @@ def renew(
         renew_in_file(session, directory, founder_passphrase_fd, federation, output)
 
 
+@command("rotate", example="hive org rotate issuer --custody vault://vault.example/transit")
+@click.argument("key", type=click.Choice(("root", "org", "issuer")))
+@CUSTODY
+@click.option(
+    "--dir",
+    "directory",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="Write a proposal with this keyring; requires --federation and --output.",
+)
+@click.option("--federation", type=OLD_FILE, help="The newest federation file.")
+@click.option("-o", "--output", type=NEW_FILE, help="The proposal to create.")
+@click.option("--extend", type=OLD_FILE, help="Add your key to another keeper's proposal.")
+def rotate(
+    session: Session,
+    key: str,
+    custody: str,
+    directory: Path | None,
+    federation: Path | None,
+    output: Path | None,
+    extend: Path | None,
+) -> None:
+    """Rotate the root, organisation or issuer key, or move it to other custody.
+
+    A node that holds all the keys that must sign does this at once. Otherwise write a proposal and
+    continue with `hive org sign`, `hive org combine` and `hive org admit`. The replaced key is
+    valid until its record expires, or until `hive org revoke` ends it.
+    """
+    if directory is None:
+        refuse_flags("without --dir", "--federation", "--output", "--extend")
+        done = call_with_custody(session, "org_rotate", custody, key=key)
+        session.emit(done, f"the {key} key is now {done['key']} ({done['custody_class']})")
+        session.say("Earlier key backups lack the new keys. Run `hive keys backup` again.")
+        return
+    refuse_flags("with --dir", "--home")
+    if federation is None or output is None:
+        raise click.UsageError("--dir requires --federation and --output")
+    if key == "root":
+        raise click.UsageError("root holders rotate with `hive found succeed`")
+    if key == "issuer":
+        refuse_flags("for an issuer", "--extend")
+    from ..renewals import propose_rotation
+
+    propose_rotation(session, key, custody, directory, federation, output, extend)
+
+
 @command("standby", example="hive org standby --dir acme-founder --home acme-2")
 @FOUNDER
 @FOUNDER_PASSPHRASE
@@ -136,7 +184,8 @@ def standby(session: Session, directory: Path, founder_passphrase_fd: int | None
     """Make this node a standby issuer, using the founder's keys.
 
     The node receives the issuer key. It can then renew, invite and revoke for the whole
-    organisation, so protect it like the first node.
+    organisation, so protect it like the first node. After `hive org rotate issuer`, run this on
+    every issuer node.
     """
     from ..renewals import make_standby
 
@@ -147,10 +196,11 @@ def standby(session: Session, directory: Path, founder_passphrase_fd: int | None
 @click.argument("name")
 @click.option(
     "--kind",
-    type=click.Choice(("member", "issuer", "org")),
+    type=click.Choice(("member", "issuer", "org", "previous-issuer", "previous-org")),
     default="member",
     show_default=True,
-    help="What to revoke: an agent or node, this organisation's issuer, or an organisation.",
+    help="What to revoke: an agent or node, this organisation's issuer, an organisation, or "
+    "the keys that `hive org rotate` replaced.",
 )
 @click.option(
     "--by",
@@ -199,5 +249,15 @@ def admit(session: Session, file: Path) -> None:
     admit_file(session, file)
 
 
-for _command in (*COMMANDS, propose, sign_of("org"), combine, renew, standby, revoke, admit):
+for _command in (
+    *COMMANDS,
+    propose,
+    sign_of("org"),
+    combine,
+    renew,
+    rotate,
+    standby,
+    revoke,
+    admit,
+):
     org.add_command(_command)

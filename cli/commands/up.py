@@ -57,6 +57,7 @@ def run(
 
     import trio
 
+    from hive.custody.device import lacks_secret
     from hive.node import systemd
     from hive.node.home import Home
     from hive.node.node import up as node_up
@@ -100,6 +101,10 @@ def run(
         if ready_fd is None:
             session.emit(*_shown(found))
         else:
+            if devices := {
+                key.reference.uri: key.location for key in node.signers.in_devices.values()
+            }:
+                found["locked"] = [uri for uri, place in devices.items() if lacks_secret(place)]
             _tell(ready_fd, found)
 
     try:

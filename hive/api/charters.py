@@ -7,7 +7,7 @@ from typing import Final
 
 from hive.errors import ConfigError, StateError
 from hive.federation.governance_files import CharterFile, roots_of
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.node import Node
 from hive.protocol.consensus.charter import ENABLE, VOTERS, Charter, SignedCharter, check_voters
 from hive.protocol.consensus.entries import Voter
@@ -26,7 +26,7 @@ def draft_charter(
     issuers: Sequence[str] = (),
 ) -> CharterFile:
     """A charter that continues this node's log, signed if the node holds a root key."""
-    log, core, now_ms = node.peer.governance.log, node.peer.core, clocks.read().wall_us // 1_000
+    log, core, now_ms = node.peer.governance.log, node.peer.core, signing.now_ms()
     if action == ENABLE and log.is_enabled:
         hint = "change the voters with `hive governance voters`"
         raise StateError("governance is already enabled", hint=hint)

@@ -10,7 +10,7 @@ import trio
 from hive.api.call import Call
 from hive.api.charters import draft_charter
 from hive.errors import QuorumNotMet, StateError
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
 from hive.protocol.commands import ExtensionCommand
@@ -58,7 +58,8 @@ async def enable_solo(node: Node) -> None:
     """Makes a node that holds the only root key its own voter, unless the log is enabled."""
     if node.peer.governance.log.is_enabled:
         return
-    file, now_ms = draft_charter(node, ENABLE), clocks.read().wall_us // 1_000
+    file = await signing.run(draft_charter, node, ENABLE)
+    now_ms = clocks.read().wall_us // 1_000
     if len(file.signed.signatures) < file.root(now_ms).threshold:
         raise StateError(
             "governance is not enabled in this federation",

@@ -24,6 +24,7 @@ TOPICS: Final = (
     "admin.data",
     "admin.erasure",
     "admin.postgres",
+    "admin.keys",
     "admin.trust",
     "admin.orgs",
     "admin.tokens",

@@ -13,6 +13,7 @@ from __future__ import annotations
 import atexit
 import hashlib
 import os
+import re
 import threading
 import time
 from collections.abc import Callable, Iterable
@@ -25,7 +26,7 @@ from typing import Final, Protocol, Self, TypeVar
 from hive.custody import pins
 from hive.custody.keyfile import DeviceKey, write_private
 from hive.custody.location import PKCS11, Location, is_device, parse
-from hive.custody.signer import CustodyUnavailable, WrongPin, require_genuine
+from hive.custody.signer import CustodyUnavailable, Signer, WrongPin, require_genuine
 from hive.errors import ConfigError, HiveError, StoreError
 from hive.trust.keys import ED25519, P256, PublicKey, from_point, low_s, signing_bytes
 from hive.wire.ids import ZERO_DIGEST, Digest
@@ -273,6 +274,13 @@ def _algorithm_at(location: Location, directory: Path | None) -> int:
     )
 
 
+def check_label(label: str) -> str:
+    """Raises `ConfigError` unless hive could have given a key this label."""
+    if not re.fullmatch(r"hive-[a-z0-9_-]{1,120}", label):
+        raise ConfigError("invalid key label", hint="`hive keys list` shows the labels")
+    return label
+
+
 def generate(uri: str, label: str, directory: Path | None = None) -> DeviceKey:
     """Generates a key in a device and checks that it signs."""
     location = parse(uri)
@@ -345,3 +353,16 @@ class DeviceSigner:
 
         location = self.location
         return device_at(location).request(location, action, self.directory)
+
+
+def describe(name: str, signer: Signer) -> dict[str, str]:
+    """The public facts about a key, in any custody."""
+    reference = signer.reference if isinstance(signer, DeviceSigner) else None
+    return {
+        "name": name,
+        "key": signer.public.digest.hex()[:16],
+        "algorithm": ALGORITHMS[signer.algorithm],
+        "custody_class": signer.custody_class,
+        "uri": reference.uri if reference else "",
+        "label": reference.label if reference else "",
+    }

@@ -40,7 +40,9 @@ from hive.custody.signer import (
     Entropy,
     HeldKey,
     KeyExists,
+    Keyring,
     MissingKey,
+    Signer,
     check_name,
     key_of,
     missing,
@@ -136,6 +138,14 @@ class FileKeyring:
         """The current, next and staged keys."""
         entry = self._read(name)
         return [self._signer(entry.algorithm, key) for key in entry.keys]
+
+    def describe(self) -> list[dict[str, str]]:
+        """The public facts about every key."""
+        return [
+            {**device.describe(name, signer), "role": ("current", "next", "staged")[min(at, 2)]}
+            for name in self.names()
+            for at, signer in enumerate(self.signers(name))
+        ]
 
     def material(self, name: str) -> tuple[Material, Material]:
         """The current and next key, as `create` takes them. Seeds are secret."""
@@ -287,6 +297,13 @@ class FileKeyring:
                 hint="restore the file's original name",
             )
         return unpack(keys)[0]
+
+
+def all_signers(keyring: Keyring, name: str) -> Sequence[Signer]:
+    """The keys of a name that a record may have revealed or committed to, oldest first."""
+    if isinstance(keyring, FileKeyring):
+        return list({each.public: each for each in keyring.signers(name)}.values())
+    return keyring.signer(name), keyring.next_signer(name)
 
 
 def require_keyring(directory: Path) -> None:

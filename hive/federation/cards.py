@@ -145,14 +145,22 @@ def _require_keepers(name: str, keepers: Sequence[Card], org_threshold: int) -> 
         )
 
 
-def make_succession_card(keyring: Keyring, own: Card, root: RootRecord, entropy: Entropy) -> Card:
+def make_succession_card(
+    keyring: Keyring, own: Card, root: RootRecord, entropy: Entropy, custody: str = ""
+) -> Card:
     """The card for a root's successor: reveals the committed root key and commits to another.
 
     Where the root in force has the revealed key already, that one is past and moves on first.
     """
-    if any(entry.key == keyring.next_signer(ROOT_KEY).public for entry in root.keys):
+    keys = [entry.key for entry in root.keys]
+    if isinstance(keyring, FileKeyring):
+        keyring.advance(ROOT_KEY, keys, root.next_digests)
+    if keyring.next_signer(ROOT_KEY).public in keys:
         keyring.promote(ROOT_KEY)
-    following = keyring.stage(ROOT_KEY, entropy(SEED_BYTES))
+    if isinstance(keyring, FileKeyring):
+        following = keyring.prepare(ROOT_KEY, custody)[0].public
+    else:
+        following = keyring.stage(ROOT_KEY, entropy(SEED_BYTES))
     revealed = keyring.next_signer(ROOT_KEY).public
     return replace(own, root_key=revealed, root_next=following.digest)
 

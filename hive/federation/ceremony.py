@@ -17,9 +17,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, Final, cast
 
+from hive.custody.file import all_signers
 from hive.custody.signer import Keyring
 from hive.errors import ConfigError, MalformedFrame, StateError
-from hive.federation.cards import ORG_KEY, ROOT_KEY, Card
+from hive.federation.cards import ISSUER_KEY, ORG_KEY, ROOT_KEY, Card
 from hive.federation.file import (
     FILE_BYTES_MAX,
     ODD,
@@ -35,6 +36,7 @@ from hive.trust.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_body_untrusted, sign_record
 from hive.trust.issuing import make_org
 from hive.trust.keys import PublicKey, SigningKey
+from hive.trust.links import commitment_of, keys_of
 from hive.trust.records import (
     KEY_COUNT_MAX,
     SEAL_BYTES_MAX,
@@ -239,13 +241,30 @@ def _keys_for(
 ) -> list[SigningKey]:
     """The keys that are asked: for a root's successor both the present one and the next."""
     roots = (keyring.signer(ROOT_KEY), keyring.next_signer(ROOT_KEY))
+    keys: list[SigningKey] = []
     if isinstance(proposed, IssuerRecord):
-        own = keyring.signer(ORG_KEY)
-        orgs = [org for org in records if isinstance(org, OrgRecord) and own.public in org.keys]
-        is_asked = any(org.inception == proposed.org for org in orgs)
-        return [own] if is_asked or own.public.digest in holders else []
-    own_keys = (keyring.signer(ORG_KEY),) if isinstance(proposed, RevocationRecord) else ()
-    return [key for key in (*roots, *own_keys) if key.public.digest in holders]
+        orgs = [o for o in records if isinstance(o, OrgRecord) and o.inception == proposed.org]
+        asked = [key.digest for key in orgs[-1].keys] if orgs else holders
+        keys += [key for key in all_signers(keyring, ORG_KEY) if key.public.digest in asked]
+    else:
+        own = all_signers(keyring, ORG_KEY) if isinstance(proposed, RevocationRecord) else ()
+        keys += [key for key in (*roots, *own) if key.public.digest in holders]
+    if isinstance(proposed, OrgRecord | IssuerRecord) and proposed.generation:
+        keys += _revealed(proposed, holders, keyring)
+    return keys
+
+
+def _revealed(
+    proposed: OrgRecord | IssuerRecord, holders: Sequence[bytes], keyring: Keyring
+) -> list[SigningKey]:
+    """The successor key that a rotation reveals, provided that it commits to one of ours."""
+    held = all_signers(keyring, ORG_KEY if isinstance(proposed, OrgRecord) else ISSUER_KEY)
+    for at, key in enumerate(held[1:], 1):
+        if key.public in keys_of(proposed) and key.public.digest in holders:
+            if not any(each.public.digest in commitment_of(proposed)[0] for each in held[at + 1 :]):
+                raise StateError("the rotation commits to a key that is not yours", hint=ODD)
+            return [key]
+    return []
 
 
 def _partial(proposed: Proposable, key: SigningKey) -> bytes:

@@ -8,12 +8,14 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+from hive.custody.device import require_ready
 from hive.custody.file import FileKeyring
 from hive.custody.passphrase import Passphrase, from_unlock_file
 from hive.custody.signer import MissingPassphrase
 from hive.errors import ConfigError
 from hive.federation.cards import ISSUER_KEY
 from hive.federation.file import Founded, issuer_for, newest, read_federation
+from hive.federation.rotation import follow_rotations
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.home import (
@@ -28,7 +30,6 @@ from hive.node.home import (
     new_folder,
     require_agent_name,
     settle,
-    software_key,
 )
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.trust.capability import without_assertions
@@ -64,6 +65,7 @@ def initialise_member(
     founder_passphrase: Passphrase | None = None,
     passphrase: Passphrase | None = None,
     org_name: str = "",
+    custody: str = "",
 ) -> Made:
     """Makes a home whose node holds the organisation's issuer key; verifies everything first."""
     require_agent_name(agent_name)
@@ -73,15 +75,17 @@ def initialise_member(
     now_ms = clocks.read().wall_us // 1_000
     founder_keys = open_founder(founder, founder_passphrase)
     founded = read_federation(federation_file.read_bytes(), now_ms)
+    follow_rotations(founder_keys, founded.state)
     org = founded.org_of(founder_keys)
     if org_name not in ("", org.record.name):
         hint = "omit --org, or use that organisation's keyring"
         raise ConfigError(f"{founder} belongs to {org.record.name}, not {org_name}", hint=hint)
     require_region(region, org.record.regions)
     issuer = issuer_for(founded, founder_keys, now_ms)
+    require_ready(custody)
     with new_folder(path, passphrase) as keyring:
-        held, following = founder_keys.signer(ISSUER_KEY), founder_keys.next_signer(ISSUER_KEY)
-        keyring.create(ISSUER, software_key(held).seed, software_key(following).seed)
+        keyring.create(ISSUER, *founder_keys.material(ISSUER_KEY))
+        keyring.ensure(AGENT_PREFIX + agent_name, custody)
         return settle_first_node(path, keyring, founded, issuer, settings, place)
 
 
@@ -141,7 +145,7 @@ def _first_records(
         name=agent_name,
         key=first.key.public,
         next_key_digest=first.next_key_digest,
-        custody_class=keyring.custody_class,
+        custody_class=keyring.signer(AGENT_PREFIX + agent_name).custody_class,
         capabilities=without_assertions(issuer.record.capabilities),
         not_before_ms=now_ms,
     )

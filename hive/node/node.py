@@ -22,11 +22,12 @@ from hive.custody.file import FileKeyring
 from hive.custody.outside import OutsideKeys
 from hive.custody.passphrase import Passphrase
 from hive.errors import HiveError, NotPermitted
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
 from hive.node.home import DATAGRAM, NODE, Home, datagram_key, software_key
 from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
 from hive.node.identity.certificate import NodeCertificate
+from hive.node.identity.devices import DeviceMonitor
 from hive.node.identity.records import (
     datagram_renewed,
     federation_of,
@@ -145,6 +146,7 @@ class Node:
         self.driver = Driver(
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
+        self.devices = DeviceMonitor(self.signers, self.driver, log, self.renew_what_is_due)
         self.graph = GraphIndexer(home.graph, store, core.trust, log)
         self.postgres = self._make_postgres() if settings.postgres_url else None
         self.driver.store_changed = self._store_changed
@@ -242,7 +244,8 @@ class Node:
     async def renew_what_is_due(self) -> None:
         """Renews by this node's own desk, or asks the organisation's other nodes."""
         try:
-            await self.admit_some(self.upkeep.renew_household())
+            self.upkeep.follow_rotations()
+            await self.admit_some(await signing.run(self.upkeep.renew_household))
         except HiveError as error:
             self.log.write("error", "household_not_renewed", reason=str(error), hint=error.hint)
         if self.is_copy:
@@ -251,6 +254,8 @@ class Node:
             self.signers.refresh()
         await self.admit_some(self._overlooked())
         is_online = self.address is not None
+        if await self.leaf.reissue_in_device() and is_online:
+            self.present_identity()
         for letter in await self.upkeep.searches() if is_online else ():
             await self._renew(letter, is_online=True)
         for letter in await self.upkeep.due_letters(
@@ -285,7 +290,7 @@ class Node:
         """What the own desk grants, else another node of the organisation; and why others not."""
         refusals: list[HiveError] = []
         if self.desk.may_renew(letter.kind):
-            reply, _ = self.desk.renew(letter)
+            reply, _ = await signing.run(self.desk.renew, letter)
             if not reply.refusal:
                 return reply, []
             refusals.append(NotPermitted(reply.refusal))
@@ -498,6 +503,8 @@ async def running(
                 node.projector.start()
                 await node.nursery.start(node.serve)
             node.nursery.start_soon(node.eraser.run)
+            await node.devices.statement_signed()
+            node.nursery.start_soon(node.devices.run)
             try:
                 yield node
                 if node.postgres:
@@ -517,6 +524,7 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
     try:
         async with trio.open_nursery() as nursery:
             node.nursery = nursery
+            await node.devices.ask_for_secrets()
             await nursery.start(node.driver.run)
             nursery.start_soon(node.graph.run)
             yield node

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from hive.custody.device import DeviceSigner
 from hive.custody.outside import OutsideKeys
 from hive.custody.signer import HeldKey, Keyring, Signer
 from hive.trust.keys import PublicKey
@@ -35,6 +36,8 @@ class Signers:
         self.outside = outside
         self._by_digest: dict[Digest, Named] = {}
         self._publics: dict[str, PublicKey] = {}
+        self.in_devices: dict[str, DeviceSigner] = {}
+        """The current keys that are in a device, by name."""
         self.refresh()
 
     def refresh(self) -> None:
@@ -49,6 +52,11 @@ class Signers:
             held += present
         self._by_digest = {named.signer.public.digest: named for named in held}
         self._publics = publics
+        self.in_devices = {
+            named.name: named.signer
+            for named in held
+            if isinstance(named.signer, DeviceSigner) and named.signer.public == publics[named.name]
+        }
 
     @property
     def is_current(self) -> bool:
@@ -58,6 +66,11 @@ class Signers:
     def holds(self, key: Digest) -> bool:
         """Whether `find` answers for this key."""
         return key in self._by_digest
+
+    def is_fast(self, key: PublicKey) -> bool:
+        """Whether this key signs in this process."""
+        named = self.find(key.digest)
+        return named is not None and named.is_fast
 
     def find(self, key: Digest) -> Named | None:
         """The key of a digest."""

@@ -56,12 +56,14 @@ def next_generation(
     now_ms: int,
     datagram_key: bytes = b"",
     life_ms: int = NODE_LIFE_MS,
+    custody_class: str = "",
 ) -> M:
     """A node's or agent's next generation, unsigned: `parent` and the revealed key sign it."""
     _require_committed(old.record, (key,))
     record = dataclasses.replace(
         old.record,
         key=key,
+        custody_class=custody_class or old.record.custody_class,
         next_key_digest=next_digest,
         generation=old.record.generation + 1,
         previous=old.id,

@@ -1,7 +1,7 @@
 """Issues, enrols, lists and renews a node's agents.
 
-An agent's key stays in the node's keyring or in ssh-agent. A node that cannot issue enrols agents
-by invite and sends only the public key.
+An agent's key stays in the node's keyring, a device or ssh-agent. A node that cannot issue enrols
+agents by invite and sends only the public key.
 """
 
 from __future__ import annotations
@@ -13,10 +13,8 @@ from typing import Any
 import trio
 
 from hive.api.arguments import require_namespace
-from hive.custody.outside import SSH_AGENT
-from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, StateError
-from hive.node import clocks, config
+from hive.node import clocks, config, signing
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
 from hive.node.identity.records import agent_renewal
 from hive.node.issuer.client import ungranted
@@ -105,6 +103,7 @@ def _agent_view(name: str, signed: Signed[AgentRecord], *, is_valid: bool) -> Vi
         "generation": record.generation,
         "record": signed.id.hex(),
         "valid": is_valid,
+        "custody_class": record.custody_class,
         "not_after_ms": record.not_after_ms,
         "capabilities": _capability_views(record.capabilities),
     }
@@ -116,6 +115,7 @@ async def issue_agent(
     capabilities: Sequence[Mapping[str, Any]],
     hours: int,
     ssh_keys: Sequence[str] = (),
+    custody: str = "",
 ) -> View:
     """A new agent of this node: its key is made here and never leaves, or is the ssh-agent's.
 
@@ -134,19 +134,24 @@ async def issue_agent(
     node.desk.require_agent_parent()
     if name in node.upkeep.agents():
         raise StateError(f"agent {name!r} already exists on this node", hint="choose another name")
+    if custody and ssh_keys:
+        raise ConfigError("a key has one custody", hint="give either `custody` or `ssh_keys`")
+    if custody:
+        await signing.in_thread(node.keyring.ensure, AGENT_PREFIX + name, custody)
     key, following = await _keys(node, AGENT_PREFIX + name, ssh_keys)
-    made = node.desk.agent(
+    made = await signing.run(
+        node.desk.agent,
         name=name,
         key=key,
         next_key_digest=following,
-        custody_class=SSH_AGENT if ssh_keys else node.keyring.custody_class,
+        custody_class=node.signers.named(AGENT_PREFIX + name).custody_class,
         capabilities=wanted,
         hours=hours,
     )
     node.signers.refresh()
     await admit_own(node, [made.to_bytes()])
     make_default(node, made.record)
-    if ssh_keys:
+    if not node.signers.is_fast(key):
         await open_session(node, name)
     return _agent_view(name, made, is_valid=True)
 
@@ -223,11 +228,11 @@ def own_agent(node: Node, name: str) -> Signed[AgentRecord]:
     return signed
 
 
-async def join_agent(node: Node, invite_text: str) -> AgentRecord:
+async def join_agent(node: Node, invite_text: str, custody: str = "") -> AgentRecord:
     """Enrols an agent of this node; it becomes the home's own where there is none yet."""
     invite = read_invite(invite_text.encode(), clocks.read().wall_us // 1_000)
     _require_fitting(node, invite)
-    request = _request(node, invite)
+    request = await signing.in_thread(_request, node, invite, custody)
     letter = node.home.path / f"{AGENT_PREFIX}{invite.name}.letter"
     records, _, _ = await enrol(letter, invite, request)
     node.signers.refresh()
@@ -240,6 +245,8 @@ async def join_agent(node: Node, invite_text: str) -> AgentRecord:
     made = parse_untrusted(records[-1]).record
     assert isinstance(made, AgentRecord)
     make_default(node, made)
+    if not node.signers.is_fast(made.key):
+        await open_session(node, made.name)
     return made
 
 
@@ -258,11 +265,10 @@ def _require_fitting(node: Node, invite: Invite) -> None:
         )
 
 
-def _request(node: Node, invite: Invite) -> EnrolmentRequest:
+def _request(node: Node, invite: Invite, custody: str) -> EnrolmentRequest:
     name = AGENT_PREFIX + invite.name
-    if name not in node.keyring.names():
-        make_pair(node.keyring, name)
-    held: HeldKey = node.keyring.signer(name)
+    node.keyring.ensure(name, custody)
+    held = node.keyring.signer(name)
     return EnrolmentRequest(
         kind="agent",
         name=invite.name,
@@ -273,6 +279,6 @@ def _request(node: Node, invite: Invite) -> EnrolmentRequest:
         zone="",
         cell="",
         storage_backends=(),
-        custody_class=node.keyring.custody_class,
+        custody_class=held.custody_class,
         possession=prove_possession(invite.secret, held.key),
     )

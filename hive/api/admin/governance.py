@@ -15,7 +15,7 @@ from hive.api.operation import operation
 from hive.api.schema import Range
 from hive.errors import ConfigError, QuorumNotMet, StateError
 from hive.federation.governance_files import CharterFile, LogHeader, encode_line, roots_of
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.protocol.consensus.application import Probe
 from hive.protocol.consensus.charter import RESET, SignedCharter, verify_charter
 from hive.protocol.consensus.entries import Certified, Voter
@@ -250,7 +250,8 @@ async def governance_draft(
     """Draft a charter for the root's holders. It is signed if this node holds a root key."""
     if action == RESET:
         await _is_available(call)  # brings this node level with the voters that still answer
-    return {"charter": draft_charter(call.node, action, voters, faults, issuers).to_text().decode()}
+    file = await signing.run(draft_charter, call.node, action, voters, faults, issuers)
+    return {"charter": file.to_text().decode()}
 
 
 @operation(destructive=True)

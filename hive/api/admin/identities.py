@@ -10,10 +10,12 @@ from typing import Any
 import trio
 
 from hive.api.admin.agents import admit_own, capabilities_of
+from hive.custody.location import PKCS11, VAULT, is_device
+from hive.custody.signer import Signer
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.invites import WRITER, write_token
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, NODE, require_agent_name, require_record_name
 from hive.node.identity.records import upcoming_datagram_key
 from hive.node.identity.rotation import (
@@ -29,10 +31,11 @@ from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.views import View
 from hive.trust.armour import unarmour
 from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
-from hive.trust.envelope import Signed
+from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.invite import INVITE
 from hive.trust.issuing import NodePlace
-from hive.trust.keys import SEED_BYTES, PublicKey
+from hive.trust.keys import PublicKey
+from hive.trust.links import commitment_of
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.rotation import next_generation
 
@@ -87,12 +90,27 @@ async def invite(
     return {"invite": text, "name": name, "kind": kind, "hours": hours, "addresses": addresses}
 
 
-async def rotate(node: Node, name: str, ssh_key: str = "") -> View:
+async def rotate(node: Node, name: str, ssh_key: str = "", custody: str = "") -> View:
     """The committed key takes over and commits to another; then the old generation ends.
 
     `ssh_key` names the key after the next one where the agent's keys lie in an ssh-agent.
+    Moving to another `custody` takes two rotations, because the next key is already committed.
     """
     key_name = NODE if name == NODE else AGENT_PREFIX + name
+    if is_device(custody) and name == NODE:
+        hint = "it signs every receipt and TLS handshake; omit --custody"
+        raise ConfigError("the node key stays in software", hint=hint)
+    if custody and (ssh_key or key_name in node.signers.outside.names()):
+        hint = "issue a new agent with `hive agent issue NAME --custody URI`"
+        raise ConfigError("a key cannot move to or from ssh-agent", hint=hint)
+    if key_name in node.keyring.names() and node.keyring.rotations_to(key_name, custody) > 1:
+        await _rotate_once(node, name, key_name, ssh_key, custody)
+    done = await _rotate_once(node, name, key_name, ssh_key, custody)
+    await node.sessions.renew(node.upkeep.agents())
+    return done
+
+
+async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custody: str) -> View:
     old = member(node, key_name)
     if old is None:
         raise StateError(
@@ -103,7 +121,7 @@ async def rotate(node: Node, name: str, ssh_key: str = "") -> View:
     seal_of(node.store, heads)  # raises where the old key could never end
     outside = node.signers.outside if key_name in node.signers.outside.names() else None
     revealed = (outside or node.keyring).next_signer(key_name)
-    following = await _following(node, name, key_name, ssh_key)
+    following = await _following(node, name, key_name, ssh_key, custody)
     make = partial(
         next_generation,
         old=old,
@@ -111,6 +129,7 @@ async def rotate(node: Node, name: str, ssh_key: str = "") -> View:
         next_digest=following.digest,
         now_ms=clocks.read().wall_us // 1_000,
         datagram_key=upcoming_datagram_key(node.keyring) if name == NODE else b"",
+        custody_class=_new_class(old.record, revealed),
     )
     node.signers.refresh()
     node.store.apply([begun(node.store, key_name, old.record.generation + 1)])
@@ -119,16 +138,28 @@ async def rotate(node: Node, name: str, ssh_key: str = "") -> View:
     if outside:
         outside.promote(key_name, following)
     else:
-        node.keyring.promote(key_name)
+        # The issuer may have granted an earlier attempt, which commits to another staged key.
+        committed, _ = commitment_of(parse_untrusted(reply.records[-1]).record)
+        if not node.keyring.advance(key_name, [revealed.public], committed):
+            node.keyring.promote(key_name)
     node.signers.refresh()
     if name == NODE:
         node.take_up(reply.leaf)
+        if await node.leaf.reissue_in_device():
+            node.present_identity()
     standing = await end_former_generations(node)
     return {
         "name": name,
         "key": revealed.public.octets.hex(),
+        "custody_class": revealed.custody_class,
         "is_old_key_ended": key_name not in standing,
     }
+
+
+def _new_class(old: Member, revealed: Signer) -> str:
+    """The class changes only for moves to or from a device, which older issuers refuse."""
+    is_move = {old.custody_class, revealed.custody_class} & {PKCS11, VAULT}
+    return revealed.custody_class if is_move else old.custody_class
 
 
 def _require_rotatable(node: Node, name: str, old: Signed[Member]) -> None:
@@ -144,13 +175,14 @@ def _require_rotatable(node: Node, name: str, old: Signed[Member]) -> None:
         raise NotPermitted(f"the issuer of {name!r} was revoked", hint=ENROL_ANEW)
 
 
-async def _following(node: Node, name: str, key_name: str, ssh_key: str) -> PublicKey:
+async def _following(node: Node, name: str, key_name: str, ssh_key: str, custody: str) -> PublicKey:
     """The key after the next one: staged here, or named in the ssh-agent."""
     outside = node.signers.outside
     if key_name not in outside.names():
         if ssh_key:
             raise ConfigError(f"the key {name!r} is not in an ssh-agent", hint="omit --ssh-key")
-        return node.keyring.stage(key_name, clocks.entropy(SEED_BYTES))
+        count = node.keyring.rotations_to(key_name, custody)
+        return (await signing.in_thread(node.keyring.prepare, key_name, custody, count))[0].public
     if not ssh_key:
         raise ConfigError(
             f"the keys of {name!r} are in an ssh-agent",

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from typing import Final, TypeAlias, cast
 
 from hive.api.admin.agents import admit_own
-from hive.custody.signer import HeldKey
+from hive.custody.signer import Signer
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.ceremony import propose_revocation
 from hive.federation.file import issuers_of, newest, orgs_of, what_rests_under
 from hive.memory.log import Head
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.issuer.seals import all_heads, heads_signed_by, seal_of
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.node import Node
@@ -36,7 +36,9 @@ from hive.trust.revocation import make_revocation
 from hive.wire.ids import Inception, RecordId
 
 REASONS: Final = ("compromised", "retired", "forked")
-MEMBER, ISSUER, ORG = KINDS = ("member", "issuer", "org")
+MEMBER, ISSUER, ORG = "member", "issuer", "org"
+PREVIOUS: Final = "previous-"
+KINDS: Final = (MEMBER, ISSUER, ORG, PREVIOUS + ISSUER, PREVIOUS + ORG)
 KEEPERS, HOLDERS = SIGNERS = ("keepers", "holders")
 
 Ended: TypeAlias = AgentRecord | NodeRecord | IssuerRecord | OrgRecord
@@ -77,7 +79,7 @@ async def revoke(node: Node, name: str, reason: str, *, is_dry_run: bool) -> Vie
     }
     if is_dry_run:
         return shown
-    signed = sign_record(revocation, held)
+    signed = await signing.run(sign_record, revocation, held)
     await admit_own(node, [signed.to_bytes()])
     return {"revocation": signed.id.hex(), **shown}
 
@@ -108,7 +110,7 @@ def _what_stops_here(node: Node, subject: AgentRecord | NodeRecord) -> list[str]
 
 def signer_for(
     node: Node, subject: AgentRecord | NodeRecord
-) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], HeldKey]:
+) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], Signer]:
     """Who ends a member here; raises `NotPermitted` where nobody does."""
     found = node.desk.signer_for(subject)
     if found is None:
@@ -170,7 +172,9 @@ def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_noth
             f"{kind!r} cannot be revoked by {by!r}",
             hint=f"{', '.join(KINDS)}; by {' or '.join(SIGNERS)}",
         )
-    subject = _FINDERS[kind](node, name)
+    subject = _FINDERS[kind.removeprefix(PREVIOUS)](node, name)
+    if kind.startswith(PREVIOUS):
+        subject = _previous(node, subject, reason)
     voice = _voice(node, subject, by)
     seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject))
     revocation = _revocation(subject, voice.record, reason, seal)
@@ -180,6 +184,34 @@ def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_noth
         "signatures_needed": voice.threshold,
         **_shown(subject, revocation),
     }
+
+
+def _previous(node: Node, current: Ended, reason: str) -> Ended:
+    """The generation before a rotation, once no valid node or agent depends on it."""
+    if reason == "retired":
+        raise ConfigError("retiring ends every generation", hint="omit --reason")
+    core, now = node.peer.core, clocks.read()
+    records = (each.record for each in (*orgs_of(core.trust), *issuers_of(core.trust)))
+    wanted = current.inception, current.generation - 1
+    found = next((each for each in records if (each.inception, each.generation) == wanted), None)
+    if found is None:
+        raise StateError(
+            f"this {current.LABEL} key was never rotated", hint="see `hive org rotate`"
+        )
+    members = (each for kind in (NodeRecord, AgentRecord) for each in core.trust.records_of(kind))
+    old, renewed = {}, set()
+    for chain in filter(None, (core.live_chain(each.id, now) for each in members)):
+        if any(s.inception == wanted[0] and s.generation <= wanted[1] for s in chain.subjects):
+            old[chain.identity] = chain.name
+        else:
+            renewed.add(chain.identity)
+    if waiting := sorted(name for identity, name in old.items() if identity not in renewed):
+        raise StateError(
+            f"{len(waiting)} members still depend on the previous key: {', '.join(waiting[:8])}",
+            hint="running nodes renew within 12 hours; to hurry, run `hive keys rotate node` and "
+            "`hive agent renew NAME` on each, or revoke them",
+        )
+    return found
 
 
 def _member(node: Node, name: str) -> AgentRecord | NodeRecord:

@@ -9,21 +9,25 @@ from typing import Annotated, Any
 import trio
 
 from hive.api.admin import agents, identities, revocations
+from hive.api.admin.keys import Custody, changing_keys
 from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import Call
 from hive.api.governance import require_listed_key
 from hive.api.operation import operation
+from hive.custody.device import DeviceSigner, check_label
+from hive.custody.keyfile import DeviceKey, Material
+from hive.custody.location import is_device
 from hive.errors import ConfigError
 from hive.federation.file import lineage
 from hive.federation.renewal import revoked_issuers
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.home import ISSUER, NODE
 from hive.node.issuer.schedule import verified_schedule
 from hive.node.issuer.standby import STANDBY_META, require_own_issuer_key
 from hive.node.views import View
 from hive.protocol.ports import PutMeta
 from hive.trust.envelope import parse_untrusted
-from hive.trust.keys import SEED_BYTES
+from hive.trust.keys import ED25519, P256, SEED_BYTES, PublicKey
 
 Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]
 
@@ -54,10 +58,16 @@ async def list_agents(call: Call) -> View:
 
 @operation()
 async def agent_issue(
-    call: Call, name: str, capabilities: Grants = (), hours: int = 24, ssh_keys: Sequence[str] = ()
+    call: Call,
+    name: str,
+    capabilities: Grants = (),
+    hours: int = 24,
+    ssh_keys: Sequence[str] = (),
+    custody: Custody = "",
 ) -> View:
-    """Issue an agent with narrowed capabilities; its key is in the keyring or an ssh-agent."""
-    return await agents.issue_agent(call.node, name, capabilities, hours, ssh_keys)
+    """Issue an agent with narrowed capabilities; its key is in a file, a device or ssh-agent."""
+    async with changing_keys(call, custody):
+        return await agents.issue_agent(call.node, name, capabilities, hours, ssh_keys, custody)
 
 
 @operation()
@@ -73,9 +83,10 @@ async def agent_renew(call: Call, name: str) -> View:
 
 
 @operation()
-async def agent_join(call: Call, invite: str) -> View:
+async def agent_join(call: Call, invite: str, custody: Custody = "") -> View:
     """Enrol an agent of this node with an invite from a node that can issue."""
-    made = await agents.join_agent(call.node, invite)
+    async with changing_keys(call, custody):
+        made = await agents.join_agent(call.node, invite, custody)
     listed = agents.agents(call.node)
     return next(each for each in listed if each["inception"] == made.inception.hex())
 
@@ -113,15 +124,28 @@ async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
 
 
 @operation()
-async def issuer_standby(call: Call, key: str) -> View:
-    """Make this node a standby issuer, given the issuer's secret key in base64."""
-    node, seed = call.node, _decoded(key, "the key")
-    require_own_issuer_key(call.core, seed)
-    if ISSUER not in node.keyring.names():
-        await trio.to_thread.run_sync(node.store.apply, [PutMeta(STANDBY_META, b"1")])
-        # The issuer's real successor key is not needed here.
-        node.keyring.create(ISSUER, seed, clocks.entropy(SEED_BYTES))
-    await node.renew_what_is_due()
+async def issuer_standby(call: Call, key: str, custody: Custody = "", label: str = "") -> View:
+    """Give this node its issuer's current key, to make it a standby or after a rotation.
+
+    `key` is the secret key in base64, or the public key of `label` in the device `custody`.
+    """
+    node, octets = call.node, _decoded(key, "the key")
+    material: Material = octets
+    if is_device(custody):
+        public = PublicKey(ED25519 if len(octets) == SEED_BYTES else P256, octets)
+        material = DeviceKey(custody, check_label(label), public)
+    async with changing_keys(call, custody):
+        public = require_own_issuer_key(call.core, material)
+        if isinstance(material, DeviceKey):
+            await signing.in_thread(DeviceSigner(material, node.home.keys).check)
+        node.upkeep.follow_rotations()
+        unused = clocks.entropy(SEED_BYTES)  # the issuer's real successor is not needed here
+        if ISSUER not in node.keyring.names():
+            await trio.to_thread.run_sync(node.store.apply, [PutMeta(STANDBY_META, b"1")])
+            node.keyring.create(ISSUER, material, unused)
+        elif public != node.keyring.signer(ISSUER).public:
+            node.keyring.supplant(ISSUER, material, unused)
+    await node.devices.resume()
     return {"node": call.core.own.name, "issues": node.desk.is_open}
 
 
@@ -133,11 +157,12 @@ def _decoded(text: str, what: str) -> bytes:
 
 
 @operation(destructive=True)
-async def rotate(call: Call, name: str, ssh_key: str = "") -> View:
+async def rotate(call: Call, name: str, ssh_key: str = "", custody: Custody = "") -> View:
     """Rotate the key of the node or of an agent, and seal the old generation."""
     if name == NODE:
         await require_listed_key(call.node)
-    return await identities.rotate(call.node, name, ssh_key)
+    async with changing_keys(call, custody):
+        return await identities.rotate(call.node, name, ssh_key, custody)
 
 
 @operation(destructive=True)

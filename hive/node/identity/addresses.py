@@ -19,7 +19,7 @@ from typing import Final
 
 import trio
 
-from hive.custody.signer import HeldKey
+from hive.custody.signer import Signer
 from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
 from hive.node.logs import Log
@@ -73,7 +73,7 @@ class AdvertisedAddresses:
         self,
         settings: NodeConfig,
         own: OwnNode,
-        key: Callable[[], HeldKey],
+        key: Callable[[], Signer],
         seeds: Callable[[], Sequence[tuple[str, int]]],
         log: Log,
     ) -> None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from hive.custody.keyfile import write_private
+from hive.custody.signer import CustodyUnavailable
 from hive.errors import StoreError
+from hive.node import signing
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.protocol.core import Core
@@ -25,13 +27,35 @@ class NodeCertificate:
 
     def is_own(self, untrusted_der: bytes) -> bool:
         """Whether a TLS leaf is the one of this node's newest record, by its issuer."""
+        found = self._records()
+        return found is not None and verify_leaf(untrusted_der, found[0], found[1].key)
+
+    def _records(self) -> tuple[NodeRecord, IssuerRecord] | None:
         signed = self._core.trust.signed(self._core.own.record)
         if signed is None or not isinstance(signed.record, NodeRecord):
-            return False
+            return None
         issuer = self._core.trust.signed(RecordId(signed.record.issuer_record))
         if issuer is None or not isinstance(issuer.record, IssuerRecord):
+            return None
+        return signed.record, issuer.record
+
+    def _needs_device(self) -> bool:
+        found = self._records()
+        return found is not None and self._desk.signs_in_device(found[1].key)
+
+    def _made(self) -> bytes:
+        return b"" if self._needs_device() else self._desk.leaf_for(self._core.own.record)
+
+    async def reissue_in_device(self) -> bool:
+        """Makes a missing certificate that `kept_or_made` cannot wait for; True if it did."""
+        if not self._needs_device() or self.kept_or_made():
             return False
-        return verify_leaf(untrusted_der, signed.record, issuer.record.key)
+        try:
+            self.take(await signing.run(self._desk.leaf_for, self._core.own.record))
+        except (CustodyUnavailable, StoreError) as error:
+            self._log.write("error", "leaf_not_kept", reason=str(error))
+            return False
+        return True
 
     def take(self, untrusted_der: bytes) -> None:
         """Keeps what a renewal brought, where it is our record's."""
@@ -50,10 +74,10 @@ class NodeCertificate:
                     "leaf_unusable",
                     reason=f"{self._path} does not match this node's record",
                 )
-            made = self._desk.leaf_for(self._core.own.record)
+            made = self._made()
             if made:
                 write_private(self._path, made)
         except (OSError, StoreError) as error:
             self._log.write("error", "leaf_not_kept", reason=str(error))
-            made = self._desk.leaf_for(self._core.own.record)
+            made = self._made()
         return made

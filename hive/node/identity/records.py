@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final, Self
 
 from hive.custody.file import FileKeyring
-from hive.custody.signer import HeldKey, Signer
+from hive.custody.signer import Signer
 from hive.errors import ConfigError, StateError
 from hive.node import clocks
 from hive.node.home import DATAGRAM, NODE, PLACE_META, Home, datagram_key, software_key
@@ -202,7 +202,7 @@ def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
 
 
 def peer_record(
-    own: OwnNode, held: HeldKey, addresses: tuple[Address, ...], sequence: int
+    own: OwnNode, held: Signer, addresses: tuple[Address, ...], sequence: int
 ) -> SignedRecord:
     """Where this node listens, signed by its key."""
     listing = PeerRecord(own.inception, own.org, own.record, addresses, sequence)

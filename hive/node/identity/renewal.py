@@ -14,14 +14,13 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar, cast
 
-import trio
-
 from hive.custody.file import FileKeyring
 from hive.custody.signer import CustodyUnavailable, MissingKey, Signer
 from hive.federation.file import issuers_of, newest, orgs_of
 from hive.federation.renewal import ending
-from hive.node import clocks
-from hive.node.home import AGENT_PREFIX, ISSUER, ORG, ROOT, software_key
+from hive.federation.rotation import follow_rotations
+from hive.node import clocks, signing
+from hive.node.home import AGENT_PREFIX, ISSUER, ORG, ROOT
 from hive.node.identity.records import agent_renewal, agent_search, is_deaf, is_due, node_renewal
 from hive.node.issuer.messages import RenewalLetter
 from hive.node.issuer.schedule import due_renewal
@@ -141,7 +140,7 @@ class SoloRenewal:
 
     def _stage_present(self) -> PublicKey:
         """The key that signs now will follow the next one."""
-        return self._keyring.stage(ROOT, software_key(self._keyring.signer(ROOT)).seed)
+        return self._keyring.stage(ROOT, self._keyring.material(ROOT)[0])
 
     def _is_ours(self, root: RootRecord) -> bool:
         """Whether the root has one key and this keyring holds it."""
@@ -236,7 +235,7 @@ class RecordRenewal:
     ) -> list[RenewalLetter]:
         """An agent's letter; none where its custodian does not answer: later is soon enough."""
         try:
-            return [await trio.to_thread.run_sync(make, self._signers.named(AGENT_PREFIX + name))]
+            return [await signing.in_thread(make, self._signers.named(AGENT_PREFIX + name))]
         except (CustodyUnavailable, MissingKey):
             return []
 
@@ -284,14 +283,21 @@ class RecordRenewal:
             if key_name not in held:
                 continue
             upcoming = self._newest_agent(self._keyring.next_signer(key_name).public)
-            if upcoming is not None and upcoming.record.generation:
+            if upcoming is None or not (record := upcoming.record).generation:
+                continue
+            if not self._keyring.advance(key_name, [record.key], [record.next_key_digest]):
                 self._keyring.stage(key_name, clocks.entropy(SEED_BYTES))
                 self._keyring.promote(key_name)
         self._signers.refresh()
 
+    def follow_rotations(self) -> None:
+        """Switches to the root, organisation and issuer keys that admitted records name."""
+        if follow_rotations(self._keyring, self._core.trust):
+            self._signers.refresh()
+
     def renew_household(self) -> list[bytes]:
         """New root, org and issuer records that are due: signed by this keyring, or in advance."""
-        now_ms = clocks.read().wall_us // 1_000
+        now_ms = signing.now_ms()
         return self._household.renewed(now_ms) or due_renewal(self._core, now_ms)
 
     def warnings(self) -> list[tuple[str, int]]:

@@ -13,8 +13,9 @@ import trio
 
 from hive.custody.file import FileKeyring
 from hive.custody.keyfile import write_private
+from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, NotPermitted, TransportError
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.home import NODE, Home
 from hive.node.identity.records import FreshKeys, rebirth, settled_here, upcoming_datagram_key
 from hive.node.identity.rotation import NOTHING_BEGUN, Rotating, member, signed_by_issuer
@@ -81,7 +82,7 @@ async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
     )
     try:
         reply = await signed_by_issuer(node, old.record, held, make)
-    except (NotPermitted, TransportError) as error:
+    except (NotPermitted, TransportError, CustodyUnavailable) as error:
         node.log.write("warning", "rebirth_unanswered", reason=str(error))
         return False
     await node.admit(reply.records)
@@ -92,7 +93,7 @@ async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> Ren
     """What the own desk or one of the organisation's nodes says; None where nobody grants."""
     heard = ["this process is offline; run `hive up`"]
     if node.desk.is_open:
-        reply, _ = node.desk.renew(letter)
+        reply, _ = await signing.run(node.desk.renew, letter)
         if not reply.refusal:
             return reply
         heard = [reply.refusal]

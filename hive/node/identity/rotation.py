@@ -10,12 +10,10 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol, TypeAlias, cast
 
-import trio
-
 from hive.custody.signer import CustodyUnavailable, Signer
 from hive.errors import HiveError, NotPermitted, StateError, TransportError
 from hive.federation.file import issuers_of, newest
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, NODE
 from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.sessions import Sessions
@@ -78,12 +76,12 @@ async def signed_by_issuer(
     if here is not None:
         record = make(here[0].id)
         signers = (here[1],) if isinstance(record, RevocationRecord) else (here[1], key)
-        signed = await trio.to_thread.run_sync(sign_record, record, *signers)
+        signed = await signing.in_thread(sign_record, record, *signers)
         return RenewalReply((signed.to_bytes(),), b"", "")
     heard: list[HiveError] = [node.desk.closed] if node.desk.closed else []
     for issuer in _living_issuers(node):
         record = make(issuer)
-        letter = await trio.to_thread.run_sync(_letter, record, key)
+        letter = await signing.in_thread(_letter, record, key)
         ended = subject if isinstance(record, RevocationRecord) else None
         admits = partial(_admits, node, ended)
         reply, errors = await ask_for_renewal(node.kin_addresses(), letter, admits)

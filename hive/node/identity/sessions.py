@@ -10,12 +10,10 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 
-import trio
-
 from hive.custody.file import FileKeyring
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import StateError
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, SESSION_PREFIX, make_pair
 from hive.node.logs import Log
 from hive.node.signers import Signers
@@ -61,7 +59,7 @@ class Sessions:
             key=self._keyring.next_signer(key_name).public,
             not_before_ms=clocks.read().wall_us // 1_000,
         )
-        made = await trio.to_thread.run_sync(make)
+        made = await signing.in_thread(make)
         if not await self._admits([made.to_bytes()]):
             raise StateError(f"a session of {name!r} was refused", hint="see `hive doctor`")
         if self._keyring.next_signer(key_name).public == made.record.key:
@@ -73,7 +71,7 @@ class Sessions:
     async def renew(self, agents: Mapping[str, Signed[AgentRecord]]) -> None:
         """New sessions for agents with keys outside whose last one is half over."""
         for name, agent in agents.items():
-            if AGENT_PREFIX + name not in self._signers.outside.names() or not self._is_due(agent):
+            if self._signers.is_fast(agent.record.key) or not self._is_due(agent):
                 continue
             try:
                 await self.open(name, agent)

@@ -10,10 +10,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, cast
 
-from hive.custody.signer import HeldKey
+from hive.custody.file import StoredKey
 from hive.errors import NotPermitted, StateError
 from hive.node import clocks
-from hive.node.home import software_key
 from hive.node.issuer.messages import RenewalReply, RotationLetter
 from hive.node.issuer.seals import heads_signed_by, seal_of
 from hive.node.issuer.service import REVIVAL_HINT, IssuerService
@@ -91,7 +90,7 @@ def _next_generation(desk: IssuerService, letter: RotationLetter) -> tuple[Renew
     made = countersign(proposed, held).to_bytes()
     leaf = b""
     if isinstance(record, NodeRecord):
-        leaf = issue_leaf(record, issuer.record, software_key(held))
+        leaf = issue_leaf(record, issuer.record, held)
     return RenewalReply((*desk.path_to(issuer.id), made), leaf, ""), made
 
 
@@ -118,6 +117,7 @@ def _require_successor(
         next_digest=record.next_key_digest,
         now_ms=record.not_before_ms,
         datagram_key=getattr(record, "datagram_key", b""),
+        custody_class=record.custody_class if isinstance(record, AgentRecord) else "",
     ):
         raise NotPermitted("a rotation may change only keys and dates")
 
@@ -162,7 +162,7 @@ def _require_signed(letter: RotationLetter, subject: Digest, label: str) -> None
 
 def _issuer_of(
     desk: IssuerService, record: NodeRecord | AgentRecord | RevocationRecord
-) -> tuple[Signed[IssuerRecord], HeldKey]:
+) -> tuple[Signed[IssuerRecord], StoredKey]:
     """The issuer that a record names, where it lives and its key is here."""
     found = desk.issuer(signer_id_of(record) or b"")
     if found is None:

@@ -15,7 +15,7 @@ from hive.federation.renewal import ends_of
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta, noted
 from hive.trust.envelope import parse_untrusted
-from hive.trust.records import IssuerRecord
+from hive.trust.records import IssuerRecord, RootRecord
 from hive.trust.state import TrustConfig, TrustState
 from hive.trust.verdicts import Admitted
 from hive.wire.codec import Array, Octets, decode_untrusted, encode
@@ -49,10 +49,15 @@ def due_renewal(core: Core, now_ms: int) -> list[bytes]:
     """The scheduled record that extends the issuer's validity furthest now, if any does."""
     ends = ends_of(core.trust, core.own.record, now_ms)
     best_ms = max([now_ms, *(end for record, end in ends if isinstance(record, IssuerRecord))])
+    newest = {r.inception: r.generation for r, _ in ends if not isinstance(r, RootRecord)}
     due = []
     for envelope, record in noted(core.reader, SCHEDULE_META, _parse) or ():
         org = core.trust.chain_of(RecordId(record.org_record))
-        end_ms = min(record.not_after_ms, org.not_after_ms if org else 0)
+        if org is None or org.generation < newest.get(record.org, 0):
+            continue
+        if record.generation < newest.get(record.inception, 0):
+            continue  # it would extend a key that has been rotated
+        end_ms = min(record.not_after_ms, org.not_after_ms)
         if record.not_before_ms <= now_ms and end_ms > best_ms:
             due, best_ms = [envelope], end_ms
     return due

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import trio
 
 from hive.errors import MalformedFrame
+from hive.node import signing
 from hive.node.issuer.cosigning import countersigned
 from hive.node.issuer.messages import (
     EnrolmentLetter,
@@ -50,16 +51,18 @@ class IssuerServer:
                     await self._enrol(stream, EnrolmentLetter.from_body_untrusted(untrusted))
                 case RenewalLetter.LABEL:
                     renewal = RenewalLetter.from_body_untrusted(untrusted)
-                    await self._reply(stream, *self._desk.renew(renewal, may_be_legacy=True))
+                    answer = await signing.run(self._desk.renew, renewal, may_be_legacy=True)
+                    await self._reply(stream, *answer)
                 case RenewalWithChain.LABEL:
                     request = RenewalWithChain.from_body_untrusted(untrusted)
                     renewal = RenewalLetter.from_body_untrusted(request.letter)
                     if self._desk.may_renew(renewal.kind):
                         await self._admit_chain(request.records)
-                    await self._reply(stream, *self._desk.renew(renewal))
+                    await self._reply(stream, *await signing.run(self._desk.renew, renewal))
                 case RotationLetter.LABEL:
                     rotation = RotationLetter.from_body_untrusted(untrusted)
-                    await self._reply(stream, *countersigned(self._desk, rotation))
+                    answer = await signing.run(countersigned, self._desk, rotation)
+                    await self._reply(stream, *answer)
                 case _:
                     reply = await self._answer_other(untrusted) if self._answer_other else b""
                     if not reply:
@@ -85,7 +88,7 @@ class IssuerServer:
         await stream.send(reply.to_body())
 
     async def _enrol(self, stream: FrameStream, letter: EnrolmentLetter) -> None:
-        reply, ledger, record = self._desk.enrol(letter)
+        reply, ledger, record = await signing.run(self._desk.enrol, letter)
         self._tell_refusals("enrolment_refused")
         if ledger is not None:
             await trio.to_thread.run_sync(self._store.apply, [ledger])

@@ -2,6 +2,8 @@
 
 Requests are authenticated by the invite's secret or by the key being renewed. An invite is
 single-use, and its use is durable before the reply. New records pass the normal admission checks.
+
+The key may be in a device: on the event loop, call the methods that sign through `signing.run`.
 """
 
 from __future__ import annotations
@@ -9,13 +11,15 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import lru_cache
 from typing import Final
 
-from hive.custody.signer import HeldKey
+from hive.custody.device import DeviceSigner
+from hive.custody.file import StoredKey
+from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError
 from hive.federation.file import what_rests_under
-from hive.node import clocks
-from hive.node.home import software_key
+from hive.node import clocks, signing
 from hive.node.issuer.agent_signer import ended_issuer, require_same_parent
 from hive.node.issuer.messages import (
     FIND_AGENT,
@@ -65,11 +69,17 @@ REVIVAL_HINT: Final = (
     "run `hive keys rotate` if this node also holds the issuer key; otherwise ask for an invite "
     "under another name"
 )
+DEVICE_UNAVAILABLE: Final = (
+    "the device with the issuer's key is unavailable; see `hive doctor` on its node, then retry"
+)
 REFUSAL_COUNT_MAX: Final = 64
 """Refusals that wait to be logged; strangers cause them."""
 _LEDGER: Final = Array(Octets(1, 65_536), 4_096)
 NO_INVITES: Final = PutMeta(LEDGER_META, encode(()))
 """For a copy: it cannot know which of the original's invites were spent since."""
+
+_device_leaf: Final = lru_cache(maxsize=256)(issue_leaf)
+"""Anyone can replay a renewal request, and must not keep the device busy that way."""
 
 
 class IssuerService:
@@ -105,28 +115,29 @@ class IssuerService:
 
     # Who issues.
 
-    def issuer(self, wanted: bytes = b"") -> tuple[Signed[IssuerRecord], HeldKey] | None:
+    def issuer(self, wanted: bytes = b"") -> tuple[Signed[IssuerRecord], StoredKey] | None:
         """The valid issuer record that lives longest, of keys in this node's custody.
 
         With an id, that very record or none.
         """
-        now_ms = clocks.read().wall_us // 1_000
-        found: tuple[Signed[IssuerRecord], HeldKey] | None = None
-        ends_ms = 0
+        now_ms = signing.now_ms()
+        found: tuple[Signed[IssuerRecord], StoredKey] | None = None
+        best = (0, 0)
         for signed in self.trust.records_of(IssuerRecord):
             record = signed.record
             assert isinstance(record, IssuerRecord)
             named = self._signers.find(record.key.digest)
             chain = self.trust.chain_of(signed.id)
-            if named is None or chain is None or not isinstance(named.signer, HeldKey):
+            if named is None or chain is None or not isinstance(named.signer, StoredKey):
                 continue
             if wanted and signed.id != wanted:
                 continue
-            if chain.not_after_ms < ends_ms or not chain.is_valid_at(now_ms):
+            rank = record.generation, chain.not_after_ms
+            if rank < best or not chain.is_valid_at(now_ms):
                 continue
             if not self.trust.is_revoked(chain):
                 typed = Signed(record, signed.body, signed.signatures, signed.id)
-                found, ends_ms = (typed, named.signer), chain.not_after_ms
+                found, best = (typed, named.signer), rank
         return found
 
     @property
@@ -134,7 +145,7 @@ class IssuerService:
         """Whether this node can issue now."""
         return self.issuer() is not None
 
-    def _require_issuer(self) -> tuple[Signed[IssuerRecord], HeldKey]:
+    def _require_issuer(self) -> tuple[Signed[IssuerRecord], StoredKey]:
         found = self.issuer()
         if found is None:
             raise self.closed or NotPermitted(
@@ -148,27 +159,27 @@ class IssuerService:
         """Why nobody is issued here though the issuer's key lies here: nowhere else is better."""
         return None if self.is_open else ended_issuer(self.trust, self._signers)
 
-    def deputy(self) -> tuple[Signed[NodeRecord], HeldKey] | None:
+    def deputy(self) -> tuple[Signed[NodeRecord], StoredKey] | None:
         """This node's own record, where it holds `issue_agent` and lives."""
-        now_ms, record = clocks.read().wall_us // 1_000, self._own.record
+        now_ms, record = signing.now_ms(), self._own.record
         signed, chain = self.trust.signed(record), self.trust.chain_of(record)
         named = self._signers.find(self._own.key.digest)
         if signed is None or chain is None or named is None:
             return None
         if not isinstance(signed.record, NodeRecord) or not issuable_of(signed.record):
             return None
-        if not isinstance(named.signer, HeldKey) or not chain.is_valid_at(now_ms):
+        if not isinstance(named.signer, StoredKey) or not chain.is_valid_at(now_ms):
             return None
         if self.trust.is_revoked(chain):
             return None
         typed = Signed(signed.record, signed.body, signed.signatures, signed.id)
         return typed, named.signer
 
-    def agent_parent(self) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], HeldKey] | None:
+    def agent_parent(self) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey] | None:
         """Who signs agents here: the issuer, else this node as its deputy."""
         return self.issuer() or self.deputy()
 
-    def require_agent_parent(self) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], HeldKey]:
+    def require_agent_parent(self) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey]:
         """The same; raises `NotPermitted` where this node may issue no agent."""
         found = self.agent_parent()
         if found is None:
@@ -181,7 +192,7 @@ class IssuerService:
 
     def signer_for(
         self, subject: AgentRecord | NodeRecord
-    ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], HeldKey] | None:
+    ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey] | None:
         """Who ends or rotates a member: the issuer, or this node where it issued that agent."""
         issuer, deputy = self.issuer(), self.deputy()
         if issuer is not None or deputy is None or not isinstance(subject, AgentRecord):
@@ -207,9 +218,15 @@ class IssuerService:
         if issuer is None or not isinstance(issuer.record, IssuerRecord):
             return b""
         held = self._signers.find(issuer.record.key.digest)
-        if held is None or not isinstance(held.signer, HeldKey):
+        if held is None or not isinstance(held.signer, StoredKey):
             return b""
-        return issue_leaf(signed.record, issuer.record, software_key(held.signer))
+        make = _device_leaf if isinstance(held.signer, DeviceSigner) else issue_leaf
+        return make(signed.record, issuer.record, held.signer)
+
+    def signs_in_device(self, key: PublicKey) -> bool:
+        """Whether this node holds the key in a device."""
+        held = self._signers.find(key.digest)
+        return held is not None and isinstance(held.signer, DeviceSigner)
 
     # Invites.
 
@@ -231,7 +248,7 @@ class IssuerService:
                 f"{hours} hours", hint=f"an invite's lifetime must be 1 to {INVITE_HOURS_MAX} hours"
             )
         signed, _ = self._require_issuer()
-        now_ms = clocks.read().wall_us // 1_000
+        now_ms = signing.now_ms()
         root, org = self.trust.root, self.trust.chain_of(signed.id)
         if root is None or org is None:
             raise StateError(
@@ -261,7 +278,7 @@ class IssuerService:
 
     def enrol(self, letter: EnrolmentLetter) -> tuple[EnrolmentReply, PutMeta | None, bytes]:
         """Answers a joiner: the reply, the ledger to keep first, and the new record's envelope."""
-        now_ms = clocks.read().wall_us // 1_000
+        now_ms = signing.now_ms()
         try:
             judged = self._ledger.spend(letter.sealed, now_ms)
         except MalformedFrame as error:
@@ -274,7 +291,7 @@ class IssuerService:
         try:
             return self._enrol(judged)
         except HiveError as error:
-            answer = EnrolmentAnswer(records=(), refusal=str(error)[:200])
+            answer = EnrolmentAnswer(records=(), refusal=_for_requester(error, str(error)))
             sealed = seal_answer(judged.invite.secret, answer, clocks.entropy(NONCE_BYTES))
             return EnrolmentReply(sealed, b""), self._kept(), b""
 
@@ -290,7 +307,7 @@ class IssuerService:
             return EnrolmentReply(sealed, self.leaf_for(before)), self._kept(), b""
         if judged.invite.kind == "node":
             made = self._new_node(issuer, held, judged.invite, request)
-            leaf = issue_leaf(made.record, issuer.record, software_key(held))
+            leaf = issue_leaf(made.record, issuer.record, held)
             self._signed_node(made.id)
         else:
             made = self._new_agent(issuer, held, judged.invite, request)
@@ -305,7 +322,7 @@ class IssuerService:
             chain = self.trust.chain_of(found)
             if chain is None or self.trust.is_revoked(chain):
                 raise NotPermitted("the identity issued for this invite was revoked")
-        elif clocks.read().wall_us // 1_000 > judged.invite.not_after_ms:
+        elif signing.now_ms() > judged.invite.not_after_ms:
             raise NotPermitted("the invite has expired")
         return found
 
@@ -322,11 +339,11 @@ class IssuerService:
     def _new_node(
         self,
         issuer: Signed[IssuerRecord],
-        held: HeldKey,
+        held: StoredKey,
         invite: Invite,
         request: EnrolmentRequest,
     ) -> Signed[NodeRecord]:
-        now_ms, place = clocks.read().wall_us // 1_000, self._place(invite, request)
+        now_ms, place = signing.now_ms(), self._place(invite, request)
         if self.vouching and ENFORCES_POLICIES not in request.storage_backends:
             self.vouching.check_legacy_node(now_ms)
         return issue_node(
@@ -361,7 +378,7 @@ class IssuerService:
             known = trust.records_of(NodeRecord)
             live = [signed.record for signed in known if not trust.is_signer_revoked(signed.id)]
             nodes = [record for record in live if isinstance(record, NodeRecord)]
-            now_ms = clocks.read().wall_us // 1_000
+            now_ms = signing.now_ms()
             cell = cell_for(request.key.digest, region, self._own.cell, nodes, now_ms)
         zone = invite.zone or request.zone or ZONE
         place = NodePlace(region, zone, cell, request.storage_backends)
@@ -371,7 +388,7 @@ class IssuerService:
     def _new_agent(
         self,
         issuer: Signed[IssuerRecord],
-        held: HeldKey,
+        held: StoredKey,
         invite: Invite,
         request: EnrolmentRequest,
     ) -> Signed[AgentRecord]:
@@ -383,7 +400,7 @@ class IssuerService:
             next_key_digest=Digest(request.next_key_digest),
             custody_class=request.custody_class,
             capabilities=invite.capabilities,
-            not_before_ms=clocks.read().wall_us // 1_000,
+            not_before_ms=signing.now_ms(),
         )
 
     # Agents.
@@ -408,7 +425,7 @@ class IssuerService:
             next_key_digest=next_key_digest,
             custody_class=custody_class,
             capabilities=capabilities,
-            not_before_ms=clocks.read().wall_us // 1_000,
+            not_before_ms=signing.now_ms(),
             life_ms=hours * HOUR_MS,
         )
 
@@ -424,7 +441,7 @@ class IssuerService:
         """
         if may_be_legacy and self.vouching and letter.kind in (RENEW_NODE, REBIRTH):
             try:
-                self.vouching.check_legacy_node(clocks.read().wall_us // 1_000)
+                self.vouching.check_legacy_node(signing.now_ms())
             except NotPermitted as error:  # not counted, because a newer node retries
                 return RenewalReply((), b"", str(error)), b""
         reply, made = self.answer(letter.kind, lambda: self._renew(letter))
@@ -454,7 +471,7 @@ class IssuerService:
             self._counts["renewals_refused"] += 1
             self.refusals.append(f"{kind}: {error}")
             said = f"{error} ({error.hint})" if error.hint else str(error)
-            return RenewalReply((), b"", said[:200]), b""
+            return RenewalReply((), b"", _for_requester(error, said)), b""
         self._counts["renewals_granted"] += 1
         return answered
 
@@ -478,17 +495,17 @@ class IssuerService:
         if newest is not None and newest != old.id:
             return RenewalReply(self.path_to(newest), self.leaf_for(newest), ""), b""
         if isinstance(old.record, NodeRecord | AgentRecord):
-            now_ms = clocks.read().wall_us // 1_000
+            now_ms = signing.now_ms()
             self.allowance.require(old.record, now_ms, is_rebirth=letter.kind == REBIRTH)
         made = self._renewed(letter, parent, held, old)
         leaf = b""
         if isinstance(made.record, NodeRecord) and isinstance(parent.record, IssuerRecord):
-            leaf = issue_leaf(made.record, parent.record, software_key(held))
+            leaf = issue_leaf(made.record, parent.record, held)
             self._signed_node(made.id)
         records = (*self.path_to(parent.id), made.to_bytes())
         return RenewalReply(records, leaf, ""), made.to_bytes()
 
-    def _parent_for(self, kind: str) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], HeldKey]:
+    def _parent_for(self, kind: str) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey]:
         return self.require_agent_parent() if kind == RENEW_AGENT else self._require_issuer()
 
     def _found(self, letter: RenewalLetter) -> RenewalReply:
@@ -507,10 +524,10 @@ class IssuerService:
         self,
         letter: RenewalLetter,
         parent: Signed[IssuerRecord] | Signed[NodeRecord],
-        held: HeldKey,
+        held: StoredKey,
         old: Signed,  # type: ignore[type-arg]
     ) -> Signed[NodeRecord] | Signed[AgentRecord]:
-        now_ms = clocks.read().wall_us // 1_000
+        now_ms = signing.now_ms()
         record = old.record
         if letter.kind == RENEW_AGENT and isinstance(record, AgentRecord):
             require_same_parent(self.trust, old, parent.record, now_ms)
@@ -536,3 +553,8 @@ class IssuerService:
                 not_before_ms=now_ms,
             )
         raise StateError(f"a {letter.kind!r} request does not apply to this record")
+
+
+def _for_requester(error: HiveError, text: str) -> str:
+    """The refusal to send. A device's errors name local files and hosts, so they stay here."""
+    return DEVICE_UNAVAILABLE if isinstance(error, CustodyUnavailable) else text[:200]

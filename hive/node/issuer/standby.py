@@ -7,23 +7,29 @@ from __future__ import annotations
 
 from typing import Final
 
+from hive.custody.keyfile import Material
 from hive.errors import NotPermitted
+from hive.federation.file import issuers_of, newest
 from hive.protocol.core import Core
-from hive.trust.keys import SEED_BYTES, Ed25519Key
-from hive.trust.records import IssuerRecord
+from hive.trust.keys import SEED_BYTES, Ed25519Key, PublicKey
 
 STANDBY_META: Final = "standby-issuer"
 
 
-def require_own_issuer_key(core: Core, seed: bytes) -> None:
-    """Raises `NotPermitted` unless this node is unrevoked and the seed is its issuer's."""
+def require_own_issuer_key(core: Core, seed: Material) -> PublicKey:
+    """Raises `NotPermitted` unless this node is unrevoked and this is its issuer's newest key."""
     own = core.trust.chain_of(core.own.record)
     if own is None or core.trust.is_revoked(own):
         raise NotPermitted("this node or its issuer was revoked", hint="see `hive doctor`")
-    records = (each.record for each in map(core.trust.signed, own.record_ids) if each)
-    keys = [record.key for record in records if isinstance(record, IssuerRecord)]
-    if len(seed) != SEED_BYTES or Ed25519Key(seed).public not in keys:
+    issuers = (each.record for each in newest(issuers_of(core.trust)))
+    wanted = next(each.key for each in issuers if each.inception == own.issuer)
+    if isinstance(seed, bytes):
+        is_match = len(seed) == SEED_BYTES and Ed25519Key(seed).public == wanted
+    else:
+        is_match = seed.public == wanted
+    if not is_match:
         raise NotPermitted(
             "this is not the key of this node's issuer",
             hint="use the founder's directory of this node's organisation",
         )
+    return wanted

@@ -13,6 +13,7 @@ from typing import Final
 
 from hive.federation.renewal import ends_of
 from hive.node import clocks
+from hive.node.monitoring import custody
 from hive.node.node import Node
 from hive.protocol import events as ev
 from hive.protocol.membership.cell import Tally
@@ -127,6 +128,15 @@ def _governance(node: Node) -> Iterator[MetricFamily]:
         "hive_governance_enabled", "gauge", "1 if governance is enabled.", int(log.is_enabled)
     )
     yield one("hive_governance_index", "gauge", "Last certified entry of the log.", log.index)
+
+
+def _custody(node: Node) -> Iterator[MetricFamily]:
+    devices = custody.status(node)
+    up = {each["device"]: int(each["state"] == "ready") for each in devices}
+    yield by("hive_custody_up", "gauge", "1 if the device's last request succeeded.", "device", up)
+    for name, help in (("requests", "Requests to a device."), ("failures", "Failed requests.")):
+        counts = {each["device"]: each[name] for each in devices}
+        yield by(f"hive_custody_{name}_total", "counter", help, "device", counts)
 
 
 def _costs(node: Node) -> Iterator[MetricFamily]:
@@ -412,6 +422,7 @@ _PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
         _ingress,
         _waiting,
         _governance,
+        _custody,
         _costs,
         _membership,
         _hierarchy,

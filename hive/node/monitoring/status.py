@@ -12,7 +12,7 @@ from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_is
 from hive.memory.delta import DELTA_BYTES_MAX, Kind
 from hive.memory.fork import ForkProof
 from hive.node import clocks
-from hive.node.monitoring import erasure, holder_checks, network_checks, postgres, writes
+from hive.node.monitoring import custody, erasure, holder_checks, network_checks, postgres, writes
 from hive.node.monitoring.policy import policy_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
@@ -117,6 +117,7 @@ def status(node: Node, held: Digest) -> View:
             "guaranteed_bytes": core.shares.guaranteed_bytes,
             "shares": _shares(core),
         },
+        **({"custody": devices} if (devices := custody.status(node)) else {}),
         "erasure": erasure.status(node),
         **({"postgres": postgres.status(node)} if node.postgres else {}),
         "policy": policy_status(node.peer, now),
@@ -230,6 +231,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *_store_findings(node),
         *erasure.findings(node),
         *postgres.findings(node),
+        *custody.findings(node),
         *holder_checks.findings(node.peer),
         *_other_findings(node),
     ]

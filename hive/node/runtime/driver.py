@@ -18,7 +18,7 @@ from typing import Final, NamedTuple, Protocol
 import trio
 
 from hive.errors import HiveError
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
 from hive.node.network.datagrams import Datagrams
@@ -446,9 +446,7 @@ class Driver:
 
     async def _sign_in_thread(self, named: Named, effect: ev.SignAs) -> None:
         try:
-            signature = await trio.to_thread.run_sync(
-                named.signer.sign, effect.label, effect.digest
-            )
+            signature = await signing.in_thread(named.signer.sign, effect.label, effect.digest)
         except HiveError as error:
             self.log.write("error", "signing_failed", key=named.name, reason=str(error))
             signature = b""

@@ -69,6 +69,15 @@ class FreshnessGossip:
             return self._due_at
         return MonotonicUs(0)
 
+    @property
+    def is_signing(self) -> bool:
+        """Whether a statement has been requested by `retry`, or waits for its signature."""
+        return not self._due_at or bool(self._unsigned)
+
+    def retry(self) -> None:
+        """Makes the next statement due now, because the key can sign again."""
+        self._due_at = MonotonicUs(0)
+
     def duties(self, now: Now) -> list[tuple[RecordId, IssuerRecord]]:
         """The issuer records named by the root whose keys this node holds, newest of each."""
         found: dict[Inception, tuple[RecordId, IssuerRecord]] = {}
@@ -135,7 +144,7 @@ class FreshnessGossip:
     def signed(self, token: Token, signature: bytes) -> bytes | None:
         """The envelope of an own statement once its signature is made; to be taken like any."""
         unsigned = self._unsigned.pop(token, None)
-        if unsigned is None:
+        if unsigned is None or not signature:
             return None
         statement, key = unsigned
         body = statement.to_body()

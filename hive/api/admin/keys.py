@@ -1,0 +1,101 @@
+"""Operator operations on key custody."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+import trio
+
+from hive.api.admin.agents import admit_own
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.custody import device
+from hive.custody.file import FileKeyring
+from hive.custody.location import is_device, parse
+from hive.errors import NotPermitted
+from hive.federation import rotation
+from hive.federation.ceremony import combine_ceremony, sign_ceremony
+from hive.federation.file import Founded, founded_of, lineage, read_federation
+from hive.federation.renewal import ENROL_ANEW, revoked_issuers
+from hive.node import signing
+from hive.node.home import ISSUER, ORG, ROOT
+from hive.node.monitoring.custody import status
+from hive.node.views import View
+from hive.trust.links import keys_of
+
+Custody = Annotated[str, "Where to generate keys: `file`, or the URI of a token or of Vault."]
+
+
+def changing_keys(call: Call, custody: str) -> trio.Lock:
+    """Checks a `custody` argument, and returns the lock to hold while keys change.
+
+    A URI can load a library or send a file to a server, so only the home's owner may add one.
+    """
+    if is_device(custody):
+        known = {each.reference.uri for each in call.node.signers.in_devices.values()}
+        if parse(custody).uri not in known and call.caller.token_hash:
+            hint = "run the command on the node's machine"
+            raise NotPermitted("a token may only name a URI that this node already uses", hint=hint)
+    return call.node.devices.changing_keys
+
+
+@operation(read_only=True)
+async def keys(call: Call) -> View:
+    """List this node's keys with their custody, and the state of their devices."""
+    outside = call.node.signers.outside
+    listed = call.node.keyring.describe()
+    for name in outside.names():
+        for role, key in (("current", outside.signer(name)), ("next", outside.next_signer(name))):
+            listed.append({**device.describe(name, key), "role": role})
+    return {"keys": listed, "devices": status(call.node)}
+
+
+@operation()
+async def keys_unlock(call: Call, custody: str, secret: str) -> View:
+    """Try a device's PIN or token once. If it is accepted, the node keeps it until it stops."""
+    async with changing_keys(call, custody):
+        await signing.in_thread(device.unlock, custody, secret)
+    await call.node.devices.resume()
+    return {"devices": status(call.node)}
+
+
+@operation(destructive=True)
+async def org_rotate(
+    call: Call, key: Literal["root", "org", "issuer"], custody: Custody = ""
+) -> View:
+    """Rotate the root, organisation or issuer key, if this node holds every key that must sign."""
+    node, core = call.node, call.core
+    own = core.trust.chain_of(core.own.record)
+    if own is None or own.issuer in revoked_issuers(core.trust):
+        raise NotPermitted("this node's issuer was revoked", hint=ENROL_ANEW)
+    async with changing_keys(call, custody):
+        node.upkeep.follow_rotations()
+        now_ms = signing.now_ms()
+        founded = founded_of(core.federation, lineage(core.trust, core.own.org, now_ms), now_ms)
+        records = await signing.in_thread(_rotated, founded, node.keyring, key, custody, now_ms)
+        await admit_own(node, records)
+        node.upkeep.follow_rotations()
+    await node.devices.resume()
+    return {**device.describe(key, node.keyring.signer(key))}
+
+
+def _rotated(
+    founded: Founded, keyring: FileKeyring, key: str, custody: str, now_ms: int
+) -> list[bytes]:
+    is_alone = {ROOT, ORG, ISSUER} <= set(keyring.names())
+    if is_alone and key == ROOT:
+        return rotation.rotate_sole_root(founded, keyring, custody, now_ms)
+    if is_alone and key == ORG:
+        root = founded.root.record
+        is_alone = root.threshold == 1 and keyring.signer(ROOT).public in keys_of(root)
+    if not is_alone or founded.org_of(keyring).record.threshold > 1:
+        ceremony = "found succeed" if key == ROOT else f"org rotate {key}"
+        raise NotPermitted(
+            f"rotating the {key} key needs keys that are not on this node",
+            hint=f"start a ceremony: `hive {ceremony} --dir DIR --federation FILE -o OUTPUT`",
+        )
+    propose = rotation.propose_org_rotation if key == ORG else rotation.propose_issuer_rotation
+    proposal = propose(founded, keyring, custody, now_ms)
+    combined = combine_ceremony(proposal, [sign_ceremony(proposal, keyring)], now_ms, founded)
+    envelopes = read_federation(combined, now_ms).envelopes
+    return [each for each in envelopes if each not in founded.envelopes]

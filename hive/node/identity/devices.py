@@ -1,0 +1,88 @@
+"""Watches the devices that hold this node's keys, and catches up when one comes back."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from itertools import count
+from typing import Final
+
+import trio
+
+from hive.custody.device import DeviceSigner, ask_for_secrets, device_at
+from hive.custody.signer import CustodyUnavailable
+from hive.errors import HiveError
+from hive.node import signing
+from hive.node.logs import Log
+from hive.node.runtime.driver import Driver
+from hive.node.signers import Signers
+from hive.protocol.machine import Ticked
+
+RETRY_S: Final = 5.0
+HEALTHY_EVERY: Final = 12
+"""A working device is checked on every twelfth round."""
+STATEMENT_WAIT_S: Final = 10.0
+
+
+class DeviceMonitor:
+    """`renew` repeats the renewals that may have failed while a device was away."""
+
+    def __init__(
+        self, signers: Signers, driver: Driver, log: Log, renew: Callable[[], Awaitable[None]]
+    ) -> None:
+        self._signers, self._driver, self._log, self._renew = signers, driver, log, renew
+        self._failure_counts: dict[str, int] = {}
+        self._logged: dict[str, str] = {}
+        self.changing_keys = trio.Lock()
+        """Held by operations that generate or rotate keys."""
+
+    def _devices(self) -> dict[str, DeviceSigner]:
+        """One key of each device."""
+        return {each.location.name: each for each in self._signers.in_devices.values()}
+
+    def failure_of(self, name: str) -> CustodyUnavailable | None:
+        """The last error of the device that holds a key, if it is failing."""
+        signer = self._signers.in_devices.get(name)
+        return device_at(signer.location).failure if signer else None
+
+    async def ask_for_secrets(self) -> None:
+        """Reads PINs from the descriptor or the prompt, before the first signature."""
+        if locations := [each.location for each in self._signers.in_devices.values()]:
+            await signing.in_thread(ask_for_secrets, locations)
+
+    async def statement_signed(self) -> None:
+        """Waits for this node's freshness statement, which the next write may need."""
+        with trio.move_on_after(STATEMENT_WAIT_S):
+            while self._signers.in_devices and self._driver.peer.statements.is_signing:  # noqa: ASYNC110
+                await trio.sleep(0.005)
+
+    async def resume(self) -> None:
+        """Signs everything that waited for a key."""
+        self._signers.refresh()
+        await self._renew()
+        self._driver.peer.statements.retry()
+        self._driver.post(Ticked())
+        await self.statement_signed()
+
+    async def run(self) -> None:
+        """Checks the devices until cancelled."""
+        for turn in count():
+            await trio.sleep(RETRY_S)
+            for name, signer in self._devices().items():
+                failures = device_at(signer.location).failure_count
+                has_failed = failures != self._failure_counts.get(name, 0)
+                if has_failed or turn % HEALTHY_EVERY == 0:
+                    await self._check(name, signer, has_failed=has_failed)
+
+    async def _check(self, name: str, signer: DeviceSigner, *, has_failed: bool) -> None:
+        try:
+            await signing.in_thread(signer.check)
+            if has_failed:
+                await self.resume()
+        except (HiveError, OSError) as error:
+            if self._logged.get(name) != str(error):
+                self._log.write("error", "custody_unavailable", reason=str(error))
+            self._logged[name] = str(error)
+            return
+        self._failure_counts[name] = device_at(signer.location).failure_count
+        if self._logged.pop(name, ""):
+            self._log.write("info", "custody_recovered", device=name)

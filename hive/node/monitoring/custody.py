@@ -1,0 +1,66 @@
+"""What `hive status` and `hive doctor` report about key custody. Contacts no device."""
+
+from __future__ import annotations
+
+from hive.custody.device import device_at, lacks_secret
+from hive.custody.location import Location
+from hive.custody.signer import WrongPin
+from hive.federation.file import issuers_of, newest
+from hive.node.node import Node
+from hive.node.views import View
+
+
+def status(node: Node) -> list[View]:
+    """Each device that holds a current key, with the outcome of its last request."""
+    found: dict[str, View] = {}
+    for name, signer in sorted(node.signers.in_devices.items()):
+        location = signer.location
+        found.setdefault(location.uri, _device(location))["keys"].append(name)
+    return list(found.values())
+
+
+def _device(location: Location) -> View:
+    device = device_at(location)
+    state = "unavailable" if device.failure else "ready" if device.request_count else "unchecked"
+    error, hint = str(device.failure or ""), device.failure.hint if device.failure else ""
+    if lacks_secret(location) or isinstance(device.failure, WrongPin):
+        state = "locked"
+        error = error or f"no {location.secret_name} was given ({location.name})"
+        hint = hint or "run `hive keys unlock`"
+    return {
+        "device": location.name,
+        "uri": location.uri,
+        "state": state,
+        "keys": [],
+        "requests": device.request_count,
+        "failures": device.failure_count,
+        "error": error,
+        "hint": hint,
+    }
+
+
+def findings(node: Node) -> list[View]:
+    """A warning for each failing device, and for an issuer key that has been rotated."""
+    found = [
+        _warning(
+            f"custody_{each['state']}",
+            f"These keys cannot sign: {', '.join(each['keys'])}.",
+            f"{each['hint'][:1].upper()}{each['hint'][1:]}.",
+            each["error"],
+        )
+        for each in status(node)
+        if each["error"]
+    ]
+    held = node.desk.issuer()
+    for each in newest(issuers_of(node.peer.core.trust)) if held else ():
+        record = each.record
+        if held and record.inception == held[0].record.inception and record.key != held[1].public:
+            cause = "The issuer key was rotated, but this node still signs with an older one."
+            remedy = "Run `hive org standby --dir DIR` with the founder's keyring."
+            found.append(_warning("issuer_rotated", cause, remedy, ""))
+    return found
+
+
+def _warning(code: str, cause: str, remedy: str, detail: str) -> View:
+    shown = {"cause": cause, "remedy": remedy, "detail": detail}
+    return {"code": code, "step": 9, "severity": "warning", **shown}
