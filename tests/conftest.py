@@ -23,6 +23,9 @@ Script = Callable[[Path, Interpret], None]
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
+        "--require-tools", action="store_true", help="fail, not skip, without a key store's tools"
+    )
+    parser.addoption(
         "--rewrite", action="store_true", help="write the output of scripts instead of checking it"
     )
 

@@ -27,6 +27,7 @@ from hive.memory.copies import LOCAL, require_class
 from hive.memory.delta import ACTION_OF, Kind
 from hive.memory.log import Held
 from hive.node import clocks
+from hive.node.home import AGENT_PREFIX, ISSUER
 from hive.node.monitoring.status import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
@@ -35,7 +36,13 @@ from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.recall import reading_chain
-from hive.protocol.refusals import APPROVAL_REQUIRED, NOT_COVERED, Refusal
+from hive.protocol.refusals import (
+    APPROVAL_REQUIRED,
+    LEAF_NOT_VALID,
+    NOT_COVERED,
+    NOT_FRESH,
+    Refusal,
+)
 from hive.store.errors import DAMAGED_HINT
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.chain import Chain
@@ -261,6 +268,12 @@ class Call:
             error = refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
             if error.reason == NOT_COVERED.code:
                 error.hint = self._namespace_hint(namespace, drafts[0].kind) + error.hint
+            key = {
+                NOT_FRESH.code: ISSUER,
+                LEAF_NOT_VALID.code: AGENT_PREFIX + agent_name(self.node, self.agent),
+            }
+            if failure := self.node.devices.failure_of(key.get(error.reason, "")):
+                error.hint = f"a key cannot sign: {failure}; {failure.hint}"
             raise error
         self.stored += answer.ids
         self._destinations.add(namespace)

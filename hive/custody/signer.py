@@ -122,6 +122,11 @@ class HeldKey:
         """Signs at once, about 30 µs."""
         return self.key.sign(label, subject)
 
+    def sign_bytes(self, message: bytes) -> bytes:
+        """A raw signature, for X.509."""
+        assert isinstance(self.key, Ed25519Key | P256Key)
+        return self.key.sign_bytes(message)
+
 
 def key_of(algorithm: int, seed: bytes) -> SigningKey:
     """The key that a seed gives under an algorithm."""

@@ -6,7 +6,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hive.policy import cedar
-from hive.policy.model import AGGREGATE, HOLD, EffectivePolicy, Request
+from hive.policy.model import ACTION_NAMES, AGGREGATE, HOLD, EffectivePolicy, Request
 from hive.policy.regions import admits
 
 ALLOW: Final = "allow"
@@ -44,6 +44,10 @@ def decide(effective: EffectivePolicy, request: Request) -> Decision:
         if request.action != AGGREGATE and not admits(policy.regions, request.region):
             allowed = ", ".join(policy.regions)
             return Decision(DENY, f"{name}: region {request.region!r} is outside {allowed}")
+        is_change = request.action in ACTION_NAMES.values()
+        if is_change and policy.custody and request.custody not in policy.custody:
+            allowed = " or ".join(policy.custody)
+            return Decision(DENY, f"{name}: key custody must be {allowed}, not {request.custody!r}")
         has_rules = policy.rules and request.action != HOLD
         if has_rules and (reason := cedar.denial(policy.rules, request)):
             return Decision(DENY, f"{name}: {reason}")

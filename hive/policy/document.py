@@ -22,6 +22,7 @@ from hive.policy.model import (
     ACTION_NAMES,
     AGENT_ACTIONS,
     AGGREGATE,
+    CUSTODY_CLASSES,
     HOLD,
     NEWER_SETTINGS,
     WRITE_ACTIONS,
@@ -213,6 +214,13 @@ def _aggregates(value: Value) -> tuple[grants.Grant, ...]:
     return tuple(found.values())
 
 
+def _custody(value: Value) -> tuple[str, ...]:
+    expected = f"one or more of {', '.join(CUSTODY_CLASSES)}"
+    if not (classes := value.names("|".join(CUSTODY_CLASSES), expected)):
+        raise value.invalid(expected)
+    return classes
+
+
 SETTINGS: Final[dict[str, Reader]] = {
     "namespace": _namespace,
     "description": Value.text,
@@ -224,6 +232,7 @@ SETTINGS: Final[dict[str, Reader]] = {
     "max_lag_seconds": lambda v: v.integer(1, 30 * 86_400),
     "owner_threshold": lambda v: v.integer(1, 256),
     "approval": _approval,
+    "custody": _custody,
     "rules": Value.text,
     "aggregates": _aggregates,
     "tests": lambda v: v.tables(TEST_COUNT_MAX),
@@ -239,6 +248,7 @@ _TEST: Final[dict[str, Reader]] = {
     "agent": Value.text,
     "region": Value.text,
     "assertions": lambda v: v.names(".+", 'a list such as ["hipaa_compliant=true"]'),
+    "custody": lambda v: v.choice(*CUSTODY_CLASSES),
     "owner": Value.flag,
     "cross_region": Value.flag,
 }
@@ -291,7 +301,7 @@ def parse(source: str) -> Policy:
     found = Value(_toml(source), "policy", 1, source).table(SETTINGS, "namespace")
     tests = tuple(_expectation(each, found["namespace"]) for each in found.pop("tests", ()))
     protocols = [NEWER_SETTINGS.get(key, EXTENSIONS) for key in found]
-    is_tested = any(each.request.action == AGGREGATE for each in tests)
+    is_tested = any(each.request.action == AGGREGATE or each.request.custody for each in tests)
     if is_tested or re.search(rf'Action\s*::\s*"{AGGREGATE}"', found.get("rules", "")):
         protocols.append(AGGREGATES)
     return Policy(**found, tests=tests, source=source, protocol=max(protocols))

@@ -37,7 +37,8 @@ AGGREGATE: Final = "aggregate"
 AGENT_ACTIONS: Final = (*ACTION_NAMES.values(), "recall", AGGREGATE)
 HOLD: Final = "hold"
 """A node stores the namespace. The table decides this; Cedar rules are about agents."""
-NEWER_SETTINGS: Final = {"aggregates": AGGREGATES}
+CUSTODY_CLASSES: Final = ("pkcs11", "vault", "ssh-agent", "file-sealed", "file-unlock")
+NEWER_SETTINGS: Final = {"aggregates": AGGREGATES, "custody": AGGREGATES}
 """The wire protocol that introduced each setting, if policies are older."""
 
 
@@ -70,6 +71,8 @@ class Request:
     """Whether the organisation owns the namespace."""
     cross_region: bool = False
     """Whether a node in another region answers."""
+    custody: str = ""
+    """The custody class in the agent's record."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +110,7 @@ class Policy:
     approval: Approval | None = None
     rules: str = ""
     aggregates: tuple[Grant, ...] = ()
+    custody: tuple[str, ...] = ()
 
     tests: tuple[Expectation, ...] = ()
     source: str = ""

@@ -122,6 +122,7 @@ class Chain:
     record_ids: tuple[RecordId, ...]
     issuer: Inception
     subjects: tuple[Subject, ...]
+    custody_class: str = ""
 
     def is_valid_at(self, wall_ms: int) -> bool:
         """Whether every record of the chain lives then; revocation is another question."""
@@ -180,6 +181,7 @@ def _chain_along(path: Sequence[Signed[Record]], org: OrgRecord) -> Chain | None
         record_ids=tuple(link.id for link in path),
         issuer=_issuer_of(path),
         subjects=tuple(_subject(link) for link in path[1:]),
+        custody_class=getattr(identity, "custody_class", ""),
     )
 
 

@@ -56,9 +56,8 @@ class GovernedRules:
 def write_request(agent: Chain, kind: int, namespace: str, region: str, at_ms: int) -> Request:
     """The question that a write puts to the policy."""
     used = (c for c in agent.capabilities if c.allows(ACTION_OF[kind], namespace, region, at_ms))
-    return Request(
-        ACTION_NAMES[kind], namespace, agent.org_name, agent.name, region, _assertions(used)
-    )
+    who = agent.org_name, agent.name, region, _assertions(used)
+    return Request(ACTION_NAMES[kind], namespace, *who, custody=agent.custody_class)
 
 
 def decide_recall(
