@@ -54,10 +54,17 @@ def unlock_if_needed(client: Client, custody: str) -> None:
 
 def pass_secrets(client: Client, uris: Sequence[str]) -> list[str]:
     """Asks for each device's secret and passes it on. Returns the devices that were unlocked."""
-    from hive.custody.device import read_secrets
+    from hive.custody.device import device_at, read_secrets
     from hive.custody.location import parse
 
-    given = [each for each in read_secrets(map(parse, uris)) if each[1]]
+    given, unknown = [], []
+    for location in map(parse, uris):
+        device = device_at(location)
+        if device.secret and not device.failure:  # this command has already used it
+            given.append((location, device.secret))
+        else:
+            unknown.append(location)
+    given += [each for each in read_secrets(unknown) if each[1]]
     for location, secret in given:
         client.call("keys_unlock", custody=location.uri, secret=secret)
     return [location.name for location, _ in given]

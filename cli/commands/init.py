@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from ..command import command
+from ..custody import CUSTODY
 from ..flags import refuse_flags, typed_flags
 from ..inputs import CELL, NAMESPACE, OLD_FILE, SEED
 from ..new_node import ADVERTISE, LISTEN, UP, finish
@@ -56,6 +57,7 @@ from ..session import Session
     metavar="FD",
     help="Read the founder's passphrase from this file descriptor.",
 )
+@CUSTODY
 def init(
     session: Session,
     name: str,
@@ -73,12 +75,16 @@ def init(
     federation: Path | None,
     founder_passphrase_fd: int | None,
     is_up: bool = False,
+    custody: str = "",
 ) -> None:
     """Start a federation, or create the first node of an organisation that was enrolled offline.
 
     By default this creates a federation with one organisation, which holds the root. Use it alone,
     or add nodes and organisations with `hive invite`. With --founder and --federation it creates
     the first node of an organisation set up with `hive found` or `hive org`.
+
+    --custody applies to the root, organisation, issuer and agent keys; with --founder, only the
+    agent's is new. The node's own key is always a file.
 
     A cell is a group of up to 512 nodes in one region that monitor each other. Write it as
     CLUSTER/CELL, such as rhine/a. Super-peers connect cells and clusters.
@@ -109,6 +115,7 @@ def init(
             advertise=advertise,
             bootstrap=bootstrap,
             passphrase=session.new_passphrase(),
+            custody=custody,
         )
         if bootstrap:
             session.say(
@@ -133,5 +140,6 @@ def init(
             bootstrap=bootstrap,
             founder_passphrase=session.passphrase(founder, founder_passphrase_fd),
             passphrase=session.new_passphrase(),
+            custody=custody,
         )
     finish(session, made, is_up=is_up)
