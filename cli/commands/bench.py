@@ -15,6 +15,7 @@ from ..output import FAILED
 from ..session import Session
 
 BENCHES: Final[dict[str, str]] = {
+    "agents": "Measure the start time and memory of a node among 10^5 agents.",
     "context": "Measure how much neighbouring memories improve recall.",
     "durability": "Measure quorum writes beside local ones, and the loss of a region.",
     "flood": "Measure one organisation's write latency while another floods the node.",
@@ -40,6 +41,7 @@ BENCHES: Final[dict[str, str]] = {
 """Every benchmark is `bench/<name>.py` with a function `measure` whose arguments have defaults."""
 
 LEAST: Final[dict[str, dict[str, int]]] = {
+    "agents": {"agent_count": 1, "day_count": 1},
     "context": {"queries_count": 100},
     "durability": {"write_count": 2},
     "flood": {"writes_count": 4},
@@ -73,7 +75,11 @@ _HYPERCORE: Final = click.Option(
     type=click.Path(exists=True, file_okay=False, resolve_path=True, path_type=Path),
     help="Also measure the hypercore that npm installed in this directory. Needs Node 22.",
 )
-OPTIONS: Final = {"replication": [_BASELINE, _HYPERCORE], "startup": [_BASELINE]}
+OPTIONS: Final = {
+    "agents": [_BASELINE],
+    "replication": [_BASELINE, _HYPERCORE],
+    "startup": [_BASELINE],
+}
 """Passed to `measure` as keyword arguments."""
 
 

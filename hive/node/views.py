@@ -129,12 +129,10 @@ def newest_in(
     before: Held | None,
 ) -> list[Held]:
     """Like `newest`, in exactly these namespaces."""
-    heads = [
-        head
-        for name in names
-        for head in reader.heads(name)
-        if wanted is None or head.author in wanted
-    ]
+    if wanted is None:
+        heads = [head for name in names for head in reader.heads(name)]
+    else:
+        heads = [h for author in wanted for h in reader.heads_of(author) if h.namespace in names]
     found: list[Held] = []
     for head in sorted(heads, key=lambda head: head.hlc, reverse=True):
         oldest = found[-1].delta.header.hlc if len(found) == count else 0

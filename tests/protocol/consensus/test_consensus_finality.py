@@ -1,8 +1,11 @@
 """Anchors, the frontier and `final` (P10)."""
 
+from unittest.mock import Mock
+
 from consensus_world import Governed
 
 from hive.protocol.commands import AdmitRecords
+from hive.protocol.consensus import unanchored
 from hive.protocol.consensus.anchors import (
     Anchor,
     AnchoredHead,
@@ -96,3 +99,42 @@ def test_an_anchor_for_unseen_deltas_withholds_final_until_their_author_is_revok
     hive.ask(writer, AdmitRecords((revocation,)))
     hive.until(lambda: hive.log(reader).members.revocations)
     assert hive.past(reader, at_ms) == Past(True)
+
+
+def test_anchoring_works_in_pages_and_then_checks_only_logs_that_changed(monkeypatch):
+    monkeypatch.setattr(unanchored, "CHECK_COUNT_MAX", 4)
+    monkeypatch.setattr(unanchored, "ANCHOR_COUNT_MAX", 3)
+    hive = Governed(nodes=2, voters=0)
+    leader, writer = hive.nodes
+    for number in range(14):
+        hive.write(writer, "old", f"commons/topic-{number}")
+    hive.submit(leader, ENABLE, [leader])
+    close(hive, at_ms := hive.now_ms)
+    assert hive.past(leader, at_ms) == Past(True)
+    hive.run(12)
+    finality = hive.anchoring(writer).finality
+    monkeypatch.setattr(finality, "anchored", spy := Mock(wraps=finality.anchored))
+    id = hive.write(writer, "new")
+    close(hive, at_ms := hive.now_ms)
+    assert {call.args[0].delta for call in spy.call_args_list} == {id}
+    assert hive.past(leader, at_ms) == Past(True)
+
+
+def test_foreign_anchors_are_indexed_only_once_the_namespace_may_be_held(monkeypatch):
+    hive = Governed(nodes=2, voters=1)
+    acme, bell = hive.nodes
+    hive.write(bell, "private", "bell/plans")
+    hive.write(bell, "shared")
+    close(hive, at_ms := hive.now_ms)
+    index, core = hive.anchoring(acme).index, acme.machine.core
+    assert len(index.groups) == 1
+    law, granted = type(hive.world.law), {"bell/plans": (core.own.org,)}
+    hive.isolate(bell)
+    monkeypatch.setattr(hive.trial.promises.ownership, "may_hold", lambda org, name: True)
+    monkeypatch.setattr(law, "holder_prefixes", lambda self: tuple(granted))
+    monkeypatch.setattr(law, "extra_holders", lambda self, name: granted.get(name, ()))
+    assert not hive.past(acme, at_ms, "").final
+    hive.until(lambda: len(index.groups) == 2)
+    assert not hive.past(acme, at_ms, "").final
+    hive.heal()
+    hive.until(lambda: hive.past(acme, at_ms, "") == Past(True))

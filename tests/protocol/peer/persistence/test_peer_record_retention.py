@@ -6,11 +6,13 @@ import pytest
 
 from hive.memory.fork import fork_proof
 from hive.memory.run import alone as run_alone
-from hive.protocol.messages import Deltas, Forks, Records
+from hive.protocol.config import PeerConfig
+from hive.protocol.messages import Deltas, Forks, Records, WantRecords
 from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.ports import Usage
 from hive.trust.issuing import issue_session
 from hive.trust.rotation import rotate_agent
+from hive.trust.state import TrustConfig
 from hive.wire.ids import Inception, RecordId
 from simulations.world.federation import Federation
 from tests.protocol.ingress.ingress_gate import Pen
@@ -19,9 +21,11 @@ from tests.protocol.peer.peer_history import (
     AT_MS,
     HOUR_MS,
     LATER_MS,
+    PEERS,
     log,
     observer,
     pen,
+    revoked,
     tell,
 )
 from tests.protocol.peer.peer_world import Node, World
@@ -135,3 +139,31 @@ def test_a_record_that_the_disk_refused_is_stored_with_the_next_delta_that_rests
     tell(world, node, [Deltas((said.to_bytes(),))])
     assert node.store.delta(said.id) is not None
     assert knows(restarted(federation, node), ann.id, writer.id) == [True, True]
+
+
+def test_more_live_agents_than_fit_in_memory_write_and_can_be_revoked() -> None:
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    config = PeerConfig(trust=TrustConfig(leaf_count_max=8, leaf_cache_count=3))
+    world, node = observer(federation, config=config)
+    writer = acme.node("acme-1", EU, AT_MS - HOUR_MS)
+    agents = [acme.agent(f"agent-{number}", AT_MS - HOUR_MS) for number in range(20)]
+    deltas = [log(pen(federation, agent, writer), "note")[0] for agent in agents]
+    for agent, delta in zip(agents, deltas, strict=True):
+        records = Records((writer.to_bytes(), agent.to_bytes()))
+        tell(world, node, [records, Deltas((delta.to_bytes(),))])
+    assert node.peer.core.trust.signed(agents[0].id) is None
+    assert node.peer.core.trust.signed(writer.id) is not None
+    tell(world, node, [Records((revoked(acme, agents[0]).to_bytes(),))])
+    assert [node.store.has(delta.id) for delta in deltas] == [False] + [True] * 19
+
+
+def test_the_chain_above_many_agents_is_sent_to_a_peer_once() -> None:
+    federation = found("acme", "bell", threshold=1)
+    acme = federation.orgs["acme"]
+    world, node = observer(federation)
+    ann, bob = acme.agent("ann"), acme.agent("bob")
+    tell(world, node, [Records((ann.to_bytes(), bob.to_bytes()))])
+    asked = ((ann, PEERS[0]), (bob, PEERS[0]), (bob, PEERS[1]), (acme.issuer, PEERS[0]))
+    sent = [node.peer.recordkeeping.wanted(WantRecords((s.id,)), peer)[0] for s, peer in asked]
+    assert [len(Records.from_body_untrusted(f.payload).envelopes) for f in sent] == [4, 1, 4, 3]

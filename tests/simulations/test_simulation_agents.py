@@ -1,0 +1,40 @@
+"""The agent population of `global-hive`, and the leak search that it needs."""
+
+import pytest
+
+from hive.errors import ConfigError
+from hive.wire.ids import digest
+from simulations.invariants.substrings import Substrings
+from simulations.sweeps.scenario import load, with_settings
+from simulations.sweeps.trial import case_of, run
+
+
+@pytest.mark.slow
+def test_a_small_global_hive_keeps_every_guarantee():
+    small = {"nodes": "12", "clusters": "12", "orgs": '["acme", "bell", "corp", "dora", "echo"]'}
+    small |= {"population": "200", "sharing": "10", "warm_s": "10", "inject_s": "36"}
+    scenario = with_settings(load("global-hive"), small)
+    outcome = run(case_of(scenario, 0))
+    assert not outcome.violations
+    assert [name for name in scenario.exercises if not outcome.checked[name]] == []
+    seen = outcome.sometimes | outcome.faults
+    assert [name for name in scenario.occurs if not seen.get(name)] == []
+    assert seen["agent wrote"] == seen["agent renewed"] == 200
+
+
+@pytest.mark.parametrize("setting", [{"population": "-1"}, {"revoked": "100001"}])
+def test_impossible_populations_are_refused(setting):
+    with pytest.raises(ConfigError, match=next(iter(setting))):
+        with_settings(load("global-hive"), setting)
+
+
+def test_the_indexed_search_finds_what_a_scan_finds():
+    index = Substrings()
+    strings = [
+        b"same start" * (n % 2) + digest("test", n.to_bytes(2))[: 1 + n % 20] for n in range(400)
+    ]
+    for each in strings:
+        index.add(each, each)
+    for each in strings:
+        for message in (each, each[:-1], b"front" + each + strings[each[-1]]):
+            assert set(index.found_in(message)) == {s for s in strings if s in message}
