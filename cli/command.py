@@ -14,6 +14,7 @@ import click
 
 from hive.errors import ConfigError, HiveError, NotYetDurable, StoreError
 
+from .flags import refuse_flags, refuse_repeated
 from .inputs import NamedPath
 from .output import Failure
 from .session import Session
@@ -31,6 +32,8 @@ class HiveCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Reads the arguments; what looks like an option may have been meant as a text."""
         try:
+            if not ctx.resilient_parsing:
+                refuse_repeated(ctx, args)
             return super().parse_args(ctx, args)
         except click.NoSuchOption as error:
             told = f"{error.message} Put `--` before an argument that starts with a dash."
@@ -73,12 +76,16 @@ def command(
             home = home or default_home()
             if has_home:
                 _require_text(home)
+            elif "directory" not in given:
+                refuse_flags("here: this command opens no keyring of yours", "--passphrase-fd")
             session = Session(home, is_json, passphrase_fd, is_taken)
             try:
-                return function(session, **given)
+                function(session, **given)
             except NotYetDurable as error:
                 session.emit({"ids": error.ids, "is_durable": False}, "\n".join(error.ids))
                 raise
+            if not session.has_read_passphrase:
+                session.say("Note: --passphrase-fd was not read, because no key needed it.")
 
         run.__doc__ = function.__doc__
         run.__click_params__ = getattr(function, "__click_params__", [])  # type: ignore[attr-defined]

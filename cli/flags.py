@@ -19,3 +19,14 @@ def refuse_flags(when: str, *flags: str) -> None:
     if typed := typed_flags(*flags):
         verb = "has" if len(typed) == 1 else "have"
         raise click.UsageError(f"{' and '.join(typed)} {verb} no effect {when}")
+
+
+def refuse_repeated(context: click.Context, args: list[str]) -> None:
+    """Exits 2 if an option that takes one value is given twice: click would keep only the last."""
+    _, _, typed = context.command.make_parser(context).parse_args(list(args))
+    for each in context.command.params:
+        takes_one = isinstance(each, click.Option) and not (
+            each.multiple or each.is_flag or each.count
+        )
+        if takes_one and typed.count(each) > 1:
+            raise click.UsageError(f"{' / '.join(each.opts)} can be given only once", context)

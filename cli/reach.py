@@ -7,6 +7,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from .flags import refuse_flags
 from .output import whose
 from .session import Session
 
@@ -45,6 +46,12 @@ def reach_options(function: F) -> F:
         help="How long to wait for other nodes.  [default: 5]",
     )
     return reach(timeout(function))
+
+
+def check_reach(options: Mapping[str, Any]) -> None:
+    """Refuses `--timeout` for a query that asks no other node."""
+    if options.get("reach") != "federation":
+        refuse_flags("without `--reach federation`", "--timeout")
 
 
 def say_reach(session: Session, answer: Mapping[str, Any]) -> None:

@@ -33,7 +33,7 @@ def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -
     made = session.call("propose_revocation", **wanted)
     proposal = made.pop("proposal").encode("ascii")
     data = {"file": str(output), **made}
-    if output.exists() and _subject_of(output) == made["subject"]:
+    if output.exists() and _terms(_first_record(output)) == _terms(read_ceremony(proposal)[0]):
         session.emit(data, str(output))
         session.say("A proposal for this revocation already exists and is unchanged.")
         return
@@ -42,15 +42,21 @@ def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -
     session.say(f"{made['signatures_needed']} signatures are needed: `hive org sign`.")
 
 
-def _subject_of(path: Path) -> str:
+def _first_record(path: Path) -> object:
     try:
-        first = read_ceremony(read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX))[0]
+        return read_ceremony(read_file_bounded(path, SEALED_ARMOUR_BYTES_MAX))[0]
     except MalformedFrame as error:
         raise StateError(
             f"{path} already exists and is not a valid proposal: {error}",
             hint="choose another file",
         ) from None
-    return first.subject.hex() if isinstance(first, RevocationRecord) else ""
+
+
+def _terms(record: object) -> tuple[object, ...]:
+    """What the flags decide; the date and the log positions move on."""
+    if not isinstance(record, RevocationRecord):
+        return ()
+    return record.subject, record.generation, record.reason, record.signer_record, not record.seal
 
 
 def revocation_shown(revocation: RevocationRecord, evidence: Founded | None) -> dict[str, Any]:

@@ -137,6 +137,11 @@ class Session:
 
     # Passphrases.
 
+    @property
+    def has_read_passphrase(self) -> bool:
+        """False if `--passphrase-fd` was given and never read."""
+        return self.passphrase_fd is None or self.passphrase_fd in self._read
+
     def passphrase(self, keys: Path, descriptor: int | None = None) -> Passphrase | None:
         """What opens a keyring: a descriptor, the environment, an unlock file (None), a person.
 

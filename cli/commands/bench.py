@@ -125,6 +125,8 @@ def _arguments(
             raise click.BadParameter(f"{name} must be at most {MOST}", param_hint="--set")
         if int(value) < least.get(name, 0):
             raise click.BadParameter(f"{name} must be at least {least[name]}", param_hint="--set")
+        if name in found:
+            raise click.BadParameter(f"{name} is set twice", param_hint="--set")
         found[name] = int(value)
     return found
 

@@ -9,6 +9,7 @@ from typing import Any, Final
 import click
 
 from ..command import command
+from ..flags import refuse_flags
 from ..inputs import DELTA_ID
 from ..memories import (
     count_option,
@@ -94,6 +95,8 @@ def namespaces(session: Session, **options: Any) -> None:
 @click.option("--from-start", is_flag=True, help="Start at the oldest change instead of now.")
 def changes(session: Session, **options: Any) -> None:
     """List what reached this node after a cursor, in order of arrival."""
+    if options["cursor"]:
+        refuse_flags("with --cursor", "--from-start")
     page = session.call("changes", **given(options))
     _emit_page(session, page, log_table({"entries": page["changes"], "forks": []}), "No changes.")
 

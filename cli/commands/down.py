@@ -18,7 +18,9 @@ _POLL_S: Final = 0.05
 
 
 @command("down", example="hive down")
-@click.option("--within", type=click.FloatRange(0.1), default=30.0, show_default=True, help="s.")
+@click.option(
+    "--within", type=click.FloatRange(0.1), default=30.0, show_default=True, help="Seconds to wait."
+)
 def down(session: Session, within: float) -> None:
     """Stop the running node and wait until its data is on disk."""
     session.call_node("stop", within)

@@ -15,6 +15,7 @@ from hive.errors import DeltaTooLarge, StateError
 from ..command import command
 from ..files import write_once
 from ..inputs import DELTA_ID, NAMESPACE, NEW_FILE
+from ..partial_writes import reporting_progress
 from ..session import Session
 
 if TYPE_CHECKING:
@@ -74,7 +75,9 @@ def export(
             )
         below = first.get("below", [])  # an older node does not say
         made = [_written(output, first, int(bool(first.get("next"))))]
-        made += [_written(output, part, number) for number, part in enumerate(parts, 2)]
+        with reporting_progress(lambda: f"the export stopped after {made[-1]['file']}"):
+            for number, part in enumerate(parts, 2):
+                made.append(_written(output, part, number))
     bound = {name: each for part in made for name, each in part["residency"].items()}
     session.emit(
         {

@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from ..command import command, group
+from ..flags import refuse_flags
 from ..inputs import NEW_FILE, OLD_FILE
 from ..output import outline, table, unbroken
 from ..session import Session
@@ -75,7 +76,8 @@ def enable(session: Session, **options: Any) -> None:
     """
     from ..charters import draft
 
-    if not any(options.values()) and (found := session.call("governance_status"))["enabled"]:
+    is_bare = options["faults"] is None and not any(options.values())
+    if is_bare and (found := session.call("governance_status"))["enabled"]:
         position = {"generation": found["generation"], "index": found["index"]}
         session.emit(position, "Governance is already enabled.")
     else:
@@ -206,6 +208,7 @@ def log(session: Session, count: int, before: int | None, output: Path | None) -
     if output is not None:
         from ..charters import export_log
 
+        refuse_flags("with --output, which exports every entry", "--count", "--before")
         export_log(session, output)
         return
     page = session.call("governance_log", count=count, before=before or 0)
@@ -232,6 +235,8 @@ def verify(session: Session, file: Path | None, federation: Path | None) -> None
     """
     from ..charters import verify_export
 
+    if file is not None:
+        refuse_flags("when a FILE is verified", "--home", "--passphrase-fd")
     verify_export(session, file, federation)
 
 

@@ -11,6 +11,7 @@ import click
 from ..command import command
 from ..inputs import NAMESPACE, read_file_bounded
 from ..output import REFUSED
+from ..partial_writes import reporting_progress
 from ..progress import bar
 from ..session import Session
 
@@ -83,7 +84,10 @@ def import_(
             again=again,
             keep_old=keep_old,
         )
-        with bar("importing", importer.write_count) as advance:
+        with (
+            bar("importing", importer.write_count) as advance,
+            reporting_progress(importer.progress),
+        ):
             report = importer.run(advance)
     _show(session, report, len(documents), len(others) + len(skipped))
 

@@ -14,10 +14,12 @@ from hive.errors import ConfigError, NotFound, StateError
 
 from ..command import command, group
 from ..files import write_once
+from ..flags import refuse_flags, typed_flags
 from ..inputs import DELTA_ID, NAMESPACE, NEW_FILE, read_file_bounded
 from ..memories import given
 from ..output import quoted, table, whose
-from ..reach import reach_options, say_reach
+from ..partial_writes import reporting_progress
+from ..reach import check_reach, reach_options, say_reach
 from ..session import Session
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -206,6 +208,8 @@ def import_(
 
     from ..progress import bar
 
+    if dry_run and typed_flags("--namespace", "--agent", "--home"):
+        session.call("destination", **where)
     source = LinkFile(str(file), read_file_bounded(file, FILE_BYTES_MAX), encoding)
     try:
         count, written = source.check(), 0
@@ -218,7 +222,11 @@ def import_(
     if ignored:
         session.say(f"Ignoring these fields: {', '.join(map(repr, ignored))}")
     if not dry_run:
-        with session.client() as client, bar("Importing links", count) as advance:
+        with (
+            session.client() as client,
+            bar("Importing links", count) as advance,
+            reporting_progress(lambda: f"{written:,} links were imported" if written else ""),
+        ):
             for batch in source.batches():
                 written += client.call("link_many", links=batch, **where)["written"]
                 advance(len(batch))
@@ -238,7 +246,9 @@ def _import_export(
         _report_import(session, count, 0, dry_run)
         return
     with session.client() as client, Marks(marks_file(session.home)) as marks:
-        report = Importer(client, marks, [document], **where).run()
+        importer = Importer(client, marks, [document], **where)
+        with reporting_progress(importer.progress):
+            report = importer.run()
     session.say(
         f"Memories: {report.imported:,} imported, {report.known:,} already known, "
         f"{report.updated + report.removed:,} superseded"
@@ -281,6 +291,7 @@ def query(session: Session, **arguments: Any) -> None:
 
     Without --valid-at, links of every interval are listed, except invalidated ones.
     """
+    _check_invalidated(arguments)
     _ask(session, "kg_query", "links", arguments, _link_table)
 
 
@@ -329,7 +340,9 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
 
     if not format and output.suffix.lower() in (".csv", ".tsv", ".json", ".dot", ".gexf"):
         raise click.UsageError(f"cannot write {output.suffix}: name a .graphml or .jsonl file")
+    _check_invalidated(arguments)
     if arguments["entity"] is None:
+        refuse_flags("without ENTITY", "--depth", "--direction")
         del arguments["entity"], arguments["depth"], arguments["direction"]
     operation = "kg_query" if "entity" in arguments else "kg_links"
     summary: dict[str, Any] = {"file": str(output), "count": 0}
@@ -345,6 +358,11 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
     lines = map(json.dumps, links()) if is_jsonl else graphml_lines(links())
     write_once(output, b"".join(f"{line}\n".encode() for line in lines))
     session.emit(summary, f"Links exported: {summary['count']:,}")
+
+
+def _check_invalidated(arguments: Mapping[str, Any]) -> None:
+    if arguments["valid_at"]:
+        refuse_flags("with --valid-at, which lists all that was true then", "--include-invalidated")
 
 
 def _pages(
@@ -366,6 +384,7 @@ def _ask(
     arguments: Mapping[str, Any],
     render: Callable[[Sequence[Mapping[str, Any]]], str],
 ) -> None:
+    check_reach(arguments)
     with session.explained("Indexing new deltas or reading a large part of the graph..."):
         pages = list(_pages(session, operation, key, **given(arguments)))
     found = [item for page in pages for item in page[key]]

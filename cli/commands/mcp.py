@@ -9,6 +9,7 @@ import click
 from click.core import ParameterSource
 
 from ..command import SETTINGS, F, HiveCommand, command
+from ..flags import refuse_flags, typed_flags
 from ..mcp.hosts import HOSTS, settings
 from ..session import Session
 
@@ -38,6 +39,14 @@ def _checked_url(context: click.Context, option: click.Parameter, url: str | Non
     return url and url.rstrip("/").removesuffix("/mcp")
 
 
+def _chosen_url(url: str | None) -> str | None:
+    """A typed --home wins over $HIVE_URL."""
+    if not url or typed_flags("--home", "--url") == ["--home"]:
+        return None
+    refuse_flags("with --url or $HIVE_URL", "--home", "--passphrase-fd")
+    return url
+
+
 @command("mcp", example="hive mcp config claude-code")
 @_options
 def _serve(session: Session, profile: str, agent: str, url: str | None) -> None:
@@ -51,6 +60,8 @@ def _serve(session: Session, profile: str, agent: str, url: str | None) -> None:
         if ParameterSource.COMMANDLINE in map(context.get_parameter_source, context.params):
             raise click.UsageError(f"put the options after `{context.invoked_subcommand}`")
         return
+    refuse_flags("here: stdout carries the MCP messages", "--json")
+    url = _chosen_url(url)
     import trio
 
     from ..mcp.bridge import serve
@@ -71,6 +82,8 @@ def config(session: Session, client: str, profile: str, agent: str, url: str | N
 
     They use absolute paths, because hosts often start servers without your shell's environment.
     """
+    refuse_flags("here: a host cannot pass a descriptor", "--passphrase-fd")
+    url = _chosen_url(url)
     if url and agent:
         raise click.UsageError("with --url, the token names the agent: leave out --agent")
     script = Path(sys.executable).with_name("hive")

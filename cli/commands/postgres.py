@@ -74,6 +74,8 @@ def _replace_lost_store(session: Session) -> None:
     from hive.store.postgres.url import require_usable
 
     home = Home(session.home)
+    if not home.store.exists():  # the next step creates it
+        require_usable(home.settings().postgres_url)
     if is_store_empty(home):
         require_usable(url := home.settings().postgres_url)
         from hive.store.postgres.database import Database

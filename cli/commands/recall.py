@@ -9,7 +9,7 @@ import click
 from ..command import command
 from ..inputs import checked_prefix, checked_text
 from ..memories import acting_agent, count_option, filter_options, given, history_options, shown
-from ..reach import reach_options, say_reach
+from ..reach import check_reach, reach_options, say_reach
 from ..session import Session
 
 CUT_OFF_MS: Final = 900_000
@@ -62,6 +62,7 @@ def search(session: Session, text: str, **options: Any) -> None:
 def _find(session: Session, operation: str, text: str, options: dict[str, Any]) -> None:
     text = checked_text(text, "the query")
     checked_prefix(options.get("prefix", ""))
+    check_reach(options)
     notice = _SLOW_REMOTE if options.get("reach") == "federation" else _SLOW
     with session.client() as client, session.explained(notice):
         found = client.call(operation, text=text, **options)

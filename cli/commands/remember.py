@@ -91,7 +91,11 @@ def update(session: Session, text: str | None, cleared: tuple[str, ...], **optio
     Earlier versions remain visible in `hive history`.
     """
     changes = {name: value for each in cleared for name, value in _CLEARED[each].items()}
-    changes |= _checked(options) | ({} if text is None else {"text": read_text(text)})
+    typed = _checked(options)
+    for each in cleared:
+        if _CLEARED[each].keys() <= typed.keys():
+            raise click.UsageError(f"--clear {each} has no effect when a new value is given")
+    changes |= typed | ({} if text is None else {"text": read_text(text)})
     done = session.call("update", **changes)
     session.emit(done, done["id"])
     if done["supersedes"] is None and not session.is_json:

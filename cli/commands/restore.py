@@ -14,6 +14,7 @@ from hive.importers.marks import Marks, marks_file
 
 from ..command import command
 from ..output import outline
+from ..partial_writes import rolled_back
 from ..session import Session
 
 if TYPE_CHECKING:
@@ -37,8 +38,9 @@ def restore(session: Session, directory: Path) -> None:
     if session.is_node_running():
         raise StateError("the node is running", hint="stop it first: `hive down`")
     fresh, old = home / "store.restored", _free_name(home / "store.before")
-    home.mkdir(mode=0o700, parents=True, exist_ok=True)
-    contents = _restore(session, directory, fresh, store)
+    with rolled_back(home):
+        home.mkdir(mode=0o700, parents=True, exist_ok=True)
+        contents = _restore(session, directory, fresh, store)
     shutil.rmtree(home / "recall", ignore_errors=True)  # first: its rows are those of the old store
     if store.exists():
         store.rename(old)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from typing import Any
 
@@ -30,7 +31,8 @@ def revoke(session: Session, name: str, reason: str, yes: bool) -> None:
     NAME is a name or a hexadecimal inception id. Entries it signed that this node already holds
     remain valid. `--reason retired` is permanent. After any other reason, `hive keys rotate` can
     start a new generation on a node that holds both its keys and the issuer key. If this home
-    depends on NAME, the command lists what will stop working and asks for confirmation.
+    depends on NAME, the command lists what will stop working and asks for confirmation. It warns
+    if NAME writes on other nodes, because writes that have not arrived here are discarded.
     """
     with session.client() as client:
         if not yes:
@@ -42,10 +44,15 @@ def revoke(session: Session, name: str, reason: str, yes: bool) -> None:
 
 def _require_meant(session: Session, found: Mapping[str, Any], *, is_for_ever: bool) -> None:
     """Asks a person about what this home loses, if anything."""
+    question = f"Revoke the {found['kind']} {found['name']}?"
+    for each in found.get("warnings", ()):  # an older node sends none
+        session.say(f"warning: {each}")
     if not found["stops_here"]:
+        if found.get("warnings") and sys.stdin.isatty() and sys.stderr.isatty():
+            session.confirm(question)
         return
     until = "permanently" if is_for_ever else "until `hive keys rotate`"
     session.say(f"The following will stop working {until}:")
     for each in found["stops_here"]:
         session.say(f"- {each}")
-    session.confirm(f"Revoke the {found['kind']} {found['name']}?")
+    session.confirm(question)

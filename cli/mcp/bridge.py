@@ -14,7 +14,7 @@ from hive.client.async_client import AsyncClient
 from hive.client.remote import is_hung_up
 from hive.errors import MalformedFrame, StateError, TransportError
 from hive.node.config import absent
-from hive.node.home import Home, initialise
+from hive.node.home import Home, initialise, require_names
 from hive.node.logs import Log
 from hive.server.mcp import stdio
 from hive.server.mcp.server import make_server
@@ -39,6 +39,8 @@ class LocalNode:
     def ensure(self, agent: str, *, may_create: bool) -> None:
         """Creates the home and starts the node as needed, under a lock on the home directory."""
         if may_create:
+            if not self._home.exists:
+                require_names(agent or "me")
             self._home.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         elif not self._home.exists:
             raise absent(self._home.config_file)

@@ -134,6 +134,7 @@ async def _erase(call: Call, found: Iterable[Held], reason: str, dry_run: bool) 
                 made += map(call.written, await call.write(namespace, (draft,)))
             except Refused as error:
                 if error.reason != APPROVAL_REQUIRED.code:
+                    error.hint += f" Forgets already done: {len(made)}." if made else ""
                     raise
                 waiting.append(error)  # the other targets must not be dropped
         if waiting:

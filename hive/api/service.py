@@ -13,7 +13,7 @@ from hive.api.operation import Operation
 from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
 from hive.api.tokens import token_hash
-from hive.errors import ConfigError, NotPermitted
+from hive.errors import ConfigError, DeltaTooLarge, NotPermitted, StateError
 from hive.node.node import Node
 from hive.node.views import View
 from hive.wire.ids import Inception
@@ -73,7 +73,13 @@ class Api:
         named = dict(arguments)
         agent = named.pop("agent", None) if found.agents else None
         call = Call(self.node, self._shared, caller, agent, found.read_only)
-        result = cast("View", await found.handler(call, **named))
+        try:
+            result = cast("View", await found.handler(call, **named))
+        except (ConfigError, DeltaTooLarge) as error:  # both promise that nothing was written
+            if not call.stored:
+                raise
+            told = f"{error}; {len(call.stored)} earlier writes of this request were stored"
+            raise StateError(told, hint=error.hint) from None
         is_write = call.stored or (found.needs and not found.read_only)
         return await acknowledge(call, result) if is_write and call.may_need_receipts else result
 

@@ -77,6 +77,7 @@ class Importer:
         self._ids = {item: old.id for plan in self._plans for item, old in plan.known.items()}
         self._unacknowledged = self._find_unacknowledged(stored) if "durability" in found else []
         self._report = Report()
+        self._graph_count = 0
         self._left_out: Counter[str] = Counter()
 
     @property
@@ -109,6 +110,11 @@ class Importer:
         report.forgotten = sum(len(plan.forgotten) for plan in plans)
         report.left_out = dict(self._left_out)
         return report
+
+    def progress(self) -> str:
+        """What a failed `run` left behind; empty if nothing."""
+        count = self._report.imported + self._report.removed + self._graph_count
+        return f"{count:,} items were already imported, and a repeat skips them" if count else ""
 
     def _stored(self) -> Iterator[Stored]:
         cursor = ""
@@ -182,13 +188,13 @@ class Importer:
 
     def _write_once(self, operation: str, argument: str, by_mark: Mapping[str, Any]) -> int:
         marks = [mark for mark in by_mark if self._again or mark not in self._marks.taken]
-        written = 0
+        before = self._graph_count
         for first in range(0, len(marks), BATCH_COUNT):
             batch = marks[first : first + BATCH_COUNT]
             values = {argument: [by_mark[mark] for mark in batch]}
-            written += self._client.call(operation, **values, **self._place)["written"]
+            self._graph_count += self._client.call(operation, **values, **self._place)["written"]
             self._marks.take(batch)
-        return written
+        return self._graph_count - before
 
 
 def batches(items: Iterable[Item], count_max: int = 256) -> Iterator[list[Item]]:

@@ -23,7 +23,7 @@ try:
     import numba
 except ImportError:
     raise ConfigError(
-        "the kernels need numba", hint="python -m pip install 'hive[kernels]'"
+        "the kernels need numba", hint="run `pip install '.[kernels]'` in hive's source directory"
     ) from None
 
 _SETTINGS: Any = numba.config

@@ -108,6 +108,7 @@ def _installed() -> Any:
         import distributed
     except ImportError:
         raise ConfigError(
-            "the dask engine is not installed", hint="pip install 'hive[dask]'"
+            "the dask engine is not installed",
+            hint="run `pip install '.[dask]'` in hive's source directory",
         ) from None
     return distributed

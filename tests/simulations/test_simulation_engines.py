@@ -119,4 +119,4 @@ def test_an_engine_that_is_not_installed_is_refused_with_what_installs_it(
     monkeypatch.setitem(sys.modules, "distributed", None)
     with pytest.raises(ConfigError, match="not installed") as refused:
         engine_of("dask", 1)
-    assert "hive[dask]" in refused.value.hint
+    assert ".[dask]" in refused.value.hint

@@ -33,6 +33,7 @@ from hive.trust.records import (
     SealEntry,
 )
 from hive.trust.revocation import make_revocation
+from hive.wire.clock import iso_time
 from hive.wire.ids import Inception, RecordId
 
 REASONS: Final = ("compromised", "retired", "forked")
@@ -76,6 +77,7 @@ async def revoke(node: Node, name: str, reason: str, *, is_dry_run: bool) -> Vie
     shown = {
         **_shown(subject, revocation),
         "stops_here": _what_stops_here(node, subject) + _unseen(node),
+        "warnings": _unreceived(node, subject),
     }
     if is_dry_run:
         return shown
@@ -92,6 +94,19 @@ def _unseen(node: Node) -> list[str]:
         f"lost for good on every node: what it wrote in {name} that never reached this region"
         for name in core.policies.prefixes
         if core.own.org in core.holders.owners(name) and not core.may_reside(core.own.peer, name)
+    ]
+
+
+def _unreceived(node: Node, subject: AgentRecord | NodeRecord) -> list[str]:
+    """A warning if the subject writes on other nodes, which may be ahead of this one."""
+    core, heads = node.peer.core, _heads_of(node, subject)
+    elsewhere = [head for head in heads if head.writer != core.own.inception]
+    if not elsewhere and subject.inception in (core.own.inception, *node.peer.recordkeeping.agents):
+        return []
+    newest = iso_time(max(head.hlc for head in elsewhere) >> 16) if elsewhere else "none"
+    return [
+        f"every node will discard the writes of {subject.name} that node {core.own.name} has not "
+        f"received (newest received: {newest}; peers connected: {len(core.connected)})"
     ]
 
 

@@ -173,7 +173,8 @@ def signing_chain(call: Call) -> Chain:
     if chain is None:
         raise NotPermitted(
             "this node has no issuer key, so it cannot vote for the organisation",
-            hint="use the node that has it, or vote as a named approver with --agent",
+            hint="use the node that has it, or vote as an approver: `hive policy approve ID "
+            "--agent NAME`",
         )
     return chain
 

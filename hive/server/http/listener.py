@@ -147,7 +147,7 @@ def _listen(address: str, is_protected: bool) -> trio.SocketListener:
     except OSError as error:
         raise TransportError(
             f"cannot serve HTTP on {address}: {error.strerror}",
-            hint="choose another address with --http",
+            hint="choose another address: `hive up --http HOST:PORT`",
         ) from None
     return trio.SocketListener(trio.socket.from_stdlib_socket(bound))
 

@@ -1,0 +1,71 @@
+"""No command ignores a flag, and exit code 2 means that nothing was written."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hive.importers import links
+from tests.cli.shell import Laptop
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "changes --cursor c --from-start",
+        "completion bash --passphrase-fd=0",
+        "dashboard --close --hours=12",
+        "forget --org a --org=b",
+        "found show file --passphrase-fd=0",
+        "governance log -o out --count=5",
+        "governance verify file --home=h",
+        "kg export --depth=2",
+        "kg paths a b --timeout=1",
+        "kg query a --valid-at now --include-invalidated",
+        "mcp --json",
+        "mcp config cursor --passphrase-fd=0",
+        "mcp config cursor --url http://127.0.0.1:1 --home=h",
+        "policy check file --home=h",
+        "policy propose --from-settings --namespace=a",
+        "policy propose file --wait=1",
+        "policy test file --home=h",
+        "recall a --timeout=1",
+        "recall a -n one --prefix=two",
+        "update 3f9a1c77 --tag a --clear=tags",
+    ],
+)
+def test_a_flag_without_effect_is_refused(folder: Path, line: str) -> None:
+    (folder / "file").touch()
+    done = Laptop(folder / "home").type(*line.split())
+    assert done.exit_code == 2
+    error = done.stderr.splitlines()[-1]
+    assert line.split()[-1].partition("=")[0] in error
+    assert "no effect" in error or "only once" in error
+    assert [each.name for each in folder.iterdir()] == ["file"]
+
+
+def test_flags_that_depend_on_the_state_are_not_dropped(laptop: Laptop, folder: Path) -> None:
+    assert "--passphrase-fd was not read" in laptop.type("peers", "--passphrase-fd=0").stderr
+    (folder / "l.csv").write_text("subject,relation,object\na,b,c\n")
+    assert "no agent" in laptop.type("kg", "import", "l.csv", "--dry-run", "-a", "nobody").stderr
+    laptop.ask("org", "revoke", "me", "-o", "p")
+    assert laptop.type("org", "revoke", "me", "-o", "p", "--reason=retired").exit_code == 1
+    laptop.ask("governance", "enable")
+    assert laptop.type("governance", "enable", "--faults=0").exit_code == 1
+
+
+@pytest.mark.parametrize("line", ["mcp --agent A/.", "restore ."])
+def test_a_failure_leaves_no_directory(folder: Path, line: str) -> None:
+    done = Laptop(folder / "new" / "home").type(*line.split())
+    assert "error: " in done.stderr
+    assert not list(folder.iterdir())
+
+
+def test_a_partial_import_exits_1(laptop: Laptop, folder: Path, monkeypatch) -> None:
+    monkeypatch.setattr(links, "BATCH_COUNT", 1)
+    private = laptop.ask("remember", "private")["id"]
+    (folder / "l.csv").write_text(f"subject,relation,object\na,b,c\n{private},b,c\n")
+    done = laptop.type("kg", "import", "l.csv", "-n", "commons")
+    assert (done.exit_code, "1 links were imported" in done.stderr) == (1, True), done.stderr
+    assert laptop.type("kg", "import", "l.csv", "-n", "commons").exit_code == 2
