@@ -131,6 +131,9 @@ class SearchBackend(Protocol):
     def versions(self, row_id: int) -> list[bytes]:
         """Ids of all versions of a memory, oldest first and current last."""
 
+    def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
+        """Ids of the live invalidations that have authority over any of these memories."""
+
     def grow_graphs(self, count_max: int) -> int:
         """Does background work for up to `count_max` rows. Returns 0 when none is left."""
 

@@ -167,6 +167,14 @@ class Catalogue:
             key=lambda each: (is_current[each], *self._table[[_HLC, _ID], each].tolist()),
         )
 
+    def invalidations(self, id: bytes, slot: int) -> list[int]:
+        """The slots that invalidate the memory with this id and slot."""
+        return [
+            each
+            for each in self._revisions.get(id, ())
+            if self._table[_ROLE, each] == Role.INVALIDATE and self._table[_TARGET, each] == slot
+        ]
+
     def compacted(self, kept: Mask) -> Catalogue:
         """A copy with only the kept slots, renumbered."""
         moved = np.append(np.where(kept, np.cumsum(kept) - 1, NONE), NONE)  # NONE maps to NONE

@@ -285,6 +285,14 @@ class SearchIndex:
             columns, slot = place
             return list(map(columns.delta_id, columns.catalogue.versions(columns.live, slot)))
 
+    def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
+        with self._lock:
+            return [
+                columns.delta_id(each)
+                for columns, slot in filter(None, map(self._vectors.locate, row_ids))
+                for each in columns.catalogue.invalidations(columns.delta_id(slot), slot)
+            ]
+
     # The rest runs under the lock.
 
     def _open(self, directory: Path) -> None:

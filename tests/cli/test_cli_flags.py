@@ -6,6 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from cli.output import exit_code_of
+from cli.partial_writes import reporting_progress
+from hive.errors import ConfigError, HiveError
 from hive.importers import links
 from tests.cli.shell import Laptop
 
@@ -62,10 +65,15 @@ def test_a_failure_leaves_no_directory(folder: Path, line: str) -> None:
     assert not list(folder.iterdir())
 
 
-def test_a_partial_import_exits_1(laptop: Laptop, folder: Path, monkeypatch) -> None:
+def test_a_partial_import_says_what_it_wrote(laptop: Laptop, folder: Path, monkeypatch) -> None:
     monkeypatch.setattr(links, "BATCH_COUNT", 1)
     private = laptop.ask("remember", "private")["id"]
     (folder / "l.csv").write_text(f"subject,relation,object\na,b,c\n{private},b,c\n")
-    done = laptop.type("kg", "import", "l.csv", "-n", "commons")
-    assert (done.exit_code, "1 links were imported" in done.stderr) == (1, True), done.stderr
-    assert laptop.type("kg", "import", "l.csv", "-n", "commons").exit_code == 2
+    assert "1 links were imported" in laptop.type("kg", "import", "l.csv", "-n", "commons").stderr
+
+
+@pytest.mark.parametrize(("written", "code"), [("", 2), ("3 were written", 1)])
+def test_bad_input_after_a_write_exits_1(written: str, code: int) -> None:
+    with pytest.raises(HiveError) as caught, reporting_progress(lambda: written):
+        raise ConfigError("bad input")
+    assert (exit_code_of(caught.value), caught.value.hint) == (code, written)

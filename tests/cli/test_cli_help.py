@@ -133,7 +133,10 @@ def test_completion_prints_a_script_for_each_shell(shell: str) -> None:
 def test_every_command_is_in_one_section() -> None:
     names = [name for listed in SECTIONS.values() for name in listed]
     assert len(names) == len(set(names))
-    stems = {path.stem.rstrip("_") for path in (ROOT / "cli" / "commands").glob("[a-z]*.py")}
+    stems = {
+        path.stem.rstrip("_").replace("_", "-")
+        for path in (ROOT / "cli" / "commands").glob("[a-z]*.py")
+    }
     assert stems - set(names) == {"browse"}  # the one module not named after a command
 
 

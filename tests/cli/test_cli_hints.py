@@ -57,6 +57,7 @@ def unknown_in_commands(text: str) -> Iterator[str]:
 
 def bare_flags(text: str) -> set[str]:
     """Flags outside a quoted command, which the reader will add to the command just typed."""
+    text = re.sub(r"(?m)^ *hive .*", "", text)
     return set(FLAG.findall(re.sub(r"`([^`]*)`", lambda m: m[1] * m[1].startswith("-"), text)))
 
 
@@ -143,7 +144,9 @@ def test_a_hint_names_only_flags_of_each_command_that_can_show_it() -> None:
             file = function.__module__.removeprefix("hive.").replace(".", "/") + ".py"
             named[name] = set(hinted(function.__name__, file, set()))
     assert "--timeout" in named["hive recall"]
-    assert [(n, flag) for n in named for flag in named[n] - flags_of(commands()[n])] == []
+    assert not "; ".join(
+        f"{n} {flag}" for n in named for flag in named[n] - flags_of(commands()[n])
+    )
 
 
 @pytest.mark.parametrize(

@@ -65,6 +65,11 @@ _VERSIONS: Final = f"""
     SELECT id FROM family f
     ORDER BY NOT EXISTS (SELECT FROM family newer WHERE newer.target = f.id), hlc, id
 """
+_INVALIDATIONS: Final = f"""
+    SELECT r.id FROM entries e
+    JOIN entries r ON r.target = e.id AND r.namespace = e.namespace AND r.org = e.org
+    WHERE e.row_id = ANY(%s::bigint[]) AND r.org <> '' AND r.role = {Role.INVALIDATE.value}
+"""
 
 
 class PostgresIndex:
@@ -164,6 +169,10 @@ class PostgresIndex:
     def versions(self, row_id: int) -> list[bytes]:
         with self._transaction() as connection:
             return [id for (id,) in connection.execute(_VERSIONS, [row_id])]
+
+    def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
+        with self._transaction() as connection:
+            return [id for (id,) in connection.execute(_INVALIDATIONS, [list(row_ids)])]
 
     def grow_graphs(self, count_max: int) -> int:
         """Postgres updates its graph with each insert."""
