@@ -115,4 +115,7 @@ def shown(hit: Mapping[str, Any]) -> str:
 def _span(hit: Mapping[str, Any]) -> str:
     ends = {"from": hit.get("valid_from_ms"), "until": hit.get("valid_until_ms")}
     told = "".join(f" {word} {moment(at_ms)}" for word, at_ms in ends.items() if at_ms)
-    return told and f"; true{told}"
+    ended_ms = hit.get("invalidated_from_ms")
+    return (told and f"; true{told}") + (
+        f"; invalidated from {moment(ended_ms)}" if ended_ms else ""
+    )

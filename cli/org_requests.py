@@ -66,7 +66,9 @@ def requests(
             raise click.UsageError("--output needs the request's NAME")
         found = session.call("org_request", name=name, at=at or "")
         if not found["proposal"]:
-            raise click.UsageError("a new root has no proposal in round 1; approve it with --dir")
+            raise click.UsageError(
+                "a new root has no proposal in round 1; use `hive org approve NAME --dir DIR`"
+            )
         write_once(output, found["proposal"].encode())
         session.emit({**found["request"], "file": str(output)}, outline(found["request"]))
         return

@@ -44,7 +44,8 @@ def list_(session: Session, **options: Any) -> None:
             each["namespace"],
             moment(each["created_at_ms"]),
             whose(each["author_name"], each["org_name"]),
-            line(each["title"] or each["text"], SUMMARY_WIDTH),
+            "(invalidated) " * ("invalidated_from_ms" in each)
+            + line(each["title"] or each["text"], SUMMARY_WIDTH),
         )
         for each in page["memories"]
     ]

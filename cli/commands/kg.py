@@ -27,7 +27,8 @@ F = TypeVar("F", bound=Callable[..., Any])
 _PAGE_COUNTS: Final = {"links": 1_000, "paths": 100, "contradictions": 100}
 _JSONL: Final = (".jsonl", ".ndjson")
 _WORK_LIMIT: Final = "the query reached its work limit"
-_NARROW: Final = "narrow it with --depth, --relation, --valid-at or --prefix"
+_INCOMING: Final = " `--direction both` includes incoming links."
+_NARROW: Final = "narrow it with --relation, --valid-at or --prefix"
 
 
 def _options(*options: Callable[[Any], Any]) -> Callable[[F], F]:
@@ -124,8 +125,8 @@ def link(session: Session, **arguments: Any) -> None:
 def invalidate(session: Session, target: Sequence[str], **arguments: Any) -> None:
     """Record that a link or memory is no longer true.
 
-    Nothing is erased: the timeline, --valid-at and --as-of still show it. Recall and list leave
-    out an invalidated memory only with --valid-at, such as `--valid-at now`.
+    Nothing is erased: the timeline, --valid-at and --as-of still show it. Recall and list mark an
+    invalidated memory, and leave it out with `--valid-at now`.
     """
     if len(target) == 1:
         id = DELTA_ID.convert(target[0], None, None)
@@ -406,8 +407,7 @@ def _ask(
     elif answer["truncated"]:
         session.say(f"Cut short: {_WORK_LIMIT}; {_NARROW}.")
     elif not found:
-        hint = " `--direction both` includes incoming links."
-        session.say(f"No {key} found.{hint if arguments.get('direction') == 'out' else ''}")
+        session.say(f"No {key} found.{_INCOMING if arguments.get('direction') == 'out' else ''}")
 
 
 def _group_tables(groups: Sequence[Mapping[str, Any]]) -> str:

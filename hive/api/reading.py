@@ -19,7 +19,7 @@ from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.reach.recall import recall_everywhere
 from hive.api.results import Hit, MemoryList, Recollection, Taxonomy
 from hive.api.schema import Range
-from hive.api.versions import live_memories
+from hive.api.versions import live_memories, mark_invalidated
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
 from hive.node import views
 from hive.node.monitoring.status import freshness_age_ms
@@ -74,7 +74,10 @@ async def _ranked(
 ) -> Recollection:
     if reach == "federation":
         recalled, report = await recall_everywhere(call, command, timeout_s)
-        return {**await _recollection(call, recalled, budget_tokens, final=False), "reach": report}
+        return {
+            **await _recollection(call, recalled, command, budget_tokens, final=False),
+            "reach": report,
+        }
     if command.prefix:
         require_namespace(command.prefix)
     then = await past(call, command.prefix, command.filter.as_of_ms)
@@ -83,14 +86,15 @@ async def _ranked(
     answer = await call.node.driver.ask(command)
     if not isinstance(answer, Recalled):
         raise refused(answer)
-    return await _recollection(call, answer, budget_tokens, final=then.final)
+    return await _recollection(call, answer, command, budget_tokens, final=then.final)
 
 
 async def _recollection(
-    call: Call, answer: Recalled, budget_tokens: int | None, *, final: bool
+    call: Call, answer: Recalled, asked: Recall, budget_tokens: int | None, *, final: bool
 ) -> Recollection:
     found = await paced_map(lambda hit: views.hit_view(call.core, hit.held, hit.score), answer.hits)
     hits, tokens = await within_budget(cast("list[Hit]", found), budget_tokens)
+    await mark_invalidated(call, hits, asked.filter)
     return {
         "hits": hits,
         "namespaces": list(answer.namespaces),
@@ -143,6 +147,7 @@ async def list_memories(
     if last and len(ids) > count:
         following = seal_cursor(key, last.delta.header.hlc.to_bytes(8) + last.delta.id)
     memories = await live_memories(call, ids[:count])
+    await mark_invalidated(call, memories, replace(wanted, hidden=then.hidden))
     return {"memories": memories, "cursor": following, "final": then.final}
 
 

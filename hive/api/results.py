@@ -86,6 +86,7 @@ class Memory(Provenance):
     metadata: dict[str, Any]
     created_at_ms: Annotated[int, "The date that its author gave, otherwise `hlc_ms`."]
     supersedes: Annotated[str | None, "The id of the previous version."]
+    invalidated_from_ms: NotRequired[Annotated[int, "No longer true from this time."]]
 
 
 class Hit(Memory):

@@ -6,7 +6,8 @@ for the memory, so a client may keep the id that it got first.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Annotated, Unpack, cast
 
@@ -18,7 +19,9 @@ from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Memory, Page, Updated
 from hive.api.schema import Range
-from hive.errors import ConfigError, NotFound, StateError
+from hive.errors import ConfigError, NotFound, StateError, StoreError
+from hive.memory.bodies import InvalidateBody
+from hive.memory.filters import RecallFilter
 from hive.memory.log import Held, State
 from hive.node import views
 from hive.trust.capability import RECALL, SUPERSEDE
@@ -36,6 +39,20 @@ def live_memory(call: Call, held: Held | None) -> Memory | None:
 async def live_memories(call: Call, ids: Iterable[DeltaId]) -> list[Memory]:
     """The readable, live memories among these ids."""
     return list(filter(None, await paced_map(lambda id: live_memory(call, call.get(id)), ids)))
+
+
+async def mark_invalidated(
+    call: Call, memories: Sequence[Memory], known: RecallFilter | None = None
+) -> None:
+    """Sets `invalidated_from_ms`, by the invalidations that `known` does not hide."""
+    by_id, known = {bytes.fromhex(each["id"]): each for each in memories}, known or RecallFilter()
+    ids = await call.node.indexer.invalidations(list(by_id)) if by_id else []
+    for held in filter(None, await paced_map(call.get, ids)):
+        body, written_ms = views.body_of(held.delta), held.delta.header.hlc >> 16
+        is_later = known.as_of_ms is not None and written_ms > known.as_of_ms
+        if isinstance(body, InvalidateBody) and not (is_later or held.delta.id in known.hidden):
+            memory, end_ms = by_id[body.target], body.valid_until_ms or written_ms
+            memory["invalidated_from_ms"] = min(end_ms, memory.get("invalidated_from_ms", end_ms))
 
 
 async def version_ids(call: Call, held: Held) -> list[DeltaId]:
@@ -56,7 +73,10 @@ async def _current(call: Call, named: Held) -> tuple[Held, Memory]:
 @operation(agents=True, read_only=True, tool="memory_get", needs=RECALL)
 async def get(call: Call, id: Id) -> Memory:
     """Get the current version of a memory by the id of any of its versions."""
-    return (await _current(call, call.find(id)))[1]
+    _, memory = await _current(call, call.find(id))
+    with suppress(StoreError):  # `get` must outlast the index; the indexer reports the failure
+        await mark_invalidated(call, [memory])
+    return memory
 
 
 @operation(agents=True, read_only=True, tool="memory_history", needs=RECALL)

@@ -50,3 +50,12 @@ def test_tokens_are_created_listed_and_revoked(laptop):
 )
 def test_bad_options_exit_2(laptop, words):
     assert laptop.type(*words).exit_code == 2
+
+
+def test_an_invalidated_memory_is_marked(laptop: Laptop) -> None:
+    written = laptop.ask("remember", "the pump runs")
+    laptop.ask("kg", "invalidate", written["id"])
+    for words in ("recall", "pump"), ("list",), ("get", written["id"]):
+        assert "invalidated" in laptop.type(*words).stdout
+    (then,) = laptop.ask("list", "--as-of", format_time(written["hlc_ms"]))["memories"]
+    assert "invalidated_from_ms" not in then

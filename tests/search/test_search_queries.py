@@ -269,6 +269,15 @@ def test_only_the_same_organisation_and_namespace_may_amend(step, role, where):
 
 
 @contract
+def test_the_invalidations_of_a_memory_are_listed_until_forgotten():
+    ending = memory("end", 20, role=Role.INVALIDATE, target=id_of("bus"))
+    memories = Memories([memory("bus", 10), ending, update("bus 2", "bus", 30)])
+    assert memories.index.invalidations([memories.rows["bus"]]) == [id_of("end")]
+    memories.index.forget([memories.rows["end"]])
+    assert memories.index.invalidations([memories.rows["bus"]]) == []
+
+
+@contract
 def test_a_removal_hides_itself_and_its_target():
     removal = memory("no bus", 20, role=Role.REMOVE, target=id_of("bus"))
     memories = Memories([memory("bus", 10), removal])
