@@ -413,9 +413,15 @@ class TrustState:
         return self.chain_of(signed.id) is not None, precedence(record, now_ms)
 
     def org_of(self, leaf: RecordId) -> Inception | None:
-        """The organisation of an admitted record."""
-        chain = self.chain_of(leaf)
-        return None if chain is None else chain.org
+        """The organisation of an admitted record.
+
+        An agent keeps it when its root is replaced, as after a wrong clock. Otherwise nobody could
+        forget what it wrote.
+        """
+        if (chain := self.chain_of(leaf)) is not None:
+            return chain.org
+        record = signed.record if (signed := self.recalled(leaf)) else None
+        return Inception(record.org) if isinstance(record, AgentRecord) else None
 
     def standing(
         self, chain: Chain, chain_digest: Digest, sequence: int, delta_id: bytes

@@ -2,6 +2,8 @@
 
 import pytest
 
+from hive.graph.model import format_time
+
 
 def test_a_memory_is_updated_listed_and_forgotten_by_filter(laptop):
     fields = ("--title", "P7\x1b[2J", "--confidence", "0", "--metadata", '{"n": 1}', "-t", "old")
@@ -52,7 +54,7 @@ def test_bad_options_exit_2(laptop, words):
     assert laptop.type(*words).exit_code == 2
 
 
-def test_an_invalidated_memory_is_marked(laptop: Laptop) -> None:
+def test_an_invalidated_memory_is_marked(laptop):
     written = laptop.ask("remember", "the pump runs")
     laptop.ask("kg", "invalidate", written["id"])
     for words in ("recall", "pump"), ("list",), ("get", written["id"]):

@@ -46,7 +46,7 @@ async def agreed_refusal(node: Living) -> Refused:
     return caught.value
 
 
-@pytest.mark.parametrize(("days", "has_policy"), [(60, False), (60, True), (150, False)])
+@pytest.mark.parametrize(("days", "has_policy"), [(60, False), (60, True), (500, False)])
 def test_a_laptop_resumes_after_a_write_in_the_future(
     laptop: Laptop, skew: Skew, days: int, has_policy: bool
 ) -> None:
@@ -76,6 +76,7 @@ def test_a_laptop_resumes_after_a_write_in_the_future(
     assert texts(laptop) == {"otters after", "otters later"}
 
 
+@pytest.mark.slow
 def test_peers_get_new_writes_now_and_future_ones_at_their_date(laptop: Laptop, skew: Skew) -> None:
     homes = Home(laptop.home), Home(laptop.home.with_name("second"))
     secret = laptop.ask("remember", "secret")["id"]
@@ -135,7 +136,7 @@ def test_a_home_made_in_the_future_can_be_exported(tmp_path: Path, skew: Skew) -
     [
         ('durability = "quorum:3"', "durability_not_met"),
         (
-            "rules = 'forbid(principal, action == Hive::Action::\"remember\", resource);'",
+            'rules = \'@id("no") forbid(principal, action == Hive::Action::"remember", resource);\'',
             "law_denied",
         ),
     ],

@@ -331,6 +331,11 @@ class Indexer:
             ids = await trio.to_thread.run_sync(self._version_scan.versions, id)
         return list(map(DeltaId, ids))
 
+    async def invalidations(self, ids: Sequence[bytes]) -> list[bytes]:
+        """The ids of the invalidations of these memories."""
+        rows = (held.row for id in ids if (held := self._reader.delta(DeltaId(id))))
+        return await self._read(lambda index: index.invalidations(list(rows)), removals_max=0)
+
     async def _read(
         self, read: Callable[[SearchBackend], Result], removals_max: int = sys.maxsize
     ) -> Result:
