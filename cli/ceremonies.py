@@ -20,6 +20,7 @@ from hive.federation.cards import (
     make_card,
     make_keys,
     read_card,
+    require_card_terms,
     write_card,
 )
 from hive.federation.ceremony import (
@@ -65,6 +66,7 @@ def make_card_file(
 ) -> None:
     """Keys in the folder, and the card; the same again is no change."""
     others = [_parsed(path, read_card) for path in keepers]
+    require_card_terms(wanted["name"], wanted["namespaces"], others, wanted.get("org_threshold", 1))
     require_ready(custody)
     keyring = (opened if is_keyring(directory) else make)(session, directory)
     if set(keyring.names()) - set(KEY_NAMES):
@@ -229,7 +231,7 @@ def combine_files(
     if founded is None and not isinstance(_parsed(proposal, read_ceremony)[0], _UNDER_NOTHING):
         raise ConfigError(
             "this proposal is for an existing federation",
-            hint="pass the federation file with --federation",
+            hint="run `hive org combine PROPOSAL SIGNATURES --federation FILE -o FILE`",
         )
     names = ", ".join(f"{n}: {path}" for n, path in enumerate(signatures, 1))
     try:

@@ -13,8 +13,10 @@ from hive.errors import StateError
 
 from ..command import command, group
 from ..custody import CUSTODY, call_with_custody, pass_secrets
+from ..flags import refuse_flags
 from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
 from ..output import outline, table
+from ..partial_writes import rolled_back
 from ..session import Session
 from ..times import moment
 
@@ -171,8 +173,9 @@ def recover(
     make a new one after each.
     """
     secret = session.secret(backup_passphrase_fd, "Backup passphrase")
-    keyring = _opened(session, directory, is_made=True)
-    names = keyring.recover(file, secret, only)
+    with rolled_back(directory or session.home / "keys"):
+        keyring = _opened(session, directory, is_made=True)
+        names = keyring.recover(file, secret, only)
     rotations = {} if directory else _rotations_since(session, keyring, names)
     data = {"file": str(file), "recovered": list(names), "rotations_since": rotations}
     session.emit(data, ", ".join(names))
@@ -214,6 +217,8 @@ def _outlived(name: str, count: int) -> str:
 def _opened(session: Session, directory: Path | None, *, is_made: bool = False) -> FileKeyring:
     from ..keyrings import make, opened
 
+    if directory:
+        refuse_flags("with --dir", "--home")
     where = directory or session.home / "keys"
     if is_made and not is_keyring(where):
         return make(session, where)

@@ -128,6 +128,7 @@ def renew(
     if federation is None or output is None:
         renew_at_node(session, directory, founder_passphrase_fd, is_unattended=unattended)
     else:
+        refuse_flags("with --federation, which needs no node", "--home")
         renew_in_file(session, directory, founder_passphrase_fd, federation, output)
 
 

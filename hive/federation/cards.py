@@ -103,15 +103,7 @@ def make_card(
     `keepers` are cards of others in the organisation, each with an org key of its own: so many of
     all these keys as `org_threshold` sign what is the organisation's.
     """
-    for namespace in namespaces:
-        if not is_namespace(namespace):
-            raise ConfigError(f"{namespace!r} is not a valid namespace", hint=GRAMMAR_HINT)
-    if not name or not namespaces:
-        raise ConfigError(
-            "an organisation needs a name and a namespace",
-            hint="specify a name and at least one namespace",
-        )
-    _require_keepers(name, keepers, org_threshold)
+    require_card_terms(name, namespaces, keepers, org_threshold)
     publics = [keyring.signer(key).public for key in KEY_NAMES]
     nexts = [keyring.next_signer(key).public.digest for key in KEY_NAMES]
     return Card(
@@ -130,6 +122,21 @@ def make_card(
         issuer_key=publics[2],
         issuer_next=nexts[2],
     )
+
+
+def require_card_terms(
+    name: str, namespaces: Sequence[str], keepers: Sequence[Card], org_threshold: int
+) -> None:
+    """Raises the `ConfigError` of `make_card`, before any key is made."""
+    for namespace in namespaces:
+        if not is_namespace(namespace):
+            raise ConfigError(f"{namespace!r} is not a valid namespace", hint=GRAMMAR_HINT)
+    if not name or not namespaces:
+        raise ConfigError(
+            "an organisation needs a name and a namespace",
+            hint="specify a name and at least one namespace",
+        )
+    _require_keepers(name, keepers, org_threshold)
 
 
 def _require_keepers(name: str, keepers: Sequence[Card], org_threshold: int) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -23,6 +24,8 @@ from tests.cli.shell import Laptop
         "found show file --passphrase-fd=0",
         "governance log -o out --count=5",
         "governance verify file --home=h",
+        "keys backup out --dir d --home=h",
+        "org renew --dir d --federation file -o out --home=h",
         "kg export --depth=2",
         "kg paths a b --timeout=1",
         "kg query a --valid-at now --include-invalidated",
@@ -58,11 +61,23 @@ def test_flags_that_depend_on_the_state_are_not_dropped(laptop: Laptop, folder: 
     assert laptop.type("governance", "enable", "--faults=0").exit_code == 1
 
 
-@pytest.mark.parametrize("line", ["mcp --agent A/.", "restore ."])
+@pytest.mark.parametrize(
+    "line", ["mcp --agent A/.", "restore .", "found card --org a -n a --keys-needed 2 --dir d -o c"]
+)
 def test_a_failure_leaves_no_directory(folder: Path, line: str) -> None:
     done = Laptop(folder / "new" / "home").type(*line.split())
     assert "error: " in done.stderr
     assert not list(folder.iterdir())
+
+
+def test_a_failure_leaves_no_key(laptop: Laptop, folder: Path) -> None:
+    assert laptop.type("agent", "issue", "x", "--allow", "elsewhere=recall").exit_code == 3
+    assert not list(laptop.home.glob("keys/agent-x*"))
+    (folder / "bad").write_text("not a backup")
+    descriptor = str(os.open("bad", os.O_RDONLY))
+    done = laptop.type("keys", "recover", "bad", "--dir", "d", "--backup-passphrase-fd", descriptor)
+    assert "error: " in done.stderr
+    assert not (folder / "d").exists()
 
 
 def test_a_partial_import_says_what_it_wrote(laptop: Laptop, folder: Path, monkeypatch) -> None:

@@ -24,7 +24,7 @@ from hive.node.views import View
 from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, without_assertions
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.invite import EnrolmentRequest, Invite, prove_possession, read_invite
-from hive.trust.issuing import names_of
+from hive.trust.issuing import names_of, narrowed
 from hive.trust.keys import PublicKey
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord
@@ -131,7 +131,8 @@ async def issue_agent(
         )
     require_names(name)
     wanted = _wanted(node, capabilities)
-    node.desk.require_agent_parent()
+    parent, _ = node.desk.require_agent_parent()
+    narrowed(issuable_of(parent.record), wanted)  # raises before a key is made
     if name in node.upkeep.agents():
         raise StateError(f"agent {name!r} already exists on this node", hint="choose another name")
     if custody and ssh_keys:

@@ -19,7 +19,7 @@ from hive.node.identity.restore import be_reborn
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.writes import logs_ahead
 from hive.node.node import Node
-from hive.wire.clock import is_too_far_ahead
+from hive.wire.clock import Hlc, is_too_far_ahead
 
 
 @operation(destructive=True)
@@ -62,6 +62,6 @@ def _future_deltas(node: Node, head: Head) -> Iterator[Held]:
     wall_us = clocks.read().wall_us
     for sequence in range(head.sequence, 0, -1):
         for held in node.store.chain_slice(head.chain, sequence, 1):
-            if not is_too_far_ahead(held.delta.header.hlc, wall_us):
+            if not is_too_far_ahead(Hlc(held.delta.header.hlc), wall_us):
                 return
             yield held
