@@ -136,7 +136,7 @@ def test_a_home_made_in_the_future_can_be_exported(tmp_path: Path, skew: Skew) -
     [
         ('durability = "quorum:3"', "durability_not_met"),
         (
-            'rules = \'@id("no") forbid(principal, action == Hive::Action::"write", resource);\'',
+            'rules = \'@id("no") forbid(principal, action in Hive::Action::"write", resource);\'',
             "law_denied",
         ),
     ],
