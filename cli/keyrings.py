@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 from hive.custody.file import FileKeyring, create_keyring
@@ -15,7 +16,10 @@ from .session import Session
 
 def opened(session: Session, directory: Path, descriptor: int | None = None) -> FileKeyring:
     """An existing keyring, under the passphrase of a descriptor or what the session finds."""
-    given = session.passphrase(directory, descriptor) or from_unlock_file(directory)
+    # Not as the home's keyring: that skips the prompt while the node runs.
+    given = replace(session, home=directory).passphrase(directory, descriptor) or from_unlock_file(
+        directory
+    )
     if given is None:
         if not is_keyring(directory):
             raise MissingKey(

@@ -170,6 +170,11 @@ def invite(
         session.say(f"Next: {name} runs `hive join INVITE --up` and tells you its fingerprint.")
     elif kind == "node" and not writer:
         session.say("The node will join without an agent. To let it write at once, add --writer.")
+    if made.get("is_name_in_use"):
+        session.say(
+            f"Note: your organisation already has a node or agent named {name}. Choose another "
+            f"name or, if this replaces it, run `hive revoke {name}` before joining."
+        )
     if made.get("addresses") and all(map(is_loopback, made["addresses"])):
         session.say(
             "Note: this invite works only on this machine. For others, set `listen` and "

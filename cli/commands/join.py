@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -11,6 +12,7 @@ import click
 from hive.errors import ConfigError
 
 from ..command import command
+from ..custody import CUSTODY
 from ..flags import refuse_flags
 from ..inputs import CELL, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
 from ..new_node import ADVERTISE, LISTEN, UP, finish
@@ -41,6 +43,7 @@ if TYPE_CHECKING:
 @LISTEN
 @ADVERTISE
 @UP
+@CUSTODY
 @click.option(
     "--no-wait", is_flag=True, help="Exit if an organisation is not approved yet; run again later."
 )
@@ -56,6 +59,7 @@ def join(
     region: str | None = None,
     is_up: bool = False,
     no_wait: bool = False,
+    custody: str = "",
 ) -> None:
     """Create a node's home and join a federation with an invite.
 
@@ -64,6 +68,8 @@ def join(
 
     With an organisation's invite, this prints a fingerprint and waits for the root's holders to
     approve it. After an interruption, run the same command again.
+
+    --custody applies to the root, organisation, issuer and agent keys, but not to the node's own.
     """
     from hive.federation.invites import ORG, OrgInvite, read_token
     from hive.node import placement
@@ -82,7 +88,7 @@ def join(
         settings = first_settings(name, agent or "me", listen, advertise, offer.addresses)
         region = region or next(iter(offer.regions), "local")
         place = NodePlace(region, zone or placement.ZONE, cell or placement.CELL)
-        attempt = OrgJoin(session.home, offer, settings, place, _passphrase(session))
+        attempt = OrgJoin(session.home, offer, settings, place, _passphrase(session), custody)
         _join_org(session, offer, attempt, is_up=is_up, no_wait=no_wait)
         return
     from hive.node.issuer.enrolment import join as enrol
@@ -99,6 +105,7 @@ def join(
         passphrase=_passphrase(session),
         region=region or "",
         agent_name=agent or "",
+        custody=custody,
     )
     finish(session, made, is_up=is_up)
 
@@ -108,7 +115,9 @@ def _text_of(argument: str) -> str:
         raise ConfigError("the invite is empty", hint="check for an unset shell variable")
     if argument.lstrip().startswith("hive:") and not os.path.exists(argument):
         return argument
-    return read_file_bounded(Path(argument), INVITE_BYTES_MAX).decode("utf-8", "replace")
+    content = read_file_bounded(Path(argument), INVITE_BYTES_MAX)
+    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return content.decode("utf-16" if is_wide else "utf-8-sig", "replace")
 
 
 def _passphrase(session: Session) -> Passphrase | None:

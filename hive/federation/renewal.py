@@ -26,7 +26,7 @@ from hive.federation.file import (
 )
 from hive.trust.capability import FOREVER_MS
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.issuing import renew_issuer
+from hive.trust.issuing import identity_of, renew_issuer
 from hive.trust.records import (
     ISSUER_LIFE_MS,
     KEY_COUNT_MAX,
@@ -38,7 +38,7 @@ from hive.trust.records import (
 from hive.trust.roots import Proposable, next_root
 from hive.trust.rotation import renew_org
 from hive.trust.state import TrustState
-from hive.wire.ids import RecordId
+from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 
 Authority: TypeAlias = RootRecord | OrgRecord | IssuerRecord
@@ -205,12 +205,8 @@ def propose_succession(
         card_of_holder = by_holder.get(entry.holder)
         keys.append(RootKey(entry.holder, card_of_holder.root_key) if card_of_holder else entry)
         digests.append(card_of_holder.root_next if card_of_holder else digest)
+    issuers = dict.fromkeys((*root.freshness_issuers, *(_issuer_of(c, founded) for c in added)))
     for card in added:
-        if not any(
-            (o.record.name, o.record.inception) == (card.name, card.org) for o in founded.orgs
-        ):
-            hint = "enrol it first, and use the card that it was enrolled with"
-            raise StateError(f"the card of {card.name} is not that of a member", hint=hint)
         if card.root_key in [entry.key for entry in (*root.keys, *keys)]:
             hint = f"holders are {_holders(root)}"
             raise StateError(f"the root key of {card.name} is already in the root", hint=hint)
@@ -227,9 +223,21 @@ def propose_succession(
         not_before_ms=now_ms,
     )
     revealed = [card.root_key for card in by_holder.values()]
-    issuers = dict.fromkeys((*root.freshness_issuers, *(card.issuer for card in added)))
     successor = replace(successor, freshness_issuers=tuple(issuers))
     return write_proposal(root, [_without_voice(founded, successor, without)], revealed)
+
+
+def _issuer_of(card: Card, founded: Founded) -> bytes:
+    """The identity of a member's issuer. After a rotation, the card alone does not give it."""
+    for org in newest(founded.orgs):
+        own = org.record.inception
+        if org.record.name == card.name and (card.org == own or card.org_key in org.record.keys):
+            for issuer in founded.issuers:
+                if (issuer.record.org, issuer.record.key) == (own, card.issuer_key):
+                    return issuer.record.inception
+            return identity_of(IssuerRecord, Inception(own), card.issuer_key, card.issuer_next)
+    hint = "enrol it first, and use the card that it was enrolled with"
+    raise StateError(f"the card of {card.name} is not that of a member", hint=hint)
 
 
 def require_holders(root: RootRecord, holders: Sequence[str], threshold: int) -> None:

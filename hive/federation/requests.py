@@ -35,12 +35,13 @@ from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.trust.armour import unarmour
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
 from hive.trust.envelope import Signed
+from hive.trust.issuing import org_inception
 from hive.trust.keys import SIGNATURE_BYTES, is_sound, verify
 from hive.trust.records import DAY_MS, KEY_COUNT_MAX, RECORD_BYTES_MAX, OrgRecord, RootRecord
 from hive.trust.roots import Partial
 from hive.trust.rotation import renew_org
 from hive.wire.codec import Array, Integer, Octets, Text, encode
-from hive.wire.ids import DIGEST_BYTES, Digest, digest
+from hive.wire.ids import DIGEST_BYTES, Digest, Inception, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 JOIN, RENEW, ROOT = "join", "renew", "root"
@@ -108,7 +109,10 @@ class Vote(Record):
 
 def org_fingerprint(federation: bytes, org: Card | OrgRecord) -> str:
     """Covers the federation and an organisation's keys, name and rights."""
-    keys = (org.org, org.org_threshold) if isinstance(org, Card) else (org.inception, org.threshold)
+    if isinstance(org, Card):
+        keys = (org.org, org.org, org.org_threshold)
+    else:  # the two digests differ after a rotation
+        keys = (Inception(org.inception), org_inception(org.keys, org.next_digests), org.threshold)
     rights = (org.namespaces, org.regions, org.assertions, org.node_quota)
     return _fingerprint(encode((federation, org.name, keys, rights)))
 

@@ -17,6 +17,7 @@ BAD_EVERYWHERE = [
     "--advertise 0.0.0.0",
     "--advertise host:0",
     "--agent a.b",
+    "--custody nonsense",
     f"--name {'x' * 60}/{'y' * 60}",
     "--zone 'a b'",
     "--region A!",
@@ -87,7 +88,14 @@ def test_bad_options_leave_invites_usable(world):
     ):
         world.fails("acme", f"invite {options}", 2, "")
     bad = [f"{invite} {options}" for invite in ("plain", "org") for options in BAD_EVERYWHERE]
-    for options in (*bad, "plain --name three", "plain --agent me", "plain --no-wait", "''"):
+    for options in (
+        *bad,
+        "plain --name three",
+        "plain --agent me",
+        "plain --no-wait",
+        "plain --custody file",
+        "''",
+    ):
         world.fails("two", f"join {options}", 2, "")
         assert not Path("two").exists(), options
     assert world.ask("bell", "join org --no-wait")["state"] == "pending"
@@ -111,6 +119,8 @@ def test_a_writer_joins_by_name_and_writes_within_its_rights(world):
     world.fails("two", "remember secret -n acme", 3, "")
     assert world.ask("two", "agent renew acme-2-agent")["valid"]
     world.fails("three", f"join {made['invite']}", 3, "already used")
+    assert not made["is_name_in_use"]
+    assert "already has" in world.type("acme", "invite acme-2").stderr
 
 
 def test_an_advertised_name_is_followed_and_survives_a_dns_outage(world, monkeypatch):

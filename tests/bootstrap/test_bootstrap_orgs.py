@@ -1,7 +1,10 @@
 """Organisations join, are renewed and come to hold the root, without exchanging files."""
 
+import signal
+import sys
 from dataclasses import replace
 from pathlib import Path
+from subprocess import PIPE, Popen
 
 import pytest
 import trio
@@ -318,3 +321,20 @@ def test_a_released_node_at_the_other_end(world, tmp_path, request, version):
         assert world.ask("bell-2", "join old.invite --agent scout")["namespaces"] == ["bell"]
         world.ask("acme", "invite acme-2 -o new.invite")
         assert old.hive("join new.invite --home acme-2")["org"] == "acme"
+
+
+@pytest.mark.slow
+def test_join_continues_after_ctrl_c(world):
+    world.start()
+    world.ask("acme", "invite bell --kind org -o invite")
+    program = (  # a background job inherits an ignored SIGINT
+        "import signal; signal.signal(signal.SIGINT, signal.default_int_handler);"
+        "from hive.cli.main import main; main('join invite --home bell'.split())"
+    )
+    with Popen([sys.executable, "-c", program], stdout=PIPE, stderr=PIPE, text=True) as process:
+        fingerprint = process.stdout.readline()
+        process.send_signal(signal.SIGINT)
+        assert "Traceback" not in process.communicate(timeout=90)[1]
+    assert process.returncode
+    world.ask("acme", f"org approve bell --fingerprint {fingerprint}")
+    assert world.ask("bell", "join invite")["state"] == "approved"

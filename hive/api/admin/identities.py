@@ -87,7 +87,21 @@ async def invite(
     if writer:
         text = write_token(WRITER, unarmour(INVITE, text.encode()))
     addresses = list(node.whereabouts.doors)
-    return {"invite": text, "name": name, "kind": kind, "hours": hours, "addresses": addresses}
+    return {
+        "invite": text,
+        "name": name,
+        "kind": kind,
+        "hours": hours,
+        "addresses": addresses,
+        "is_name_in_use": _is_in_use(node, name),
+    }
+
+
+def _is_in_use(node: Node, name: str) -> bool:
+    """Whether a valid member of our organisation has this name. Its replacement may reuse it."""
+    core, now = node.peer.core, clocks.read()
+    named = core.trust.named(name, now.wall_us // 1_000) if name else ()
+    return any(each.record.org == core.own.org and core.live_chain(each.id, now) for each in named)
 
 
 async def rotate(node: Node, name: str, ssh_key: str = "", custody: str = "") -> View:

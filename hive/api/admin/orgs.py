@@ -8,8 +8,6 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Annotated
 
-import trio
-
 from hive.api.call import Call
 from hive.api.operation import operation
 from hive.errors import ConfigError, HiveError, NotFound, NotPermitted, StateError
@@ -35,7 +33,7 @@ from hive.federation.requests import (
     require_available,
 )
 from hive.memory.namespaces import COMMONS
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.home import require_org
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
 from hive.node.node import Node
@@ -239,7 +237,7 @@ async def _approve(node: Node, located: Located) -> Located:
         tally = _tally(node, located)
         if (voter := tally.voter(node.keyring)) not in tally.waiting_for:
             break
-        vote = await trio.to_thread.run_sync(tally.vote, voter, node.keyring, clocks.entropy)
+        vote = await signing.in_thread(tally.vote, voter, node.keyring, clocks.entropy)
         located = await _send(node, located, vote)
         if vote.signatures:
             break

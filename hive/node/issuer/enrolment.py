@@ -15,6 +15,7 @@ from typing import Final, cast
 
 import trio
 
+from hive.custody.device import require_ready
 from hive.custody.file import FileKeyring
 from hive.custody.folder import is_keyring
 from hive.custody.keyfile import read_private, write_private
@@ -79,6 +80,7 @@ def join(
     passphrase: Passphrase | None = None,
     region: str = "",
     agent_name: str = "",
+    custody: str = "",
 ) -> Made:
     """Makes a home, enrols its node through the invite, and keeps what came back.
 
@@ -97,8 +99,14 @@ def join(
         agent_name = agent_name or re.sub("[./]", "-", name[:51]) + "-agent"
     _require_fitting(invite, name, NodePlace(region, zone, cell), agent_name)
     settings = first_settings(name, agent_name, listen, advertise, invite.addresses)
+    if custody and not agent_name:
+        hint = "omit --custody, or ask for an invite made with --writer"
+        raise ConfigError("this node joins without an agent, and its own key is a file", hint=hint)
+    require_ready(custody)
     home = Home(path)
     keyring = joining_keyring(home, passphrase)
+    if agent_name:
+        keyring.ensure(AGENT_PREFIX + agent_name, custody)
     request = _node_request(invite, keyring, name, zone, cell)
     records, federation, leaf = trio.run(enrol, path / LETTER_FILE, invite, request)
     node = cast("Signed[NodeRecord]", parse_untrusted(records[-1]))

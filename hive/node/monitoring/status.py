@@ -380,11 +380,12 @@ def _ended_by(core: Core, record: RecordId, otherwise: Reason) -> Reason:
 
 REMEDIES: Final[Mapping[str, str]] = {
     RootRecord.LABEL: (
-        "The root holders must sign a successor; each starts with `hive found succeed --dir DIR "
-        "--federation FILE -o CARD`."
+        "The root holders must sign a successor: `hive org holders HOLDERS --threshold N`. "
+        "Offline, each starts with `hive found succeed --dir DIR --federation FILE -o CARD`."
     ),
     OrgRecord.LABEL: (
-        "Ask the root holders to renew it: `hive org propose --renew NAME --federation FILE -o "
+        "Ask the root holders to renew it: `hive org extend NAME`, or offline "
+        "`hive org propose --renew NAME --federation FILE -o "
         "PROPOSAL`. If they renewed it while this node was offline, run `hive org admit FILE`."
     ),
     IssuerRecord.LABEL: (

@@ -11,6 +11,8 @@ from typing import Final
 
 import trio
 
+from hive.custody.device import require_ready
+from hive.custody.file import custody_of
 from hive.custody.folder import is_keyring
 from hive.custody.passphrase import Passphrase
 from hive.errors import NotPermitted, TransportError
@@ -21,7 +23,7 @@ from hive.federation.requests import APPROVED, PENDING, org_fingerprint
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.first_node import settle_first_node
-from hive.node.home import Home, Made, require_org
+from hive.node.home import AGENT_PREFIX, Home, Made, require_org
 from hive.node.issuer.enrolment import ask_inviter, joining_keyring
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
@@ -45,6 +47,7 @@ class OrgJoin:
         settings: NodeConfig,
         place: NodePlace,
         passphrase: Passphrase | None = None,
+        custody: str = "",
     ) -> None:
         require_org(invite.name, invite.namespaces, invite.assertions)
         require_place(place)
@@ -52,8 +55,9 @@ class OrgJoin:
         if not is_keyring(Home(path).keys):  # a request outlives its invite
             require_unexpired(invite.not_after_ms, now_ms())
         self._path, self._invite, self._settings, self._place = path, invite, settings, place
+        require_ready(custody)
         self._keyring = joining_keyring(Home(path), passphrase)
-        make_keys(self._keyring, clocks.entropy)
+        make_keys(self._keyring, clocks.entropy, custody)
         card = make_card(
             self._keyring,
             name=invite.name,
@@ -100,6 +104,8 @@ class OrgJoin:
         if org_fingerprint(federation, founded.org_of(self._keyring).record) != self.fingerprint:
             hint = "do not trust the inviting node; contact the root's holders"
             raise NotPermitted("the approved record differs from the request", hint=hint)
+        custody = custody_of(self._keyring.material(ORG_KEY)[0])  # a retry may omit the option
+        self._keyring.ensure(AGENT_PREFIX + self._settings.agent, custody)
         issuer = issuer_for(founded, self._keyring, now_ms())
         return settle_first_node(
             self._path, self._keyring, founded, issuer, self._settings, self._place
