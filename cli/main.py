@@ -28,6 +28,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     ),
     "Browse": ("list", "get", "history", "namespaces", "show", "log", "changes"),
     "Knowledge graph": ("kg", "lineage"),
+    "Private statistics": ("aggregate", "budget"),
     "Operate": (
         "status",
         "dashboard",
@@ -48,6 +49,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
     "Shell": ("completion",),
 }
 _LOCATIONS: Final = {
+    "budget": "aggregate:budget",
     "import": "import_:import_",
     "resume-writes": "resume_writes:resume_writes",
     "update": "remember:update",

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from hive._moved import MovedFinder
 from hive.errors import (
+    BudgetSpent,
     ConfigError,
     DeltaTooLarge,
     HiveError,
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "AsyncClient",
+    "BudgetSpent",
     "Client",
     "ConfigError",
     "DeltaTooLarge",

@@ -52,6 +52,10 @@ class Unauthenticated(NotPermitted):
     """The bearer token is missing, unknown, revoked or expired."""
 
 
+class BudgetSpent(NotPermitted):
+    """Too little privacy budget is left for an aggregate query; nothing was charged."""
+
+
 class RemoteError(HiveError):
     """Bytes or behaviour from outside broke a rule."""
 
@@ -115,6 +119,7 @@ FAMILY = (
     NotPermitted,
     NotFound,
     Unauthenticated,
+    BudgetSpent,
     RemoteError,
     MalformedFrame,
     ProtocolViolation,

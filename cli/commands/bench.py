@@ -16,6 +16,7 @@ from ..session import Session
 
 BENCHES: Final[dict[str, str]] = {
     "agents": "Measure the start time and memory of a node among 10^5 agents.",
+    "aggregate": "Measure private aggregates over 10^5 memories, beside one governance commit.",
     "context": "Measure how much neighbouring memories improve recall.",
     "durability": "Measure quorum writes beside local ones, and the loss of a region.",
     "flood": "Measure one organisation's write latency while another floods the node.",
@@ -42,6 +43,7 @@ BENCHES: Final[dict[str, str]] = {
 
 LEAST: Final[dict[str, dict[str, int]]] = {
     "agents": {"agent_count": 1, "day_count": 1},
+    "aggregate": {"memories_count": 1, "queries_count": 1},
     "context": {"queries_count": 100},
     "durability": {"write_count": 2},
     "flood": {"writes_count": 4},

@@ -15,6 +15,7 @@ _CLASSES: Final[dict[str, type[HiveError]]] = {
 _COARSE: Final = {
     "NotFound": "StateError",
     "Unauthenticated": "NotPermitted",
+    "BudgetSpent": "NotPermitted",
     "NotYetDurable": "QuorumNotMet",
 }
 """Base classes, sent as `type` for clients of version 0.1, which do not read `code`."""

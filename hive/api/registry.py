@@ -31,6 +31,7 @@ TOPICS: Final = (
     "admin.governance",
     "policy.actions",
     "policy.policies",
+    "aggregates.operations",
     "admin.dashboard",
     "admin.clock",
 )

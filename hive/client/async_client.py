@@ -20,6 +20,7 @@ from hive.client.requests import Credentials, is_url
 from hive.node.home import Home
 
 if TYPE_CHECKING:
+    from hive.api.aggregates.results import Aggregates, Budgets
     from hive.custody.passphrase import Passphrase
 
 
@@ -177,6 +178,18 @@ class AsyncClient(AsyncGraphMethods):
     ) -> results.ForgottenMatches:
         """Erases the memories that match a filter; try `dry_run=True` first."""
         return cast("results.ForgottenMatches", await self.call("forget_matching", **more))
+
+    async def aggregate(
+        self, namespace: str, text: str = "", **more: Unpack[shapes.AggregateOptions]
+    ) -> Aggregates:
+        """Noisy counts from another organisation. Spends budget, or raises `BudgetSpent`."""
+        return cast(
+            "Aggregates", await self.call("aggregate", namespace=namespace, text=text, **more)
+        )
+
+    async def aggregate_budget(self, namespace: str = "", **more: Unpack[shapes.Acting]) -> Budgets:
+        """The grants of aggregates, and what is left of their budgets."""
+        return cast("Budgets", await self.call("aggregate_budget", namespace=namespace, **more))
 
     async def taxonomy(self, **more: Unpack[shapes.TaxonomyOptions]) -> results.Taxonomy:
         """The readable namespaces with their counts."""

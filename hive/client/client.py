@@ -19,6 +19,7 @@ from hive.node.config import absent
 from hive.node.home import Home
 
 if TYPE_CHECKING:
+    from hive.api.aggregates.results import Aggregates, Budgets
     from hive.custody.passphrase import Passphrase
 
 PAGE_COUNT: Final = 256
@@ -111,6 +112,16 @@ class Client(GraphMethods):
     ) -> results.ForgottenMatches:
         """Erases the memories that match a filter; try `dry_run=True` first."""
         return cast("results.ForgottenMatches", self.call("forget_matching", **more))
+
+    def aggregate(
+        self, namespace: str, text: str = "", **more: Unpack[shapes.AggregateOptions]
+    ) -> Aggregates:
+        """Noisy counts from another organisation. Spends budget, or raises `BudgetSpent`."""
+        return cast("Aggregates", self.call("aggregate", namespace=namespace, text=text, **more))
+
+    def aggregate_budget(self, namespace: str = "", **more: Unpack[shapes.Acting]) -> Budgets:
+        """The grants of aggregates, and what is left of their budgets."""
+        return cast("Budgets", self.call("aggregate_budget", namespace=namespace, **more))
 
     def taxonomy(self, **more: Unpack[shapes.TaxonomyOptions]) -> results.Taxonomy:
         """The readable namespaces with their counts."""

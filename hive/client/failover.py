@@ -15,6 +15,7 @@ from hive.errors import ConfigError, HiveError, Refused, TransportError
 
 READS: Final = frozenset(
     (
+        "aggregate_budget",
         "capabilities",
         "changes",
         "destination",

@@ -30,6 +30,22 @@ class Place(Acting, total=False):
     namespace: str | None
 
 
+class AggregateOptions(Acting, total=False):
+    """Options of `aggregate`."""
+
+    by: Literal["tag", "relation", "time"] | None
+    top: int | None
+    labels: Sequence[str]
+    discover: bool
+    interval: Literal["hour", "day", "week", "month", "year"] | None
+    tags: Sequence[str]
+    kinds: Sequence[str]
+    since: str | int | None
+    until: str | int | None
+    rho: float | None
+    timeout_s: float
+
+
 class WaitOptions(Acting, total=False):
     """Options of `wait_durable`."""
 

@@ -189,6 +189,7 @@ class Node:
 
     def _store_changed(self, erased_rows: Sequence[int]) -> None:
         self.graph.store_changed(erased_rows)
+        self.questions.aggregator.store_changed(erased_rows)
         if self.postgres:
             self.postgres.store_changed(erased_rows)
 
@@ -527,6 +528,7 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
             await node.devices.ask_for_secrets()
             await nursery.start(node.driver.run)
             nursery.start_soon(node.graph.run)
+            nursery.start_soon(node.questions.aggregator.run)
             yield node
             nursery.cancel_scope.cancel()
     finally:

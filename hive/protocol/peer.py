@@ -25,6 +25,8 @@ from typing import assert_never
 from hive.errors import MalformedFrame
 from hive.memory.fork import parse_fork_untrusted
 from hive.protocol import refusals
+from hive.protocol.aggregates.asker import AggregateAsker
+from hive.protocol.aggregates.holder import AggregateHolder
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
 from hive.protocol.attestation.private_writes import may_write_stale
@@ -219,6 +221,13 @@ class Peer:
         self.reach = Asker(self.core, kinds, routing, (sessions, agents))
         self.register(self.reach)
         self.register(Holder(self.core, kinds, self.stores.expiry))
+        self.aggregates = AggregateHolder(
+            self.core, self.governance.log, lambda: self.replication.disseminator.interest
+        )
+        self.register(self.aggregates)
+        self.register(
+            AggregateAsker(self.core, self.aggregates.budgets, routing, (sessions, agents))
+        )
 
     def register(self, extension: Extension) -> None:
         """Adds an extension. Call it before `recover`."""

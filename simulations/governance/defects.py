@@ -9,6 +9,8 @@ from typing import Any
 
 from hive.memory.authoring import Pen
 from hive.protocol import events as ev
+from hive.protocol.aggregates.messages import Charge
+from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
@@ -68,6 +70,18 @@ def confirms_before_switching(peer: Peer, node: Node, world: World) -> Machine:
 
     _override(peer, "authorship._pen", pen)
     return returning(True, "core.gate.is_current")(peer, node, world)
+
+
+def answers_before_charging(peer: Peer, node: Node, world: World) -> Machine:
+    """Proposes the charge, but sends the figures without waiting for the log."""
+    correct = peer.aggregates.charge
+
+    def charge(signed: Charge, now: Now, done: Done) -> None:
+        correct(signed, now, lambda outcome: None)
+        done(Outcome())
+
+    _override(peer, "aggregates.charge", charge)
+    return peer
 
 
 def trusts_the_leader(peer: Peer, node: Node, world: World) -> Machine:

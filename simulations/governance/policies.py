@@ -63,6 +63,23 @@ def race_faults(race: str, node_count: int, end_us: int) -> list[Fault]:
     return faults
 
 
+def enact(cluster: Cluster, node: Node, source: str) -> None:
+    """Proposes a policy on a node, and approves it as that node's organisation."""
+    if not node.is_up:
+        return
+    org = cluster.world.federation.orgs[node.identity.org]
+    core, now = node.machine.core, cluster.world.now(node)
+    if (issuer := core.live_chain(org.issuer.id, now)) is None:
+        return
+    proposal = policy_proposal(core, source, now)
+    vote = Propose(VOTE, signed_vote(proposal.id, issuer, org.issuer_key).to_body())
+
+    def approve(answer: Answer) -> None:
+        cluster.ask(node, vote, lambda answer: None)
+
+    cluster.ask(node, Propose(PROPOSE, proposal.to_body()), approve)
+
+
 class PolicyRace:
     """Enacts two policies for one namespace while its owner's nodes write to it."""
 
@@ -94,20 +111,8 @@ class PolicyRace:
         self._propose()
 
     def _propose(self) -> None:
-        node = self._owners[0]
-        if not node.is_up:
-            return
-        core, now = node.machine.core, self._world.now(node)
-        if (issuer := core.live_chain(self._org.issuer.id, now)) is None:
-            return
         source = f'namespace = "{self._prefix}"\ndescription = "at {self._world.now_us}"\n'
-        proposal = policy_proposal(core, source, now)
-        vote = Propose(VOTE, signed_vote(proposal.id, issuer, self._org.issuer_key).to_body())
-
-        def approve(answer: Answer) -> None:
-            self._cluster.ask(node, vote, lambda answer: None)
-
-        self._cluster.ask(node, Propose(PROPOSE, proposal.to_body()), approve)
+        enact(self._cluster, self._owners[0], source)
 
     def applied(self, node: Node) -> None:
         """Notes an activation on any node. Every owner writes at that instant."""

@@ -8,6 +8,7 @@ from typing import Final
 from hive.errors import ConfigError
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
 
+from .aggregates import AGGREGATE_SITUATIONS
 from .lying_voter import LIES
 from .policies import RACES
 
@@ -16,6 +17,7 @@ GOVERNANCE_SITUATIONS: Final = (
     *("leader changed", "voters changed", "snapshot installed", "log reset"),
     *("late write hidden", "policy activated", "policy replaced"),
     *(f"policy race: {race}" for race in RACES),
+    *AGGREGATE_SITUATIONS,
 )
 
 
@@ -37,6 +39,8 @@ class GovernanceSettings:
     backdated_writes: int = 0
     races: tuple[str, ...] = ()
     """Each seed draws one of these for a policy change; without any there are no policies."""
+    aggregates: int = 0
+    """Aggregate queries. They come with resets that lose entries, so set `operations` to 0."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -46,6 +50,8 @@ class GovernanceSettings:
             raise ConfigError(
                 f"voters must exceed liars and 3 × faults, and be at most {VOTER_COUNT_MAX}"
             )
+        if self.aggregates and (self.operations or self.races or not self.voters):
+            raise ConfigError("aggregates need voters, and neither operations nor races")
         if any(race not in RACES for race in self.races):
             raise ConfigError("races must name known races", hint=f"some of: {', '.join(RACES)}")
         if not self.lies or any(lie not in LIES for lie in self.lies):

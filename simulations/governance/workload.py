@@ -26,6 +26,7 @@ from ..invariants.guarantees import Guarantees
 from ..world.federation import COMMONS
 from ..world.nodes import Node
 from ..world.simulation import World
+from .aggregates import AggregateWorkload
 from .cluster import Cluster
 from .counter import INCREMENT, TOKEN_BYTES, Operation, is_linearizable
 from .lying_voter import LyingVoter
@@ -57,6 +58,8 @@ class GovernanceWorkload:
         self._past = PastCheck(self.cluster, guarantees)
         race = race_of(world.seed, settings.races) if settings.races else ""
         self._race = PolicyRace(self.cluster, guarantees, race) if race else None
+        count = settings.aggregates
+        self._aggregates = AggregateWorkload(self.cluster, guarantees, count) if count else None
         liars = stream.sample(range(settings.voters), settings.liars)
         self._lies = {number: stream.sample(settings.lies, 1)[0] for number in liars}
         self._history: list[Operation] = []
@@ -84,6 +87,7 @@ class GovernanceWorkload:
         return [
             (len(nodes) * SECOND_US // 10, self._enable),
             *(self._race.actions(first_us, last_us) if self._race else ()),
+            *(self._aggregates.actions(first_us, last_us) if self._aggregates else ()),
             *draw(settings.operations, self._increment),
             *draw(settings.voter_changes, self._change_voters),
             *draw(settings.backdated_writes, self._backdate),

@@ -55,6 +55,7 @@ PROMISES: Final[dict[str, str]] = {
     "P13": "no input crashes a node, and its memory is bounded",
     "P14": "same seed, same history",
     "P15": "only its holders receive a namespace",
+    "P16": "aggregates stay within the privacy budget, with one noise draw for each charge",
     "G1": "the governance log is linearizable, and recovers when the faults end",
     "M1": "a live, reachable node is not declared dead",
 }

@@ -114,7 +114,7 @@ class ReachWorkload:
                 asked.received_by.add(node.id)
 
     def told(self, node: Node, news: ev.Effect) -> None:
-        if isinstance(news, ev.Evaluate):
+        if isinstance(news, ev.Evaluate) and news.kind == RecallQuestion.LABEL:
             self._world.ask(node, evaluated(node.store, news))
 
     def answered(self, node: Node, request: int, answer: Answer) -> None:

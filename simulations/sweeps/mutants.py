@@ -275,6 +275,10 @@ def _governed(name: str, promise: str, around: Around | None, **section: object)
     )
 
 
+def _spending(name: str, around: Around) -> Mutant:
+    return Mutant(name=name, promises=("P16",), around=around, scenario_name="aggregates")
+
+
 def _racing(name: str, around: Around, race: str) -> Mutant:
     return _governed(name, "P6", around, races=[race], operations=0)
 
@@ -315,6 +319,9 @@ _GOVERNANCE: Final = (
         returning((), "governance.anchoring.finality._late"),
         backdated_writes=6,
     ),
+    _spending("answers before the charge commits", defects.answers_before_charging),
+    _spending("accepts a voucher twice", returning(False, "aggregates.budgets.is_used")),
+    _spending("refunds at a reset", returning(None, "aggregates.budgets.generation_started")),
 )
 
 MUTANTS: Final = (

@@ -230,6 +230,8 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     residency = _bounds(file, data, parts["world"].regions)
     if parts["governance"].voters > parts["world"].nodes:
         raise file.wrong("voters must not exceed the number of nodes", "governance", "voters")
+    if parts["governance"].aggregates and min(len(parts["world"].orgs), parts["world"].nodes) < 2:
+        raise file.wrong("aggregates need nodes of two organisations", "governance", "aggregates")
     if parts["governance"].races and parts["phases"].inject_s < RACE_PHASE_S_MIN:
         said = f"a policy race needs inject_s of at least {RACE_PHASE_S_MIN}"
         raise file.wrong(said, "phases", "inject_s")

@@ -17,6 +17,7 @@ import hive.memory
 import hive.node
 import hive.trust
 from hive.errors import MalformedFrame
+from hive.protocol.aggregates.messages import Charge, Voucher
 from hive.protocol.consensus.charter import Charter
 from hive.protocol.consensus.entries import Certified, Entry
 from hive.protocol.discovery.records import PeerRecord, ProviderRecord
@@ -41,7 +42,16 @@ from hive.wire.codec import (
 from hive.wire.schema import Record
 
 PACKAGES = (hive.trust, hive.memory, hive.custody, hive.federation, hive.node)
-SIGNED_MESSAGES = (PeerRecord, ProviderRecord, Statement, Certified, Charter, Entry)
+SIGNED_MESSAGES = (
+    PeerRecord,
+    ProviderRecord,
+    Statement,
+    Certified,
+    Charter,
+    Entry,
+    Charge,
+    Voucher,
+)
 
 
 def all_records() -> list[type[Record]]:

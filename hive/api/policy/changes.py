@@ -9,11 +9,14 @@ from typing import Any, TypedDict
 from hive.api.call import Call
 from hive.memory.copies import copies_needed
 from hive.node import clocks
+from hive.node.runtime.aggregator import INSTALL_HINT, has_opendp
 from hive.policy.actions import Proposal, approver_of
 from hive.policy.approvals import policy_of
+from hive.policy.grants import RHO_UNITS
 from hive.policy.model import Policy
 from hive.policy.regions import admits
 from hive.policy.table import overlaps
+from hive.privacy.accounting import REPORTED_DELTA, epsilon_of
 from hive.trust.capability import covers_namespace
 from hive.trust.records import DAY_MS, AgentRecord
 
@@ -50,7 +53,12 @@ def changes(call: Call, proposal: Proposal) -> Changes:
             if before.get(key) != after.get(key)
         ],
         "diff": "\n".join(unified_diff(*lines, "active", "proposed", lineterm="")),
-        "warnings": [*_warnings(call, new), *_asserted(call, new), *_unknown_approvers(call, new)],
+        "warnings": [
+            *_warnings(call, new),
+            *_asserted(call, new),
+            *_grants(call, new),
+            *_unknown_approvers(call, new),
+        ],
     }
 
 
@@ -84,6 +92,25 @@ def _warnings(call: Call, new: Policy) -> Iterator[str]:
     life_ms, former_ms = after.active.retention_ms, core.law.life_ms(name)
     if life_ms and (not former_ms or life_ms < former_ms):
         yield f"memories older than {life_ms // DAY_MS} days will be erased permanently"
+
+
+def _grants(call: Call, new: Policy) -> Iterator[str]:
+    core, peer, name = call.core, call.node.peer, new.namespace
+    after = core.policies.with_policy(new).of(name).active
+    for grant in new.aggregates:
+        org, loss = (
+            new.org_ids[grant.org],
+            f"epsilon {epsilon_of(grant.rho):g} at delta {REPORTED_DELTA + grant.delta:g}",
+        )
+        yield f"{grant.org} gets aggregates in any region, up to {loss} for each {grant.unit!r}"
+        if spent := peer.aggregates.budgets.spent(org, name).rho / RHO_UNITS:
+            yield f"{grant.org} has already spent rho {spent}, under the unit of its earlier grant"
+        if org in (*core.holders.owners(name), *after.holders, *after.readers):
+            yield f"{grant.org} may read or hold {name}, so noise hides nothing from it"
+    if new.aggregates and peer.governance.log.generation > 1:
+        yield "the log was reset: if that dropped a grant or a raise, subtract it from this budget"
+    if new.aggregates and not has_opendp():
+        yield f"this node cannot answer aggregate queries without OpenDP: {INSTALL_HINT}"
 
 
 def _asserted(call: Call, new: Policy) -> Iterator[str]:

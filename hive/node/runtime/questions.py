@@ -13,9 +13,11 @@ from hive.graph.model import Scope
 from hive.graph.partial import statements
 from hive.memory.delta import Delta
 from hive.memory.log import State
+from hive.node.runtime.aggregator import Aggregator
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.node.views import is_damaged
+from hive.protocol.aggregates.holder import Compute
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.holder import Evaluated, Findings
 from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, unpack_time
@@ -32,6 +34,7 @@ class Questions:
 
     def __init__(self, driver: Driver, graph: GraphIndexer) -> None:
         self._driver, self._graph, self._peer = driver, graph, driver.peer
+        self.aggregator = Aggregator(driver)
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
         self.evaluators: dict[str, Callable[[Evaluate], Awaitable[Findings]]] = {
             RecallQuestion.LABEL: self._recall,
@@ -42,6 +45,10 @@ class Questions:
         """Evaluates another node's question and hands the result to the peer."""
         findings = Findings(reason="busy")
         limiter = self._limiters.setdefault(job.agent.org, trio.CapacityLimiter(ORG_CONCURRENCY))
+        if isinstance(job, Compute):
+            async with limiter:
+                await self.aggregator.serve(job)
+            return
         try:
             with trio.move_on_after(EVALUATION_S_MAX):
                 async with limiter:

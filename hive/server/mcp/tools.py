@@ -40,6 +40,7 @@ _NAMES: Final = {
     "update": {"text": "content"},
     "recall": {"text": "context"},
     "search": {"text": "query"},
+    "aggregate": {"text": "query"},
     "forget": {"ids": "id"},
     "forget_matching": {"contains": "pattern"},
 }

@@ -1,0 +1,1 @@
+"""Differentially private statistics about namespaces of other organisations."""

@@ -1,0 +1,62 @@
+"""Limits what one privacy unit adds to a query's counts. The noise is scaled to that limit."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from hive.policy.grants import MEMORY, Grant
+from hive.privacy.table import RecordTable, label_keys
+from hive.protocol.aggregates.messages import TAG, Query
+from hive.search.catalogue import Integers
+
+_MIXER: Final = 0x5851F42D4C957F2D
+"""Odd, so that multiplying by it permutes the 64-bit numbers."""
+
+
+class Bounds(NamedTuple):
+    """One unit adds at most `per_label` to each of at most `labels` counts."""
+
+    labels: int
+    per_label: int
+
+    @classmethod
+    def of(cls, grant: Grant, query: Query) -> Bounds:
+        """The grant's bounds, tightened where the query cannot reach them."""
+        labels = 1 if grant.unit == MEMORY and query.by != TAG else grant.max_labels
+        return cls(min(labels, len(query.public_labels) or labels), grant.max_count)
+
+
+def bounded_counts(
+    table: RecordTable, query: Query, expired_ms: Mapping[str, int], bounds: Bounds
+) -> dict[str, int]:
+    """Exact counts, which must not leave the node: of every public label, or of those found."""
+    counts = bound(*table.matches(query, expired_ms), bounds)
+    if query.needs_threshold:
+        return {table.label_names[key]: count for key, count in counts.items()}
+    keys = zip(query.public_labels, label_keys(query), strict=True)
+    return {label: counts.get(key, 0) for label, key in keys}
+
+
+def bound(units: Integers, labels: Integers, bounds: Bounds) -> dict[int, int]:
+    """Counts (unit, label) pairs by label.
+
+    A unit with too many labels keeps the first in a pseudo-random order of its own. That favours
+    no label, and does not depend on other units.
+    """
+    if not len(units):
+        return {}
+    ranks = (units ^ labels * _MIXER) * _MIXER
+    ranks = (ranks ^ (ranks >> 32 & 0xFFFFFFFF)) * _MIXER
+    order = np.lexsort((ranks, units))
+    units, labels = units[order], labels[order]
+    is_new_unit = np.append(True, units[1:] != units[:-1])
+    starts = np.flatnonzero(is_new_unit | np.append(True, labels[1:] != labels[:-1]))
+    shares = np.minimum(np.diff(starts, append=len(units)), bounds.per_label)
+    pairs = np.arange(len(starts))
+    is_kept = pairs - np.maximum.accumulate(pairs * is_new_unit[starts]) < bounds.labels
+    kept = np.repeat(labels[starts[is_kept]], shares[is_kept])
+    keys, counts = np.unique(kept, return_counts=True)
+    return dict(zip(keys.tolist(), counts.tolist(), strict=True))

@@ -1,0 +1,224 @@
+"""Answers aggregate queries.
+
+1. Wait for the agent's chain and the policy that it saw, then authorise without reading any data.
+2. Have the driver compute noisy figures. A holder that cannot do so has charged nothing.
+3. Wait for the next multiple of `PAD_US`, which blurs how long that took, and propose the charge.
+4. Send the figures only if this very proposal took effect. Any other draw for the same voucher, on
+   another holder or after a restart, finds it used and is discarded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from hive.policy.decisions import ALLOW
+from hive.policy.grants import Grant, Loss
+from hive.protocol.aggregates.budgets import CHARGE, VOUCHER_LIFE_MS, PrivacyBudgets
+from hive.protocol.aggregates.messages import (
+    REASONS,
+    AggregateRequest,
+    AggregateResponse,
+    Charge,
+    Figures,
+    Query,
+)
+from hive.protocol.commands import BackgroundCommand, Done, ExtensionCommand
+from hive.protocol.consensus.application import Outcome
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import Evaluate, Reply, RequestId
+from hive.protocol.extension import Extension
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.machine import earliest
+from hive.protocol.messages import WantRecords
+from hive.protocol.reach.holder import (
+    CHAIN_WAIT_US,
+    CHECKS_PER_PREFIX,
+    JOB_COUNT_MAX,
+    ORG_JOB_COUNT_MAX,
+    POLL_US,
+)
+from hive.protocol.state.access import decide_aggregate
+from hive.trust.capability import covers_namespace
+from hive.trust.chain import Chain
+from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
+from hive.wire.ids import PeerId, RecordId
+from hive.wire.schema import Record
+from hive.wire.version import AGGREGATES
+
+PAD_US: Final = 40 * MILLISECOND_US
+ANSWERED_COUNT_MAX: Final = 64
+
+
+@dataclass(frozen=True, slots=True)
+class Compute(Evaluate):
+    """Asks the driver for the figures of an authorised query; it owes exactly one `Computed`."""
+
+    query: Query
+    prefix: str
+    """The namespace of the grant."""
+    grant: Grant
+    cost: Loss
+
+
+@dataclass(frozen=True, slots=True)
+class Computed(BackgroundCommand):
+    """The noisy figures, or a key of `REASONS`."""
+
+    ticket: int
+    result: Figures | str
+
+
+@dataclass(slots=True)
+class _Job:
+    asker: PeerId
+    voucher: bytes
+    request: AggregateRequest
+    began_us: int
+    due_us: int | None = 0
+    """None while the driver or the log is working."""
+    result: Figures | str | None = None
+    outcome: Outcome | None = None
+
+
+class AggregateHolder(Extension):
+    """The answering side."""
+
+    name = "aggregate-holder"
+    frames = (AggregateRequest,)
+    commands = (Computed,)
+    version = AGGREGATES
+
+    def __init__(
+        self, core: Core, log: GovernanceLog, interest: Callable[[], tuple[str, ...]]
+    ) -> None:
+        super().__init__(core)
+        self._log, self._interest = log, interest
+        self.budgets = PrivacyBudgets(core.policies)
+        log.register(self.budgets)
+        self._jobs: dict[int, _Job] = {}
+        self._answered: BoundedMap[bytes, AggregateResponse] = BoundedMap(ANSWERED_COUNT_MAX)
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        return CHECKS_PER_PREFIX, 1
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return earliest(*(each.due_us for each in self._jobs.values())) if self._jobs else None
+
+    def keeps(self, prefix: str) -> bool:
+        """Whether this node replicates everything under the prefix."""
+        is_wanted = any(covers_namespace(each, prefix) for each in self._interest())
+        return is_wanted and self.core.may_hold(self.core.own.peer, prefix)
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        assert isinstance(message, AggregateRequest)
+        voucher = message.charge.voucher
+        job = _Job(sender, voucher.id, message, now.monotonic_us)
+        if (voucher.asker, voucher.org) != (sender, self.core.org_of(sender)):
+            return self.send(sender, AggregateResponse(job.voucher, "not_permitted"))
+        if response := self._answered.get(job.voucher):
+            return self.send(sender, response)
+        of_org = [j for j in self._jobs.values() if j.request.charge.voucher.org == voucher.org]
+        if any(each.voucher == job.voucher for each in of_org):
+            return []
+        if len(self._jobs) >= JOB_COUNT_MAX or len(of_org) >= ORG_JOB_COUNT_MAX:
+            return self.send(sender, AggregateResponse(job.voucher, "busy"))
+        self._jobs[self.core.tokens.fresh()] = job
+        is_known = self.core.trust.chain_of(RecordId(voucher.leaf)) is not None
+        wanted = [] if is_known else self.send(sender, WantRecords((voucher.leaf,)))
+        return [*wanted, *self.ticked(now)]
+
+    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+        assert isinstance(command, Computed)
+        job = self._jobs[command.ticket]
+        job.result = command.result
+        job.due_us = now.monotonic_us + PAD_US - (now.monotonic_us - job.began_us) % PAD_US
+        return [Reply(request, Done())]
+
+    def ticked(self, now: Now) -> Effects:
+        effects: Effects = []
+        for ticket, job in list(self._jobs.items()):
+            if job.due_us is not None and job.due_us <= now.monotonic_us:
+                job.due_us = None
+                effects += self._step(ticket, job, now)
+        return effects
+
+    def _step(self, ticket: int, job: _Job, now: Now) -> Effects:
+        if job.result is None:
+            return self._start(ticket, job, now)
+        if isinstance(job.result, str):
+            return self._decline(ticket, job.result)
+        if job.outcome is None:
+            # Checked after the padding, or the asker could time the computation with it.
+            if now.monotonic_us - job.began_us >= job.request.wait_us:
+                return self._decline(ticket, "timeout")
+            self.charge(job.request.charge, now, partial(self._charged, job))
+            return []
+        if not job.outcome.ok:
+            reason = "no_quorum" if job.outcome.is_unavailable else job.outcome.refusal
+            return self._decline(ticket, reason if reason in REASONS else "failed")
+        del self._jobs[ticket]
+        response = AggregateResponse(job.voucher, figures=(job.result,))
+        self._answered.put(job.voucher, response)
+        return self.send(job.asker, response)
+
+    def charge(self, charge: Charge, now: Now, done: Callable[[Outcome], None]) -> None:
+        """The voters check the agent, the policy and the budget again, so no lease is needed."""
+        self._log.propose(CHARGE, charge.to_body(), now, done)
+
+    def _charged(self, job: _Job, outcome: Outcome) -> None:
+        job.outcome, job.due_us = outcome, 0
+
+    def _start(self, ticket: int, job: _Job, now: Now) -> Effects:
+        core, query, voucher = self.core, job.request.query, job.request.charge.voucher
+        leaf, grant = RecordId(voucher.leaf), self.budgets.grant_for(voucher)
+        may_lag = grant is None and self.budgets.epoch(voucher.namespace) <= voucher.epoch
+        is_waiting = may_lag or core.trust.chain_of(leaf) is None
+        if is_waiting and now.monotonic_us < job.began_us + CHAIN_WAIT_US:
+            job.due_us = now.monotonic_us + POLL_US
+            return []
+        agent = core.live_chain(leaf, now)
+        if agent is None or not job.request.charge.is_signed_by(agent):
+            return self._decline(ticket, "not_permitted")
+        if reason := self._refusal(job, agent, now):
+            return self._decline(ticket, reason)
+        assert grant is not None
+        namespaces = tuple(
+            name
+            for name in core.reader.namespaces()
+            if covers_namespace(query.namespace, name)
+            and core.may_hold(core.own.peer, name)
+            and self._permits(job, agent, name, now)
+        )
+        terms = query, voucher.namespace, grant, voucher.cost
+        return [Compute(ticket, Query.LABEL, b"", namespaces, agent, *terms)]
+
+    def _refusal(self, job: _Job, agent: Chain, now: Now) -> str:
+        query, voucher = job.request.query, job.request.charge.voucher
+        if not query.is_valid or query.needs_threshold != (voucher.delta > 0):
+            return "unsupported"
+        if voucher.query != query.id or not covers_namespace(voucher.namespace, query.namespace):
+            return "not_permitted"
+        if abs(now.wall_us // MILLISECOND_US - voucher.at_ms) > VOUCHER_LIFE_MS:
+            return "clock_skew"
+        if refusal := self.budgets.refusal(voucher):
+            return refusal
+        if not self._permits(job, agent, query.namespace, now):
+            return "not_permitted"
+        # Asked of the grant's namespace: interests below it would reveal what was written.
+        return "" if self.keeps(voucher.namespace) else "not_held"
+
+    def _permits(self, job: _Job, agent: Chain, namespace: str, now: Now) -> bool:
+        core, region = self.core, self.core.regions.get(job.asker) or ""
+        asked = core.holders, agent, namespace, now.wall_us // MILLISECOND_US
+        policy, is_remote = core.policies.of(namespace), region != core.own.region
+        decision = decide_aggregate(policy, *asked, region=region, cross_region=is_remote)
+        return bool(region) and decision.effect == ALLOW
+
+    def _decline(self, ticket: int, reason: str) -> Effects:
+        job = self._jobs.pop(ticket)
+        return self.send(job.asker, AggregateResponse(job.voucher, reason))
