@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import assert_never
+from typing import Final, assert_never
 
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
@@ -35,7 +35,10 @@ from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutForget
 from hive.protocol.replication import Replication
 from hive.wire.clock import Now
-from hive.wire.ids import PeerId
+from hive.wire.ids import PeerId, RecordId
+
+WANTED_COUNT_MAX: Final = 64
+"""Records in one request; so many of the largest leaves fit into one answer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,8 +59,17 @@ class Dispatcher:
     def of(self, outputs: Sequence[Output], now: Now) -> Effects:
         """What follows from outputs of intake."""
         effects: Effects = []
+        missing: dict[PeerId, list[RecordId]] = {}
         for output in outputs:
-            effects += self._of_one(output, now)
+            if isinstance(output, RecordsMissing) and output.sender is not None:
+                missing.setdefault(output.sender, []).extend(output.records)
+            else:
+                effects += self._of_one(output, now)
+        # One request per author would exhaust this node's request budget at the sender.
+        for sender, ids in missing.items():
+            for at in range(0, len(ids), WANTED_COUNT_MAX):
+                wanted = RecordsMissing(sender, tuple(ids[at : at + WANTED_COUNT_MAX]))
+                effects += self._of_one(wanted, now)
         return effects
 
     def _of_one(self, output: Output, now: Now) -> Effects:

@@ -2,7 +2,7 @@
 
 One ask at a time a peer. When it was answered the fetcher waits until ingress has taken the deltas
 (or `settle_us` passed) before it asks on: the slower of network and ingress sets the pace. An ask
-that took longer than `ask_span_us` makes the next one smaller, and behind each the fetcher rests
+that took longer than `ask_span_us` shrinks the next (see `Pace`), and after each the fetcher rests
 as long as it took: so a heal, however long, has at most half of link and ingress, and live deltas
 wait for one ask at most. All peers together are asked `fetch_deltas_per_s`.
 

@@ -9,11 +9,16 @@ _THOUSAND = 1_000
 
 
 class Pace:
-    """Asks of one peer: doubled while quick, halved while slow, with a rest behind each."""
+    """Asks of one peer: doubled while quick, halved while slow, with a rest behind each.
+
+    An ask that took as long as the one before is bound by latency, and counts as quick. Between
+    regions, the round trips for deltas and for their authors' records alone exceed `ask_span_us`.
+    """
 
     def __init__(self, config: ReconciliationConfig) -> None:
         self._config = config
         self._began_at = MonotonicUs(0)
+        self._took_us = 0
         self.size = config.ask_deltas_first
         self.rests_until = MonotonicUs(0)
 
@@ -24,7 +29,10 @@ class Pace:
     def end(self, now_us: MonotonicUs, *, is_in_vain: bool) -> None:
         """What was asked is in the log, or will not come: then nothing tells how quick it is."""
         took_us = min(now_us - self._began_at, self._config.settle_us)
-        if took_us <= self._config.ask_span_us:
+        is_steady = 4 * abs(took_us - self._took_us) <= min(took_us, self._took_us)
+        is_latency = is_steady and not is_in_vain and took_us < self._config.settle_us
+        self._took_us = took_us
+        if took_us <= self._config.ask_span_us or is_latency:
             self.size = min(self._config.ask_deltas_max, 2 * self.size)
         elif not is_in_vain:
             self.size = max(1, self.size // 2)

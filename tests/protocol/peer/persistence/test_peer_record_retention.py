@@ -7,12 +7,14 @@ import pytest
 from hive.memory.fork import fork_proof
 from hive.memory.run import alone as run_alone
 from hive.protocol.config import PeerConfig
+from hive.protocol.ingress.outcomes import RecordsMissing
 from hive.protocol.messages import Deltas, Forks, Records, WantRecords
 from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.ports import Usage
 from hive.trust.issuing import issue_session
 from hive.trust.rotation import rotate_agent
 from hive.trust.state import TrustConfig
+from hive.wire.clock import Now
 from hive.wire.ids import Inception, RecordId
 from simulations.world.federation import Federation
 from tests.protocol.ingress.ingress_gate import Pen
@@ -167,3 +169,12 @@ def test_the_chain_above_many_agents_is_sent_to_a_peer_once() -> None:
     asked = ((ann, PEERS[0]), (bob, PEERS[0]), (bob, PEERS[1]), (acme.issuer, PEERS[0]))
     sent = [node.peer.recordkeeping.wanted(WantRecords((s.id,)), peer)[0] for s, peer in asked]
     assert [len(Records.from_body_untrusted(f.payload).envelopes) for f in sent] == [4, 1, 4, 3]
+
+
+def test_the_records_of_many_unknown_authors_are_requested_together() -> None:
+    world, node = observer(found("acme", "bell", threshold=1))
+    ids = [RecordId(bytes([number]) * 32) for number in range(100)]
+    now = Now(monotonic_us=0, wall_us=world.now_us)
+    frames = node.peer.consequences.of([RecordsMissing(PEERS[0], (id,)) for id in ids], now)
+    asked = [list(WantRecords.from_body_untrusted(each.payload).ids) for each in frames]
+    assert asked == [ids[:64], ids[64:]]
