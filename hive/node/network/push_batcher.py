@@ -23,7 +23,7 @@ from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 
 WINDOW_US: Final = 25 * MILLISECOND_US
-BURST_COUNT: Final = 4
+BURST_COUNT: Final = 3
 """So many pushes to one peer in a window are a burst, which lasts until a window has fewer."""
 HELD_BYTES_MAX: Final = 4_096
 """Larger pushes are worth a frame of their own."""

@@ -158,8 +158,9 @@ class Indexer:
 
         Rows that arrive meanwhile wait for a full batch or the next pass.
         """
-        projection = self._projection or await trio.to_thread.run_sync(lambda: self.projection)
-        last = self._reader.last_row()
+        if self._projection is None:
+            await trio.to_thread.run_sync(lambda: self.projection)
+        projection, last = self.projection, self._reader.last_row()
         while True:
             await self.forget([])
             tail = self._reader.last_row() - self._row

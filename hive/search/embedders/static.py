@@ -178,7 +178,7 @@ def normalised(total: NDArray[np.int64]) -> NDArray[np.int64]:
     total = total >> np.array(shifts, dtype=np.int64).reshape(largest.shape)
     lengths = [max(1, math.isqrt(each)) for each in (total * total).sum(axis=-1).flat]
     length = np.array(lengths, dtype=np.int64).reshape(largest.shape)
-    scaled = (total * (2 * VECTOR_LENGTH) + length) // (2 * length)
+    scaled: NDArray[np.int64] = (total * (2 * VECTOR_LENGTH) + length) // (2 * length)
     return np.minimum(np.maximum(scaled, -COMPONENT_MAX), COMPONENT_MAX)
 
 
