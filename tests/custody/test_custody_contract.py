@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from custody_rings import RING_KINDS, make_ring
+from custody_rings import PASSPHRASE, RING_KINDS, make_file_ring, make_ring
 from ssh_agents import ssh_agent
 
 from hive.custody.agent import AgentSigner, list_keys
+from hive.custody.device import close_all
+from hive.custody.file import create_keyring, custody_of
 from hive.custody.memory import MemoryKeyring
 from hive.custody.signer import CustodyUnavailable, KeyExists, Keyring, MissingKey, Signer
 from hive.errors import ConfigError, StateError
+from hive.node import clocks
 from hive.trust.keys import ED25519, P256, Ed25519Key, is_sound, verify
+from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
 from hive.wire.ids import digest
+from tests.custody.key_stores import require
 
 SEED, NEXT, LATER = b"1" * 32, b"2" * 32, b"3" * 32
 SUBJECT = digest("test", b"subject")
@@ -26,14 +32,30 @@ def agent_socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         yield path
 
 
-@pytest.fixture(params=[*RING_KINDS, "ssh-agent"])
-def signer(request: pytest.FixtureRequest, tmp_path: Path) -> Signer:
-    if request.param == "ssh-agent":
-        path = request.getfixturevalue("agent_socket")
-        return AgentSigner(path, Ed25519Key(SEED).public)
-    ring = make_ring(request.param, tmp_path)
-    ring.create("node", SEED, NEXT)
-    return ring.signer("node")
+CLASSES = {"softhsm": "pkcs11", "swtpm": "pkcs11"}
+DEVICES = [
+    pytest.param(name, marks=pytest.mark.slow)
+    for name in ("softhsm:ed25519", "softhsm:p256", "swtpm:p256", "vault:ed25519", "vault:p256")
+]
+
+
+def custody_for(request: pytest.FixtureRequest, kind: str) -> str:
+    store, _, algorithm = kind.partition(":")
+    return f"{request.getfixturevalue(store)}&algorithm={algorithm}" if algorithm else "file"
+
+
+@pytest.fixture
+def signer(request: pytest.FixtureRequest, kind: str, tmp_path: Path) -> Signer:
+    if kind == "ssh-agent":
+        require(request.config, "ssh-agent")
+        return AgentSigner(request.getfixturevalue("agent_socket"), Ed25519Key(SEED).public)
+    if kind in RING_KINDS:
+        ring = make_ring(kind, tmp_path)
+        ring.create("key", SEED, NEXT)
+    else:
+        ring = create_keyring(tmp_path / "keys", PASSPHRASE, clocks.entropy, RANDOM_PASSPHRASE)
+        ring.generate("key", custody_for(request, kind))
+    return ring.signer("key")
 
 
 @pytest.fixture(params=RING_KINDS)
@@ -41,18 +63,37 @@ def ring(request: pytest.FixtureRequest, tmp_path: Path) -> Keyring:
     return make_ring(request.param, tmp_path)
 
 
-def test_signature_of_any_custody_verifies_under_its_public_key(signer: Signer) -> None:
-    assert signer.algorithm == ED25519
-    assert signer.public == Ed25519Key(SEED).public
+@pytest.mark.parametrize("kind", [*RING_KINDS, "ssh-agent", *DEVICES])
+def test_signature_of_any_custody_verifies_under_its_public_key(signer: Signer, kind: str) -> None:
+    store, _, algorithm = kind.partition(":")
+    assert (signer.custody_class, signer.evidence) == (CLASSES.get(store, store), b"")
+    assert signer.algorithm == (P256 if algorithm == "p256" else ED25519)
+    assert algorithm or signer.public == Ed25519Key(SEED).public
     assert is_sound(signer.public)
-    signature = signer.sign("node", SUBJECT)
-    assert verify(signer.public, "node", SUBJECT, signature)
-    assert not verify(signer.public, "agent", SUBJECT, signature)
+    with ThreadPoolExecutor(2) as threads:  # half of a device's P-256 signatures have a high S
+        for signature in threads.map(signer.sign, ["node"] * 24, [SUBJECT] * 24):
+            assert verify(signer.public, "node", SUBJECT, signature)
+            assert not verify(signer.public, "agent", SUBJECT, signature)
 
 
-def test_custody_says_what_class_it_is(signer: Signer) -> None:
-    assert signer.custody_class in ("memory", "file-sealed", "file-unlock", "ssh-agent")
-    assert signer.evidence == b""
+@pytest.mark.parametrize("kind", ["file", *DEVICES])
+def test_keys_of_any_custody_rotate_and_are_recovered(request, kind: str, tmp_path: Path) -> None:
+    ring, custody = (
+        create_keyring(tmp_path / "keys", PASSPHRASE, clocks.entropy, RANDOM_PASSPHRASE),
+        custody_for(request, kind),
+    )
+    ring.create("key", SEED, NEXT)
+    key, following = (each.public for each in ring.prepare("key", custody, 2))
+    assert [each.public for each in ring.prepare("key", custody, 2)] == [key, following]
+    assert not ring.advance("key", [key], [bytes(32)])
+    assert ring.advance("key", [key], [following.digest])
+    ring.backup(tmp_path / "backup", b"secret", RANDOM_PASSPHRASE)
+    close_all()
+    recovered = make_file_ring(tmp_path / "recovered")
+    recovered.recover(tmp_path / "backup", b"secret")
+    assert [custody_of(each) for each in recovered.material("key")] == [custody, custody]
+    for public, signer in zip((key, following), recovered.signers("key"), strict=True):
+        assert verify(public, "node", SUBJECT, signer.sign("node", SUBJECT))
 
 
 def test_keyring_keeps_keys_by_name_and_never_replaces_one(ring: Keyring) -> None:
