@@ -62,7 +62,12 @@ class Worker:
             store=True,
             mechanism=mechanism,
             capabilities=MechanismFlag.SIGN | MechanismFlag.VERIFY,
-            public_template={Attribute.EC_PARAMS: bytes.fromhex(oid)},
+            # tpm2-pkcs11 refuses explicit usage flags on the public half of a signing key.
+            public_template={
+                Attribute.EC_PARAMS: bytes.fromhex(oid),
+                Attribute.VERIFY: pkcs11.DEFAULT,
+                Attribute.ENCRYPT: pkcs11.DEFAULT,
+            },
             private_template={Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False},
         )
         if private[Attribute.EXTRACTABLE] or not private[Attribute.SENSITIVE]:

@@ -498,7 +498,7 @@ class Peer:
                 return self.consequences.of(outputs, now)
             case _ if part in self.extensions:
                 return self.extensions[part].signed(token, event.signature, now)
-            case _ if not event.signature:
+            case "membership" if not event.signature:
                 return []
             case "membership":
                 return self.neighbours.tell_membership(SignatureMade(token, event.signature), now)

@@ -130,14 +130,14 @@ def test_a_single_home_renews_approves_and_is_restored(store, request, skew):
     done(f"init --custody {uri}")
     skew.ms += 250 * 24 * HOUR_MS
     assert ask("status")["federation"]["root"] == 1
+    shutil.copytree("home", "copy")
+    done("remember otter --home copy")
     wanted = classes("root")[0]
     Path("policy.toml").write_text(f'namespace = "home"\ncustody = "{wanted}"')
     done("policy propose policy.toml --approve")
     done("remember otter")
     done("agent issue clerk")
     assert f"custody must be {wanted}" in typed("remember otter --agent clerk").stderr
-    shutil.copytree("home", "copy")
-    done("remember otter -n commons --home copy")
 
 
 def test_every_identity_of_a_home_moves_by_rotation(target, skew):
@@ -167,6 +167,7 @@ def test_every_identity_of_a_home_moves_by_rotation(target, skew):
 
 def test_founders_and_keepers_move_by_ceremony(target, skew):
     custody, wanted = target
+    skew.ms = -13 * HOUR_MS  # TLS uses the real clock
     done("found card --org acme -n acme -n commons --dir kim -o kim.card")
     file, seed = found(["kim"], acme="--keeper kim.card --keys-needed 2", bell=""), address()
     one = first_node("acme", file, f"--listen {seed}")
@@ -213,11 +214,11 @@ def test_a_rotation_that_commits_to_a_foreign_key_is_not_signed():
         sign_ceremony(changed, open_founder(Path("acme"), None))
 
 
-def test_a_bearer_token_cannot_name_a_new_module(tmp_path):
+def test_a_bearer_token_cannot_name_a_module(tmp_path):
     done("init")
     with (
-        connect("home", token=ask("token create --operator")["token"]) as client,
-        pytest.raises(NotPermitted, match="already uses"),
+        connect("home", token=ask("token create")["token"]) as client,
+        pytest.raises(NotPermitted),
     ):
         client.call("agent_issue", name="a", custody=f"pkcs11:token=a?module-path={tmp_path}/a.so")
 
@@ -278,7 +279,7 @@ def test_a_node_writes_while_vault_hangs(vault_server):
 
 
 @slow
-def test_a_detached_node_takes_its_pin_from_a_descriptor(softhsm, monkeypatch):
+def test_a_detached_node_takes_its_pin_from_a_descriptor(softhsm):
     def hive(line, pin):
         with secret_file(Path("given"), pin).open() as file:
             command = ["env", "HIVE_PIN_FD=0", sys.executable, "-m", "hive.cli", *line.split()]

@@ -9,12 +9,19 @@ from pathlib import Path
 
 import pytest
 
+from tests.custody.key_stores import require
+
 ROOT = Path(__file__).parents[2]
-EXAMPLES = sorted(ROOT.glob("examples/*.py"))
+TOOLS = {"keys_in_hardware": ["softhsm2-util"]}
+EXAMPLES = [
+    pytest.param(path, marks=[pytest.mark.slow] if path.stem in TOOLS else [])
+    for path in sorted(ROOT.glob("examples/*.py"))
+]
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.stem)
-def test_example_runs_and_cleans_up(example: Path, tmp_path: Path) -> None:
+def test_example_runs_and_cleans_up(example: Path, tmp_path: Path, pytestconfig) -> None:
+    require(pytestconfig, *TOOLS.get(example.stem, ()))
     environment = {**os.environ, "TMPDIR": str(tmp_path)}
     done = subprocess.run(
         [sys.executable, "-W", "error", str(example)],

@@ -71,8 +71,8 @@ class FreshnessGossip:
 
     @property
     def is_signing(self) -> bool:
-        """Whether a statement has been requested by `retry`, or waits for its signature."""
-        return not self._due_at or bool(self._unsigned)
+        """Whether a statement is due at once, or waits for its signature."""
+        return not self._signs_at or bool(self._unsigned)
 
     def retry(self) -> None:
         """Makes the next statement due now, because the key can sign again."""
