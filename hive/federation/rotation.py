@@ -12,13 +12,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from hive.custody.file import FileKeyring, StoredKey
 from hive.errors import NotPermitted, StateError
 from hive.federation.cards import ISSUER_KEY, ORG_KEY, ROOT_KEY
 from hive.federation.ceremony import write_proposal
-from hive.federation.file import Founded, issuers_of, newest, orgs_of, require_living_org
+from hive.federation.file import Founded, issuers_of, lineage, newest, orgs_of, require_living_org
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.issuing import renew_issuer
 from hive.trust.links import commitment_of, keys_of
@@ -26,6 +26,9 @@ from hive.trust.records import OrgRecord
 from hive.trust.roots import Proposable, next_root
 from hive.trust.rotation import renew_org
 from hive.trust.state import TrustState
+
+CHAIN_COUNT_MAX: Final = 40
+"""A handshake carries every generation, in at most 64 records. The rest is for roots and nodes."""
 
 T = TypeVar("T")
 
@@ -119,6 +122,7 @@ def rotate_sole_root(
     if keys_of(root.record) != (signer.public,):
         hint = "its holders rotate together; each starts with `hive found succeed`"
         raise NotPermitted("the root has other holders", hint=hint)
+    _require_room(founded, founded.org_of(keyring))
     for revealed, following in _steps(keyring, ROOT_KEY, root.record, custody):
         record = next_root(
             root,
@@ -137,7 +141,16 @@ def _own_org(founded: Founded, keyring: FileKeyring, now_ms: int) -> Signed[OrgR
     follow_rotations(keyring, founded.state)
     org = founded.org_of(keyring)
     require_living_org(founded, org, now_ms)
+    _require_room(founded, org)
     return org
+
+
+def _require_room(founded: Founded, org: Signed[OrgRecord]) -> None:
+    if (count := len(lineage(founded.state, org.record.inception))) >= CHAIN_COUNT_MAX:
+        raise StateError(
+            f"the trust chain has {count} records, and further rotations would make it too long",
+            hint="keep the current keys, or enrol the organisation again under another name",
+        )
 
 
 def _steps(

@@ -214,6 +214,14 @@ def test_a_rotation_that_commits_to_a_foreign_key_is_not_signed():
         sign_ceremony(changed, open_founder(Path("acme"), None))
 
 
+def test_rotation_stops_before_the_chain_outgrows_a_handshake(monkeypatch):
+    monkeypatch.setattr("hive.federation.rotation.CHAIN_COUNT_MAX", 4)
+    done("init")
+    done("org rotate issuer")
+    for key in ("root", "org", "issuer"):
+        assert "too long" in typed(f"org rotate {key}").stderr
+
+
 def test_a_bearer_token_cannot_name_a_module(tmp_path):
     done("init")
     with (

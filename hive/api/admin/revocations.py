@@ -213,7 +213,10 @@ def _previous(node: Node, current: Ended, reason: str) -> Ended:
         raise StateError(
             f"this {current.LABEL} key was never rotated", hint="see `hive org rotate`"
         )
-    members = (each for kind in (NodeRecord, AgentRecord) for each in core.trust.records_of(kind))
+    members = [*core.trust.records_of(NodeRecord), *core.trust.records_of(AgentRecord)]
+    if stored := core.trust.stored:  # the agents of other nodes are not all in memory
+        for series in stored.series_held(lambda key: True):
+            members += stored.current(series, now.wall_us // 1_000, core.trust.chain_of)
     old, renewed = {}, set()
     for chain in filter(None, (core.live_chain(each.id, now) for each in members)):
         if any(s.inception == wanted[0] and s.generation <= wanted[1] for s in chain.subjects):
