@@ -9,7 +9,6 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from hive.custody import pins
 from hive.errors import HiveError, ResourceError, StateError
 
 from .custody import pass_secrets
@@ -33,7 +32,6 @@ def start(
     command += [part for address in bootstrap for part in ("--bootstrap", address)]
     command += [] if http is None else ["--http", http]
     environment = {name: value for name, value in os.environ.items() if name != VARIABLE}
-    environment.pop(pins.VARIABLE, None)
     passed = [writing]
     if secret is not None:
         descriptor = _pipe_with(secret.secret)

@@ -45,6 +45,7 @@ class Session:
 
     def __post_init__(self) -> None:
         pins.prompt = _prompt_for_pin
+        pins.descriptor = os.environ.pop(pins.VARIABLE, pins.descriptor)  # not for child processes
 
     # Saying.
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import click
+
 from .output import outline
 from .session import Session
 
@@ -27,6 +29,9 @@ def emit_made(session: Session, made: Made, *, has_peers: bool = False, **more: 
         **more,
     }
     session.emit(data, outline(data))
+    context = click.get_current_context(silent=True)
+    if context and context.params.get("custody"):
+        session.say("This custody class is the node key's. `hive keys list` shows the other keys.")
     if "pid" in more:
         step = "`hive remember` to store a memory" if made.agent else "`hive doctor`"
         session.say(f"The node runs until `hive down`. Next: {step}.")

@@ -19,7 +19,7 @@ with tempfile.TemporaryDirectory() as temporary:
     folder = Path(temporary)
     (folder / "tokens").mkdir()
     (folder / "softhsm.conf").write_text(f"directories.tokendir = {folder}/tokens\n")
-    os.environ["SOFTHSM2_CONF"] = str(folder / "softhsm.conf")
+    os.putenv("SOFTHSM2_CONF", str(folder / "softhsm.conf"))  # SoftHSM runs in child processes
     create = f"softhsm2-util --init-token --free --label acme --pin {PIN} --so-pin {PIN}"
     subprocess.run(create.split(), check=True, capture_output=True)
 

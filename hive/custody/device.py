@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import atexit
 import hashlib
-import os
 import re
 import threading
 import time
@@ -150,7 +149,7 @@ class Device:
             raise CustodyUnavailable(
                 f"no {what} was given",
                 hint=f"enter it at the prompt or set {pins.VARIABLE} to an open file descriptor; "
-                "for a running node, use `hive keys unlock`",
+                "for a running node, use `hive keys unlock`; in Python, hive.custody.device.unlock",
             )
         secret, version = pins.from_file(path)
         name = hashlib.sha256(f"{location.name} {version}".encode()).hexdigest()[:16]
@@ -242,7 +241,7 @@ def ask_for_secrets(locations: Iterable[Location]) -> None:
 def read_secrets(locations: Iterable[Location]) -> list[tuple[Location, str]]:
     """Asks once per device. A secret that was not given is empty."""
     wanted = {each.name: each for each in locations}
-    if len(wanted) > 1 and os.environ.get(pins.VARIABLE):
+    if len(wanted) > 1 and pins.descriptor:
         raise ConfigError(
             f"{pins.VARIABLE} holds one secret, but these each need one: {', '.join(wanted)}",
             hint="start the node without it, then run `hive keys unlock URI` for each",

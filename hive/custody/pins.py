@@ -14,6 +14,8 @@ PIN_BYTES_MAX: Final = 4_096
 
 prompt: Callable[[str], str] | None = None
 """Asks the user for a secret. The CLI sets it; as a library, hive never prompts."""
+descriptor = ""
+"""The value of `HIVE_PIN_FD`, which the CLI sets."""
 
 
 def ask(question: str) -> str:
@@ -21,7 +23,8 @@ def ask(question: str) -> str:
 
     The descriptor is used once, so that one device's secret never goes to a second device.
     """
-    number = os.environ.pop(VARIABLE, "")
+    global descriptor
+    number, descriptor = descriptor, ""
     if not number:
         typed = prompt(question) if prompt else ""
         return checked(typed, "the input") if typed else ""

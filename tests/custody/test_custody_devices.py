@@ -100,7 +100,7 @@ def test_a_descriptor_serves_one_device_and_the_prompt_the_next(tmp_path, monkey
     one, other = parse(URI), parse("pkcs11:token=other?module-name=a")
     monkeypatch.setattr(pins, "prompt", lambda question: "typed")
     with secret_file(tmp_path / "pin").open() as file:
-        monkeypatch.setenv(pins.VARIABLE, str(file.fileno()))
+        monkeypatch.setattr(pins, "descriptor", str(file.fileno()))
         with pytest.raises(ConfigError, match="one secret"):
             device.read_secrets([one, other])
         assert [device.read_secrets([each])[0][1] for each in (one, other)] == [PIN, "typed"]
