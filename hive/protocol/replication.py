@@ -265,7 +265,13 @@ class Replication:
             return True
         if known.peer in self._members:
             return self.disseminator.is_wanted(known.peer)
-        return self._is_one_cell
+        # A joining node meets dozens of DHT contacts between two looks.
+        return self._is_one_cell and self._fits_mesh()
+
+    def _fits_mesh(self) -> bool:
+        contacts = self._introductions.known.items()
+        live_count = sum(known.is_reached and not known.is_dead for _, known in contacts)
+        return live_count <= self._config.cell.mesh_max
 
     # Streams.
 

@@ -290,7 +290,8 @@ class Handshakes:
         self._core.place_anew(Inception(chain.identity), chain.org)
 
     def reached(self, peer: PeerId, endpoint: Endpoint, now: Now) -> Effects:
-        """Datagrams flow: say where we listen, ask where they do."""
+        """Datagrams flow: send our peer record. The contact does the same, so its record is
+        requested only if it is still missing at the next upkeep."""
         known = self.known.get(peer)
         if known is None:
             return []
@@ -302,7 +303,7 @@ class Handshakes:
         self.searches.end(peer)
         self.change_count += 1
         self._arm(now)
-        return [*self._introduce_to(peer), *self._ask(known, now)]
+        return self._introduce_to(peer)
 
     def _introduce_to(self, peer: PeerId) -> Effects:
         return [SendDatagram(peer, INTRODUCTION, self.own_record.to_bytes())]

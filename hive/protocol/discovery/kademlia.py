@@ -94,6 +94,7 @@ class Discovery:
         )
         self._probing: dict[PeerId, None] = {}
         self._publications = Publications(config, stream)
+        self._errands.publishing = self._publications.started
         self._refresh_at: int | None = None
         self._sweep_at: int | None = None
         self.deadline: MonotonicUs | None = None
@@ -254,6 +255,9 @@ class Discovery:
         if not self._errands.has_joined:
             return []
         self._errands.has_joined = False
+        for bucket in self.table.buckets:
+            if not len(bucket):  # the join lookup met nobody there
+                bucket.touch_last_updated(None)
         return self._refresh(now)
 
     def _refresh(self, now: Now) -> list[DiscoveryEffect]:

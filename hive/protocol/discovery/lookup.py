@@ -53,6 +53,8 @@ class Thoroughness:
 
     region: int = 0
     diverse_count: int = 0
+    width: int | None = None
+    """The nearest candidates that each path asks in any case; None means k."""
 
     @property
     def is_plain(self) -> bool:
@@ -69,6 +71,7 @@ class Path:
         self._config = config
         self._alpha = alpha
         self._thoroughness = thoroughness
+        self._width = thoroughness.width or config.k
         self._queries = 0
         self.shortlist = Shortlist(target, config.k, config.candidates_max)
         self.open: dict[PeerId, Candidate] = {}
@@ -85,7 +88,7 @@ class Path:
 
     def _is_near_one_open(self) -> bool:
         """Whether a query to one of the k nearest is open: then no window has answered."""
-        heap, k = self.shortlist.heap, self._config.k
+        heap, k = self.shortlist.heap, self._width
         for candidate in self.open.values():
             is_near = len(heap) <= k or self.shortlist.distance_of(candidate) < heap[k][0]
             if is_near and not candidate.is_doubtful:
@@ -148,7 +151,7 @@ class Path:
         diverse_count = 0
         of_org: dict[bytes, int] = {}
         for count, (distance, candidate) in enumerate(pairs):
-            is_enough = count >= self._config.k and diverse_count >= thoroughness.diverse_count
+            is_enough = count >= self._width and diverse_count >= thoroughness.diverse_count
             if is_enough and distance > thoroughness.region:
                 return
             if candidate.contact is None:

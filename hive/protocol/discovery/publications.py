@@ -1,21 +1,25 @@
 """Own records kept published: each has a slot, is published again and again, and ends.
 
 Only who signed a record publishes it, so that copies of the gone expire. The period has a
-random part, so that a fleet started together does not publish together. What went out while fewer
-peers were known than should keep it goes out again once there are as many: the first nodes of a
-network would be looked for in vain where it has grown.
+random part, so that a fleet started together does not publish together. A record that reached fewer
+than k peers is published again whenever the number of contacts has doubled or reached k, so that
+the first nodes of a network can be found as it grows.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Final
 
 from hive.errors import StateError
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.records import Opened
-from hive.wire.clock import Now
+from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
+
+REPEAT_US: Final = 10 * SECOND_US
+"""The repeat comes within one to two of these, so that a burst of joins causes only one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +30,7 @@ class Publication:
     due_at: int
     is_scarce: bool
     """Whether fewer peers were known than should keep it."""
+    known_count: int = 0
 
 
 class Publications:
@@ -55,20 +60,27 @@ class Publications:
         due_at = now.monotonic_us + self._config.republish_interval_us + self._jitter_us()
         is_scarce = known_count < self._config.k
         self._has_scarce = self._has_scarce or is_scarce
-        self._kept[opened.key, opened.record.inception] = Publication(opened, due_at, is_scarce)
+        slot = opened.key, opened.record.inception
+        self._kept[slot] = Publication(opened, due_at, is_scarce, known_count)
+
+    def started(self, opened: Opened, now: Now, known_count: int) -> None:
+        """The lookup for a record starts now, possibly after waiting for the join."""
+        kept = self._kept.get((opened.key, opened.record.inception))
+        if kept is not None and kept.opened is opened and kept.known_count != known_count:
+            self.published(opened, now, known_count)
 
     def _jitter_us(self) -> int:
         return self._stream.below(self._config.republish_jitter_us + 1)
 
     def met(self, now: Now, known_count: int) -> None:
         """So many peers are known now: what fewer heard of is due before long."""
-        if not self._has_scarce or known_count < self._config.k:
+        if not self._has_scarce:
             return
-        self._has_scarce = False
+        self._has_scarce = known_count < self._config.k
         for slot, each in self._kept.items():
-            if each.is_scarce:
-                soon = min(each.due_at, now.monotonic_us + self._jitter_us())
-                self._kept[slot] = Publication(each.opened, soon, False)
+            if each.is_scarce and known_count >= min(2 * each.known_count, self._config.k):
+                soon = now.monotonic_us + REPEAT_US + self._stream.below(REPEAT_US)
+                self._kept[slot] = replace(each, due_at=min(each.due_at, soon), is_scarce=False)
 
     def withdraw(self, key: bytes, inception: Inception) -> None:
         """Publishes it no longer."""

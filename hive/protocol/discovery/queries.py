@@ -5,6 +5,9 @@ when nothing is outstanding or time is up. Queries share handshakes.
 
 To locate a peer, the contact that named it is asked before a full read, which costs about 100
 requests.
+
+Reads and publications wait for the join lookup. They ask every peer in a region whose size is
+estimated from the routing table, and with only a bootstrap contact in it that is the whole network.
 """
 
 from __future__ import annotations
@@ -182,6 +185,8 @@ class Queries:
         self._introductions: dict[PeerId, int] = {}
         self._named: dict[PeerId, Wish] = {}
         """Peers that somebody named, until the word of that one has proved true or false."""
+        self.publishing: Callable[[Opened, Now, int], None] = lambda opened, now, count: None
+        """Called with the size of the table when the lookup of a publication starts."""
         self.has_joined = False
         self.finished_count = 0
 
@@ -203,7 +208,7 @@ class Queries:
 
     def begin(self, wish: Wish, now: Now) -> list[DiscoveryEffect]:
         """Starts an errand, or lets it wait for a free place."""
-        if len(self._errands) >= self._config.lookups_max:
+        if not self._may_start(wish):
             if len(self._waiting) >= self._config.lookups_waiting_max:
                 return wish.in_vain()
             self._waiting.append(wish)
@@ -211,6 +216,8 @@ class Queries:
         if wish.is_read and not len(self._table) and not self._service.live(wish.target, now):
             self.finished_count += 1  # nobody to ask, and nothing kept here
             return wish.in_vain()
+        if wish.opened is not None:
+            self.publishing(wish.opened, now, len(self._table))
         paths = self._config.record_paths if wish.is_for_record else self._config.refresh_paths
         start = self._table.nearest(to_integer(wish.target), self._config.k * paths)
         lookup = Lookup(
@@ -230,6 +237,11 @@ class Queries:
         ends_at = now.monotonic_us + self._config.lookup_timeout_us
         self._errands[self._number] = Query(wish, lookup, ends_at, reading)
         return self._advance(self._number, now)
+
+    def _may_start(self, wish: Wish) -> bool:
+        if len(self._errands) >= self._config.lookups_max:
+            return False
+        return not (wish.is_for_record and any(q.wish.is_join for q in self._errands.values()))
 
     def seek(self, wish: Wish, told_by: PeerId, now: Now) -> list[DiscoveryEffect]:
         """Looks for a peer: first by asking who named it."""
@@ -260,7 +272,9 @@ class Queries:
         config = self._config
         possible = config.contacts_per_org_max * self._table.org_count()
         region = self._table.region_of(config.region_peers)
-        return Thoroughness(region, min(config.diverse_min, config.k, possible))
+        # The paths to our own id start among the siblings, so they share the k nearest.
+        width = -(-config.k // config.record_paths) if wish.target == self._own else None
+        return Thoroughness(region, min(config.diverse_min, config.k, possible), width)
 
     def contact_verified(self, contact: Contact, now: Now) -> list[DiscoveryEffect]:
         """A session stands: whoever waits for it asks."""
@@ -525,4 +539,7 @@ class Queries:
     def _end(self, number: int, now: Now) -> list[DiscoveryEffect]:
         del self._errands[number]
         self.finished_count += 1
-        return self.begin(self._waiting.pop(0), now) if self._waiting else []
+        effects: list[DiscoveryEffect] = []
+        while self._waiting and self._may_start(self._waiting[0]):
+            effects += self.begin(self._waiting.pop(0), now)
+        return effects

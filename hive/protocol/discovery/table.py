@@ -246,13 +246,16 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         while True:
             index = self.get_bucket_for(node)
             bucket = self.buckets[index]
+            is_full = len(bucket) >= self.config.k and node.peer not in bucket.nodes
+            if is_full and self._may_split(bucket):
+                # Split first: where the shares add up to k, a full bucket admits nobody.
+                self.split_bucket(index)
+                continue
             if bucket.add_node(node):
                 return None
-            if not self._may_split(bucket):
-                oldest: Contact = bucket.head()
-                is_silent = node.heard_at - oldest.heard_at >= self.config.probe_idle_us
-                return oldest if is_silent else None
-            self.split_bucket(index)
+            oldest: Contact = bucket.head()
+            is_silent = node.heard_at - oldest.heard_at >= self.config.probe_idle_us
+            return oldest if is_silent else None
 
     def _may_split(self, bucket: Bucket) -> bool:
         if bucket.free_bits == 0:

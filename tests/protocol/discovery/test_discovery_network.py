@@ -227,7 +227,7 @@ def test_the_first_of_a_network_is_on_record_where_it_has_grown(
         world.acquaint(newcomer, second)
         world.tell(newcomer, RefreshRequested())
         world.run(until_us=world.now_us + SECOND_US)
-    world.run(until_us=world.now_us + HOUR_US // 6)
+    world.run(until_us=world.now_us + 20 * SECOND_US)
     holders = [
         one for one in world.residents.values() if one.machine._service.store.get(first.peer)
     ]
