@@ -353,7 +353,9 @@ class Replication:
         if not self.disseminator.has_links:
             return effects
         whole = [run for run in admitted.runs if not self._lacks_body(run)]
-        stored = tuple(_stored(each) for run in whole for each in self._as_kept(run))
+        stored = tuple(
+            _stored(each, self._owner_of(run.first)) for run in whole for each in self._as_kept(run)
+        )
         return [*effects, *self._tell(gossip.DeltasStored(stored, admitted.sender), now)]
 
     def _lacks_body(self, run: Run) -> bool:
@@ -468,9 +470,9 @@ def _tops(prefixes: Iterable[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(prefix.split("/", 1)[0] for prefix in prefixes))
 
 
-def _stored(run: Run) -> gossip.StoredDelta:
+def _stored(run: Run, org: bytes) -> gossip.StoredDelta:
     header, id = run.first, run.name[:ID_BYTES]
     made_at_us = hlc_wall_us(run.last_stamp)
     return gossip.StoredDelta(
-        id, header.namespace, header.residency, made_at_us, run.envelope, run.ids[-1]
+        id, header.namespace, header.residency, made_at_us, run.envelope, run.ids[-1], org
     )

@@ -243,3 +243,28 @@ def decode_untrusted(untrusted: bytes, shape: Checker, *, bytes_max: int) -> Any
     if not is_canonical(untrusted, value):
         raise MalformedFrame("the bytes are not the canonical encoding")
     return value
+
+
+PEEK_BYTES: Final = 8_192
+_BIN_LENGTH_BYTES: Final = {b"\xc4": 1, b"\xc5": 2, b"\xc6": 4}
+
+
+def peek_untrusted(untrusted: bytes, *path: int) -> bytes:
+    """The byte string at a path of array indexes, as far as it lies within the first `PEEK_BYTES`.
+
+    Empty if there is none. Nothing is validated.
+    """
+    head = untrusted[:PEEK_BYTES]
+    unpacker = msgpack.Unpacker(max_buffer_size=PEEK_BYTES)
+    unpacker.feed(head)
+    try:
+        for index in path:
+            if unpacker.read_array_header() <= index:
+                return b""
+            for _ in range(index):
+                unpacker.skip()
+    except (ValueError, RecursionError, msgpack.UnpackException):
+        return b""
+    at = unpacker.tell() + 1
+    start = at + _BIN_LENGTH_BYTES.get(head[at - 1 : at], 0)
+    return head[start : start + int.from_bytes(head[at:start])]

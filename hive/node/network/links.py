@@ -1,8 +1,9 @@
 """One link per peer, with a bounded outbox over a stream that closes when idle.
 
-The smaller peer id dials, and the other side if that takes too long. Frames that overflow the
-outbox are dropped and counted; reconciliation recovers them. A second stream replaces the first,
-because the peer may have restarted.
+The smaller peer id dials, and the other side if that takes too long. The organisations whose deltas
+wait in an outbox take turns. On overflow the one with the most loses frames, which are counted;
+reconciliation recovers them. A second stream replaces the first, because the peer may have
+restarted.
 
 A stream costs about 60 kB, so both ends of an idle link send an empty frame and close it without
 telling the protocol. The last dialler reopens it for the next frame. A stream's first frame says
@@ -21,6 +22,7 @@ from typing import Final, Self
 import trio
 
 from hive.errors import ConfigError, HiveError, RemoteError, ResourceError
+from hive.node.network.origins import DIRECT, ends_reply
 from hive.protocol import events as ev
 from hive.transport.frames import FrameStream, StreamPeer, seconds
 from hive.transport.ports import StreamCarrier
@@ -69,6 +71,7 @@ class Link:
 
     __slots__ = (
         "_frames",
+        "_last_origin",
         "_news",
         "changed_at",
         "end",
@@ -82,7 +85,8 @@ class Link:
     )
 
     def __init__(self, end: StreamPeer, stream: FrameStream, *, is_ours: bool) -> None:
-        self._frames: list[bytes] = []  # few, and most of the time none: a deque has 600 bytes
+        self._frames: dict[bytes, list[bytes]] = {}  # by origin, in order of their turns
+        self._last_origin = DIRECT
         self._news: trio.Event | None = None
         self.queued_bytes = 0
         self.is_shut = False
@@ -141,18 +145,49 @@ class Link:
         """Whether nothing waits."""
         return not self._frames
 
-    def put(self, payload: bytes) -> bool:
-        """At the end of the outbox; False where it takes no more."""
-        if self.is_shut or len(self._frames) >= OUTBOX_FRAMES_MAX:
+    @property
+    def is_full(self) -> bool:
+        """Whether the outbox holds as many frames as it may."""
+        return sum(map(len, self._frames.values())) >= OUTBOX_FRAMES_MAX
+
+    def shed(self, origin: bytes, size: int) -> int | None:
+        """Makes room for a frame by dropping the newest of an origin with a larger share.
+
+        Returns the bytes freed, or None if there is no such origin.
+        """
+        by_count = self.is_full
+        shares = {
+            each: len(frames) if by_count else sum(map(len, frames))
+            for each, frames in self._frames.items()
+        }
+        own = shares.pop(origin, 0) + (1 if by_count else size)
+        largest = max(shares, key=shares.__getitem__, default=None)
+        if largest is None or shares[largest] <= own or self.is_shut:
+            return None
+        freed = len(self._frames[largest].pop())
+        if not self._frames[largest]:
+            del self._frames[largest]
+        self.queued_bytes -= freed
+        return freed
+
+    def put(self, payload: bytes, origin: bytes = DIRECT) -> bool:
+        """Behind the other frames of its origin; False where the outbox takes no more."""
+        if self.is_shut or self.is_full:
             return False
-        self._frames.append(payload)
+        if not self._frames or not ends_reply(payload):
+            self._last_origin = origin
+        self._frames.setdefault(self._last_origin, []).append(payload)
         self.queued_bytes += len(payload)
         self._tell()
         return True
 
     def take(self) -> bytes:
-        """The oldest frame."""
-        payload = self._frames.pop(0)
+        """The oldest frame of the origin whose turn it is."""
+        origin = next(iter(self._frames))
+        frames = self._frames.pop(origin)
+        payload = frames.pop(0)
+        if frames:
+            self._frames[origin] = frames
         self.queued_bytes -= len(payload)
         self.touch()
         return payload
@@ -445,23 +480,38 @@ class Links:
 
     # Frames.
 
-    def send(self, receiver: PeerId, payload: bytes) -> None:
+    def send(
+        self,
+        receiver: PeerId,
+        payload: bytes,
+        origin_of: Callable[[bytes], bytes] = lambda payload: DIRECT,
+    ) -> None:
         """Puts a frame into a peer's outbox, or drops and counts it."""
         link = self._links.get(receiver)
         if link is None:
             self.drops["no_stream"] += 1
             return
-        waiting = link.queued_bytes + len(payload)
-        is_crowded = self._queued_bytes > OUTBOXES_BYTES_MAX and waiting > FAIR_BYTES
-        if is_crowded or waiting > OUTBOX_BYTES_MAX:
-            self.drops["outbox_bytes"] += 1
-            return
-        if not link.put(payload):
+        origin = DIRECT if link.is_empty else origin_of(payload)  # a lone frame leaves first anyway
+        while overflow := self._overflow(link, len(payload)):
+            self.drops[overflow] += 1
+            freed = link.shed(origin, len(payload))
+            if freed is None:
+                return
+            self._queued_bytes -= freed
+        if not link.put(payload, origin):
             self.drops["outbox_full"] += 1
             return
         self._queued_bytes += len(payload)
         if link.stream is None:
             self._wake(receiver, link)
+
+    def _overflow(self, link: Link, size: int) -> str:
+        """The limit that one more frame would exceed, if any."""
+        waiting = link.queued_bytes + size
+        is_crowded = self._queued_bytes > OUTBOXES_BYTES_MAX and waiting > FAIR_BYTES
+        if is_crowded or waiting > OUTBOX_BYTES_MAX:
+            return "outbox_bytes"
+        return "outbox_full" if link.is_full else ""
 
     def ends(self) -> list[StreamPeer]:
         """Who is at the other ends of the links, as their leaves say."""

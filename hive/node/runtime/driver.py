@@ -23,11 +23,12 @@ from hive.node.logs import Log
 from hive.node.metrics import Metrics
 from hive.node.network.datagrams import Datagrams
 from hive.node.network.links import Links
+from hive.node.network.origins import origin_of
 from hive.node.network.push_batcher import PushBatcher
 from hive.node.runtime.alarm import Alarm
 from hive.node.runtime.inbox import Inbox
 from hive.node.runtime.indexer import Indexer
-from hive.node.runtime.scheduling import Scheduler
+from hive.node.runtime.scheduling import Flow, Scheduler
 from hive.node.runtime.workers import INLINE_COUNT_MAX, Verifiers, check_all
 from hive.node.signers import Named, Signers
 from hive.protocol import events as ev
@@ -53,6 +54,9 @@ the disk's word waits no longer than that and one event, however many frames of 
 UNSTORED_DELTAS_MAX: Final = 192
 """Deltas on their way to the disk before further frames wait: three full receipts. More gives
 throughput, and delays own writes by some 10 µs each."""
+UNVERIFIED_CHECKS_MAX: Final = 1_024
+"""Signatures at the verifiers before further frames wait. Ingress is first in, first out, so a
+backlog must stay in the inbox, where organisations take turns."""
 YIELD_TICKS: Final = 3
 """Turns of the others then: the disk's word is heard in one, the answer goes out in the next."""
 
@@ -89,7 +93,10 @@ class Driver:
         self.store_changed: Callable[[Sequence[int]], None] = lambda erased_rows: None
         self.evaluate: Callable[[ev.Evaluate], Awaitable[None]] = self._decline
         self._verifiers = Verifiers()
-        self.inbox = Inbox()
+        origin = partial(origin_of, peer.core)
+        self._origin_of_sent = partial(origin, sender_org=peer.core.own.org)
+        self.inbox = Inbox(clocks.read, peer.core.budgets.org_of, origin, self._is_paused)
+        self._gated_at_us = self._unverified_count = 0
         self._precedence = Scheduler()
         self._alarm = Alarm()
         self._pushes = PushBatcher(self._send_frame)
@@ -224,14 +231,21 @@ class Driver:
             now = clocks.read()
             if isinstance(event, ev.FrameReceived):
                 size, is_behind = len(event.untrusted_payload), self.projector.is_behind
-                self._precedence.took_frame(size, now.monotonic_us, is_behind=is_behind)
+                self._precedence.took_frame(
+                    size, now.monotonic_us, is_behind=is_behind, flow=self.inbox.last_flow
+                )
             if now.monotonic_us >= until_us:
                 break
         return now
 
     def _takes_frames(self, now: Now) -> bool:
+        """Whether disk and verifiers keep up. Also sets the time by which pauses are judged."""
+        self._gated_at_us = now.monotonic_us
         has_idle_disk = self._unstored_count < UNSTORED_DELTAS_MAX
-        return has_idle_disk and self._precedence.frames_at_us <= now.monotonic_us
+        return has_idle_disk and self._unverified_count < UNVERIFIED_CHECKS_MAX
+
+    def _is_paused(self, flow: Flow) -> bool:
+        return self._precedence.resumes_at_us(flow) > self._gated_at_us
 
     def _is_awaited(self) -> bool:
         return self._precedence.is_claimed(clocks.read().monotonic_us)
@@ -250,13 +264,13 @@ class Driver:
 
     def _due_us(self, now: Now) -> int:
         """When there is something to do even if nothing comes, on the monotonic clock."""
-        now_us, frames_at_us = now.monotonic_us, self._precedence.frames_at_us
-        holds_frames = frames_at_us > now_us and self.inbox.has_next()
+        now_us = now.monotonic_us
+        paused = filter(self._is_paused, self.inbox.flows()) if self.inbox else ()
         due_us = earliest(
             self.peer.deadline,
             self._pushes.deadline,
             self.datagrams.deadline if self.datagrams is not None else None,
-            frames_at_us if holds_frames else None,
+            *map(self._precedence.resumes_at_us, paused),
         )
         return now_us + SECOND_US if due_us is None else due_us
 
@@ -413,7 +427,7 @@ class Driver:
 
     def _send_frame(self, receiver: PeerId, payload: bytes) -> None:
         if self.links is not None:
-            self.links.send(receiver, payload)
+            self.links.send(receiver, payload, self._origin_of_sent)
 
     def _follow_store(self) -> None:
         if self._nursery is not None:  # else the node has stopped
@@ -427,10 +441,12 @@ class Driver:
         if len(effect.checks) <= INLINE_COUNT_MAX:
             self.post(Verified(effect.token, check_all(effect.checks)))
         else:
+            self._unverified_count += len(effect.checks)
             self._start(self._verify_in_thread, effect)
 
     async def _verify_in_thread(self, effect: Verify) -> None:
         verdicts = await self._verifiers.verify(effect.checks)
+        self._unverified_count -= len(effect.checks)
         self.post(Verified(effect.token, verdicts))
 
     def _sign(self, effect: ev.SignAs) -> None:

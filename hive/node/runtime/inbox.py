@@ -1,18 +1,24 @@
-"""The peer's event queue: local events first, then round-robin between senders.
+"""The peer's event queue: local events first, then round-robin between organisations.
 
-Local events have priority for a bounded number in a row. Each stream keeps its order and pauses
-while the disk lags. Datagrams have separate lanes, so large frames do not delay membership, and
-unknown senders share one lane. Stale discovery requests are dropped so that an overloaded node can
-catch up.
+Local events have priority for a bounded number in a row. An organisation's turn goes round its
+lanes. Each peer has one lane for datagrams, so that large frames do not delay membership, one for
+its stream, and one for each other organisation whose deltas it relays. Each lane keeps its order.
+
+A stream that fills the queue is not read further. That would also stop what an honest relay sends
+behind a flood, so relayed frames are dropped instead, from the longest lane; reconciliation fetches
+them later. Stale discovery requests are dropped so that an overloaded node can catch up.
 """
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
 from hive.node import clocks
+from hive.node.network.origins import DIRECT, ends_reply
+from hive.node.runtime.scheduling import Flow
 from hive.protocol.discovery.messages import is_request_untrusted
 from hive.protocol.events import (
     DISCOVERY,
@@ -34,47 +40,152 @@ DATAGRAMS_OF_PEER_MAX: Final = 1_024
 dropped, as a network would."""
 QUESTION_LIFE_US: Final = 2 * SECOND_US
 """The longest that discovery waits for the answer to one try."""
+RELAYED_BYTES_MAX: Final = 32 * 1024 * 1024
+RELAYED_FRAME_BYTES_MIN: Final = 16 * 1024
+"""A relayed frame counts as at least this size, which limits them to 2,048."""
 
 _Waiting: TypeAlias = tuple[Event, int | None]
 """With the moment from which it is of no use, on the monotonic clock."""
-_Lane: TypeAlias = tuple[bool, PeerId]
-_STRANGERS: Final[_Lane] = (True, PeerId(b""))
+_Key: TypeAlias = tuple[PeerId, bytes | None]
+"""A sender and the origin of its frames, or None for its datagrams."""
+_STRANGERS: Final[_Key] = (PeerId(b""), None)
+
+
+@dataclass(slots=True, eq=False)
+class _Lane:
+    key: _Key
+    org: bytes
+    events: deque[_Waiting] = field(default_factory=deque)
+    barrier_count: int = 0
+    """Queued openings and closings of the stream, which no frame may overtake."""
+
+    @property
+    def group(self) -> tuple[bytes, bool]:
+        return self.org, self.key[1] is None
+
+    @property
+    def flow(self) -> Flow | None:
+        return None if self.key[1] is None else (self.org, self.key[1])
 
 
 class Inbox:
-    """One queue of our own, one lane a peer and kind; `bytes_count` is what waiting frames hold."""
+    """`bytes_count` is what waiting frames hold; `last_flow` is that of the last frame taken."""
 
-    def __init__(self, read: Callable[[], Now] = clocks.read) -> None:
+    def __init__(
+        self,
+        read: Callable[[], Now] = clocks.read,
+        org_of: Callable[[PeerId], bytes] = lambda peer: b"",
+        origin_of: Callable[[bytes, bytes], bytes] = lambda untrusted, sender_org: DIRECT,
+        is_paused: Callable[[Flow], bool] = lambda flow: False,
+    ) -> None:
         self._read = read
+        self._org_of = org_of
+        self._origin_of = origin_of
+        self._is_paused = is_paused
         self._own: deque[Event] = deque()
         self._own_in_a_row = 0
-        self._lanes: OrderedDict[_Lane, deque[_Waiting]] = OrderedDict()
+        self._lanes: dict[_Key, _Lane] = {}
+        self._turns: OrderedDict[tuple[bytes, bool], deque[_Lane]] = OrderedDict()
+        self._relayed: dict[_Lane, int] = {}
+        """The weight of each lane of relayed frames, the one last added to at the end."""
         self._lane_count = 0
         self.bytes_count = 0
         self.dropped_count = 0
+        self.last_flow: Flow = (b"", DIRECT)
 
     def __len__(self) -> int:
         return len(self._own) + self._lane_count
 
     def put(self, event: Event) -> None:
         """At the end of its queue."""
-        lane = _lane_of(event)
-        if lane is None:
-            self._own.append(event)
-            return
-        events = self._lanes.setdefault(lane, deque())
-        if lane[0] and len(events) >= DATAGRAMS_OF_PEER_MAX:
-            events.popleft()
-            self._lane_count -= 1
-            self.dropped_count += 1
+        match event:
+            case DatagramOpened():
+                self._put_datagram((event.sender, None), event)
+            case FrameReceived():
+                self._put_frame(event)
+            case StreamOpened() | StreamClosed():
+                self._put_barrier(event)
+            case Greeted() if not event.is_called:
+                self._put_datagram(_STRANGERS, event)
+            case _:
+                self._own.append(event)
+
+    def _put_datagram(self, key: _Key, event: Event) -> None:
         stale_at = self._read().monotonic_us + QUESTION_LIFE_US if _is_question(event) else None
-        events.append((event, stale_at))
+        lane = self._append(key, event, stale_at)
+        if len(lane.events) > DATAGRAMS_OF_PEER_MAX:
+            self._removed(lane, lane.events.popleft())
+            self.dropped_count += 1
+
+    def _put_frame(self, event: FrameReceived) -> None:
+        sender, untrusted = event.sender, event.untrusted_payload
+        direct = self._lanes.get((sender, DIRECT))
+        origin: bytes | None
+        if direct is not None and direct.barrier_count:
+            origin = DIRECT
+        elif self._relayed and ends_reply(untrusted):
+            origin = next((lane.key[1] for lane in reversed(self._relayed_by(sender))), DIRECT)
+        else:
+            origin = self._origin_of(untrusted, self._org_of(sender))
+        lane = self._append((sender, origin), event)
+        if origin != DIRECT:
+            self._relayed[lane] = self._relayed.pop(lane, 0) + _weight(event)
+            self._shed()
+
+    def _shed(self) -> None:
+        """Drops from the tail, so that the frames that stay have no gaps."""
+        while sum(self._relayed.values()) > RELAYED_BYTES_MAX:
+            of_org: Counter[bytes] = Counter()
+            for lane, weight in self._relayed.items():
+                of_org[lane.org] += weight
+            longest = max(self._relayed, key=lambda lane: (of_org[lane.org], self._relayed[lane]))
+            self._removed(longest, longest.events.pop())
+            self.dropped_count += 1
+
+    def _put_barrier(self, event: StreamOpened | StreamClosed) -> None:
+        key = event.peer, DIRECT
+        for lane in self._relayed_by(event.peer):
+            while lane.events:
+                self._append(key, *self._removed(lane, lane.events.popleft()))
+        self._append(key, event).barrier_count += 1
+
+    def _relayed_by(self, sender: PeerId) -> list[_Lane]:
+        return [lane for lane in self._relayed if lane.key[0] == sender]
+
+    def _append(self, key: _Key, event: Event, stale_at: int | None = None) -> _Lane:
+        lane = self._lanes.get(key)
+        if lane is None:
+            lane = self._lanes[key] = _Lane(key, self._org_of(key[0]))
+            self._turns.setdefault(lane.group, deque()).append(lane)
+        lane.events.append((event, stale_at))
         self._lane_count += 1
         self.bytes_count += _frame_bytes(event)
+        return lane
+
+    def _removed(self, lane: _Lane, waiting: _Waiting) -> _Waiting:
+        event = waiting[0]
+        self._lane_count -= 1
+        self.bytes_count -= _frame_bytes(event)
+        if lane.barrier_count and not isinstance(event, FrameReceived):
+            lane.barrier_count -= 1
+        if lane in self._relayed:
+            self._relayed[lane] -= _weight(event)
+        if not lane.events:
+            del self._lanes[lane.key]
+            self._relayed.pop(lane, None)
+            lanes = self._turns[lane.group]
+            lanes.remove(lane)
+            if not lanes:
+                del self._turns[lane.group]
+        return waiting
 
     def has_frames_of(self, sender: PeerId) -> bool:
-        """Whether something waits that a peer's stream brought."""
-        return (False, sender) in self._lanes
+        """Whether something waits that a peer's stream brought, apart from relayed deltas."""
+        return (sender, DIRECT) in self._lanes
+
+    def flows(self) -> list[Flow]:
+        """The flows that have frames waiting."""
+        return [flow for lane in self._lanes.values() if (flow := lane.flow)]
 
     def has_next(self, *, with_streams: bool = True) -> bool:
         """Whether `take` has something to look at."""
@@ -96,34 +207,25 @@ class Inbox:
         return self._own.popleft() if self._own else None
 
     def _lane(self, with_streams: bool) -> _Lane | None:
-        """Whose turn it is of those outside."""
-        for lane in self._lanes:
-            if with_streams or lane[0]:
-                return lane
+        """The lane whose turn it is."""
+        for (_, is_datagram), lanes in self._turns.items():
+            for lane in lanes if is_datagram or with_streams else ():
+                if (flow := lane.flow) is None or not self._is_paused(flow):
+                    return lane
         return None
 
     def _from(self, lane: _Lane) -> _Waiting:
-        events = self._lanes.pop(lane)
-        waiting = events.popleft()
-        if events:
-            self._lanes[lane] = events
-        self._lane_count -= 1
-        self.bytes_count -= _frame_bytes(waiting[0])
-        return waiting
+        group = lane.group
+        self._turns.move_to_end(group)
+        if len(lane.events) > 1:
+            self._turns[group].remove(lane)
+            self._turns[group].append(lane)
+        self.last_flow = lane.flow or self.last_flow
+        return self._removed(lane, lane.events.popleft())
 
 
-def _lane_of(event: Event) -> _Lane | None:
-    match event:
-        case DatagramOpened():
-            return True, event.sender
-        case FrameReceived():
-            return False, event.sender
-        case StreamOpened() | StreamClosed():
-            return False, event.peer
-        case Greeted() if not event.is_called:
-            return _STRANGERS
-        case _:
-            return None
+def _weight(event: Event) -> int:
+    return max(_frame_bytes(event), RELAYED_FRAME_BYTES_MIN)
 
 
 def _frame_bytes(event: Event) -> int:

@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Final, Protocol
 
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.events import Place
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
+
+RESERVE_DIVISOR: Final = 4
+"""An organisation below this part of a link's limits may exceed them, up to twice the limit."""
 
 
 @dataclass(slots=True)
@@ -30,20 +33,34 @@ class Link:
     unanswered: int = 0
     digests: dict[str, dict[bytes, int]] = field(default_factory=dict)
     digest_count: int = 0
+    digests_of: dict[bytes, int] = field(default_factory=dict)
+    busy_until: dict[bytes, int] = field(default_factory=dict)
+    """For each organisation, when its reserved rate will have paid for what it sent."""
 
     def wants(self, namespace: str) -> bool:
         """Whether one of the prefixes it announced covers the namespace."""
         return any(covers_namespace(prefix, namespace) for prefix in self.prefixes or ())
 
-    def affords(self, size: int, config: TreeConfig, now_us: MonotonicUs) -> bool:
+    def affords(self, size: int, config: TreeConfig, now_us: MonotonicUs, org: bytes = b"") -> bool:
         """Takes bytes from what the link may carry; False, and nothing taken, where it lacks."""
         refill = (now_us - self.refilled_at) * config.link_refill_bytes_per_s // SECOND_US
         self.bytes_left = min(config.link_burst_bytes, self.bytes_left + refill)
         self.refilled_at = now_us
-        if size > self.bytes_left:
+        burst, rate = config.link_burst_bytes, config.link_refill_bytes_per_s
+        burst_us = burst * SECOND_US // rate
+        busy_us = max(0, self.busy_until.get(org, 0) - now_us)
+        busy_us += RESERVE_DIVISOR * size * SECOND_US // rate
+        # An overdraft is repaid before an organisation above its reserve sends again.
+        if size > self.bytes_left + (burst if busy_us <= burst_us else 0):
             return False
         self.bytes_left -= size
+        self.busy_until[org] = now_us + min(busy_us, RESERVE_DIVISOR * burst_us)
         return True
+
+    def may_announce(self, org: bytes, config: TreeConfig) -> bool:
+        """Whether the next digest has room for an id of this organisation."""
+        is_light = self.digests_of.get(org, 0) < config.digest_ids_max // RESERVE_DIVISOR
+        return self.digest_count < config.digest_ids_max * (2 if is_light else 1)
 
 
 def shapes(id: bytes) -> bool:

@@ -101,6 +101,8 @@ class StoredDelta:
     envelope: bytes
     last_delta: bytes = b""
     """The full id of its last delta, by which the store is asked whether it is durable."""
+    org: bytes = b""
+    """The author's organisation, whose share of links and caches it uses."""
 
 
 @dataclass(frozen=True, slots=True)

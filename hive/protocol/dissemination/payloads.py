@@ -33,6 +33,8 @@ class Payload:
     kept_at: MonotonicUs
     last_delta: bytes = b""
     """The full id of its last delta, by which the store is asked whether it is durable."""
+    org: bytes = b""
+    """The author's organisation, whose share of links and caches it uses."""
 
 
 @dataclass(slots=True)
@@ -54,6 +56,8 @@ class Payloads:
         self._config = config
         self._seen: OrderedDict[bytes, tuple[str, Origin]] = OrderedDict()
         self._kept: OrderedDict[bytes, Payload] = OrderedDict()
+        self._ids_of: dict[bytes, OrderedDict[bytes, None]] = {}
+        self._bytes_of: dict[bytes, int] = {}
         self.bytes_kept = 0
 
     def __contains__(self, id: bytes) -> bool:
@@ -68,17 +72,20 @@ class Payloads:
         return self._kept.get(id)
 
     def put(self, payload: Payload) -> None:
-        """Keeps a payload, at the cost of the oldest where the bounds say so."""
+        """Keeps a payload, if necessary at the cost of the organisation that has the most."""
         if payload.id in self._seen:
             return
         if len(self._seen) >= self._config.seen_max:
             self._seen.popitem(last=False)
         self._seen[payload.id] = (payload.namespace, payload.origin)
-        known = self._kept.pop(payload.id, None)  # ids may be forgotten before payloads are
+        if payload.id in self._kept:  # ids may be forgotten before payloads are
+            self._drop(payload.id)
         self._kept[payload.id] = payload
-        self.bytes_kept += len(payload.envelope) - (len(known.envelope) if known else 0)
+        self._ids_of.setdefault(payload.org, OrderedDict())[payload.id] = None
+        self._count(payload.org, len(payload.envelope))
         while self.bytes_kept > self._config.cache_bytes_max:
-            self._drop_oldest()
+            largest = max(self._bytes_of, key=self._bytes_of.__getitem__)
+            self._drop(next(iter(self._ids_of[largest])))
 
     def came_from(self, id: bytes, origin: Origin) -> None:
         """Another way to the same payload turned out the better one."""
@@ -94,18 +101,25 @@ class Payloads:
         kept = self._kept.get(id)
         if kept is None:
             return
-        self.bytes_kept += len(rest) - len(kept.envelope)
         if rest:
+            self._count(kept.org, len(rest) - len(kept.envelope))
             self._kept[id] = replace(kept, envelope=rest)
         else:
-            del self._kept[id]
+            self._drop(id)
 
     def expire(self, now_us: MonotonicUs) -> None:
         """Forgets payloads whose time is over."""
         horizon = now_us - self._config.cache_us
         while self._kept and next(iter(self._kept.values())).kept_at < horizon:
-            self._drop_oldest()
+            self._drop(next(iter(self._kept)))
 
-    def _drop_oldest(self) -> None:
-        _, dropped = self._kept.popitem(last=False)
-        self.bytes_kept -= len(dropped.envelope)
+    def _drop(self, id: bytes) -> None:
+        dropped = self._kept.pop(id)
+        self._count(dropped.org, -len(dropped.envelope))
+        del self._ids_of[dropped.org][id]
+        if not self._ids_of[dropped.org]:
+            del self._ids_of[dropped.org], self._bytes_of[dropped.org]
+
+    def _count(self, org: bytes, size: int) -> None:
+        self.bytes_kept += size
+        self._bytes_of[org] = self._bytes_of.get(org, 0) + size

@@ -26,7 +26,8 @@ keeps its link eager, the others prune theirs: their payloads come from within.
 
 Nothing inadmissible is sent, announced, or asked for (P7): every envelope and every id that
 leaves passes `_may`, and what comes in for a namespace that this node may not hold is blamed.
-A link that has spent its bytes gets digests instead, and grafts when it can.
+A link that has spent its bytes gets digests instead, and grafts when it can. A message holds the
+deltas of one organisation, and each organisation has a reserve on every link.
 """
 
 from __future__ import annotations
@@ -233,7 +234,7 @@ class PlumTree:
 
     def stored(self, event: DeltasStored, now: Now) -> None:
         """Verified and durable deltas go on: payloads to eager links, ids to lazy ones."""
-        groups: dict[tuple[str, int, bool, bytes], list[tuple[Payload, Arriving]]] = {}
+        groups: dict[tuple[str, int, bool, bytes, bytes], list[tuple[Payload, Arriving]]] = {}
         self.payloads.expire(now.monotonic_us)
         for delta in event.deltas:
             if delta.id in self.payloads:
@@ -248,10 +249,11 @@ class PlumTree:
                 origin,
                 now.monotonic_us,
                 delta.last_delta,
+                delta.org,
             )
             self.payloads.put(payload)
             self._settle(payload, arriving, now)
-            key = (delta.namespace, origin.hops, origin.is_aside, origin.gateway)
+            key = (delta.namespace, origin.hops, origin.is_aside, origin.gateway, delta.org)
             groups.setdefault(key, []).append((payload, arriving))
         for group in groups.values():
             self._spread(group, now.monotonic_us)
@@ -348,7 +350,7 @@ class PlumTree:
         self.trees.took(payloads[0].namespace, link, (payload.id for payload in payloads))
         sent = 0
         for count, size, body in bodies:
-            if not link.affords(size, self._config, now_us):
+            if not link.affords(size, self._config, now_us, payloads[0].org):
                 self.counts.deferred += len(payloads) - sent
                 self._announce(link, payloads[sent:], now_us)
                 return
@@ -360,7 +362,7 @@ class PlumTree:
 
     def _announce(self, link: Link, payloads: Iterable[Payload], now_us: MonotonicUs) -> None:
         for payload in payloads:
-            if link.digest_count >= self._config.digest_ids_max:
+            if not link.may_announce(payload.org, self._config):
                 self.counts.digests_dropped += 1
                 continue
             ids = link.digests.setdefault(payload.namespace, {})
@@ -369,6 +371,7 @@ class PlumTree:
                 # Who has it past the tree may hang below who hears this: no reason to move.
                 ids[payload.id] = HOPS_MAX if origin.is_aside else min(origin.hops, HOPS_MAX)
                 link.digest_count += 1
+                link.digests_of[payload.org] = link.digests_of.get(payload.org, 0) + 1
         gather_us = self._config.gather_us(self._views.is_in_mesh(link.peer))
         self._digests_at = earliest(self._digests_at, MonotonicUs(now_us + gather_us))
 
@@ -383,6 +386,7 @@ class PlumTree:
 
     def _flush(self, link: Link) -> None:
         waiting, link.digests, link.digest_count = link.digests, {}, 0
+        link.digests_of.clear()
         for namespace, ids in waiting.items():
             entries = list(ids.items())
             for first in range(0, len(entries), DIGEST_COUNT_MAX):
@@ -474,7 +478,7 @@ class PlumTree:
             return
         self._keep_edge(sender, graft.namespace)
         self.payloads.expire(now.monotonic_us)
-        groups: dict[tuple[int, bytes], list[Payload]] = {}
+        groups: dict[tuple[int, bytes, bytes], list[Payload]] = {}
         for id in ids_in(graft.ids):
             payload = self.payloads.get(id)
             if payload is None or payload.namespace != graft.namespace:
@@ -486,7 +490,7 @@ class PlumTree:
             if not self._may(sender, payload.namespace, payload.residency):
                 self.counts.withheld += 1
                 continue
-            key = (payload.origin.hops, payload.origin.gateway)
+            key = (payload.origin.hops, payload.origin.gateway, payload.org)
             groups.setdefault(key, []).append(payload)
         for payloads in groups.values():
             bodies = parcels(payloads, False, self._config)

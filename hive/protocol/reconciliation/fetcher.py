@@ -102,10 +102,17 @@ class _Fetch:
         return self.stage is _Stage.IDLE and not self.waiting and not self.parcels
 
     def give_way(self, tops: dict[str, None]) -> None:
-        """An ask for names under these was in vain: all others go before what else is there."""
+        """Moves everything under these top-level names to the back."""
         self.prefers_parcels = not self.prefers_parcels
         self.waiting = deque(sorted(self.waiting, key=lambda gap: _top(gap.namespace) in tops))
         self.parcels = deque(sorted(self.parcels, key=lambda each: _top(each.namespace) in tops))
+
+    def rotate(self, tops: dict[str, None], chains: dict[Digest, None]) -> None:
+        """What was just fetched goes last, so that a long backlog delays no other log."""
+        self.waiting = deque(sorted(self.waiting, key=lambda gap: gap.chain in chains))
+        queued: list[Gap | Parcel] = [*self.waiting, *self.parcels]
+        if any(_top(each.namespace) not in tops for each in queued):
+            self.give_way(tops)
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,6 +267,8 @@ class Fetcher:
                 count = self._allowance.take(fetch.pace.size, now_us) if not fetch.is_over else 0
                 if count:
                     result.asks.append((peer, self._next_ask(peer, fetch, count, now_us)))
+        for peer, _ in result.asks:  # the others get the shared allowance first next time
+            self._fetches[peer] = self._fetches.pop(peer)
         for peer in [peer for peer, fetch in self._fetches.items() if fetch.is_over]:
             if self._fetches.pop(peer).has_progress:
                 result.finished.append(peer)
@@ -347,9 +356,12 @@ class Fetcher:
             self._release(peer, fetch)
         is_in_vain = fetch.was_in_vain = len(result.taken) == taken_before
         fetch.pace.end(now_us, is_in_vain=is_in_vain)
+        tops = {_top(each.namespace): None for each in asked}
         if is_in_vain:
             self._doubt(peer, now_us)
-            fetch.give_way({_top(each.namespace): None for each in asked})
+            fetch.give_way(tops)
+        else:
+            fetch.rotate(tops, {each.chain: None for each in asked if isinstance(each, Gap)})
 
     def _settle_parcel(self, peer: PeerId, fetch: _Fetch, parcel: Parcel, result: Advance) -> None:
         """What a peer laid out and ingress will not take is left after some asks in vain. It may

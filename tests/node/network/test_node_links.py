@@ -11,7 +11,7 @@ import trio.lowlevel
 import trio.testing
 from node_world import run, until
 
-from hive.node.network.links import LinkConfig, Links, free_port_like
+from hive.node.network.links import OUTBOX_FRAMES_MAX, LinkConfig, Links, free_port_like
 from hive.protocol import events as ev
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.loopback import LoopbackNetwork, LoopbackStreams
@@ -290,3 +290,19 @@ def test_a_resting_link_ends_with_the_record_of_its_other_end() -> None:
         assert not there.links.peers
 
     at_rest(body)
+
+
+def test_a_relayed_flood_neither_fills_nor_blocks_the_outbox() -> None:
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            here, there = await linked(nursery)
+            flood = [b"flood %d" % number for number in range(2 * OUTBOX_FRAMES_MAX)]
+            for payload in (*flood, b"honest"):
+                here.links.send(there.peer, payload, lambda payload: payload[:5])
+            await until(lambda: len(there.heard) == OUTBOX_FRAMES_MAX, "the outbox is sent")
+            assert there.heard == [*flood[:2], b"honest", *flood[2 : OUTBOX_FRAMES_MAX - 1]]
+            assert here.links.drops["outbox_full"] == OUTBOX_FRAMES_MAX + 1
+            assert here.links.waiting_bytes(there.peer) == 0
+            nursery.cancel_scope.cancel()
+
+    trio.run(main)

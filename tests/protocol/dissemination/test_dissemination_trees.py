@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import pytest
 
@@ -491,3 +492,30 @@ def test_who_announces_more_than_is_waited_for_withholds_nothing_of_others(is_me
     for second in range(2, 9):
         bench.tick(second * SECOND_US)
     assert not bench.machine.tree.missing._told_by, "nothing is kept of what was given up"
+
+
+def flood_then_honest(tree: TreeConfig) -> tuple[Bench, list[Send]]:
+    """One organisation writes before and after another's delta 1, in the same namespace."""
+    bench = Bench(ALICE, tree=tree)
+    flood = [replace(delta(number), org=b"flooder") for number in range(2, 100)]
+    deltas = (*flood[:50], replace(delta(1), org=b"honest"), *flood[50:])
+    return bench, [send for each in deltas for send in bench.tell(DeltasStored((each,), None))]
+
+
+def test_a_flood_leaves_other_organisations_their_share_of_a_link() -> None:
+    _, sends = flood_then_honest(TreeConfig(link_burst_bytes=1_000, message_bytes_max=100))
+    assert len(sends) == 11
+    assert delta(1).envelope in sends[-1].payload
+
+
+def test_a_flood_leaves_other_organisations_room_in_digests() -> None:
+    tree = TreeConfig(link_burst_bytes=1, message_bytes_max=1, digest_ids_max=8)
+    bench, _ = flood_then_honest(tree)
+    (digest,) = bench.tick(tree.digest_interval_us)
+    assert list(ids_in(IHave.from_body_untrusted(digest.payload).ids))[8:] == [id_of(1)]
+
+
+def test_a_flood_evicts_only_its_own_payloads() -> None:
+    bench, _ = flood_then_honest(TreeConfig(cache_bytes_max=1_000))
+    assert pushes(bench.hear(ALICE, Graft(NAME, id_of(1)))) == [ALICE]
+    assert bench.machine.tree.payloads.bytes_kept == 1_000

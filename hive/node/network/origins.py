@@ -1,0 +1,50 @@
+"""Attributes frames to the organisation that wrote their deltas, for fair queueing.
+
+The attribution is read from the first delta before anything is verified. A sender can lie about
+it, so queues use it only to divide that sender's own share.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hive.errors import StoreError
+from hive.protocol.core import Core
+from hive.protocol.dissemination.messages import Push
+from hive.protocol.messages import Deltas
+from hive.protocol.reconciliation.messages import Served
+from hive.wire.codec import peek_untrusted
+from hive.wire.ids import DIGEST_BYTES, RecordId
+from hive.wire.schema import label_of_untrusted
+
+DIRECT: Final = b""
+"""The origin of control frames and of deltas of the sender's own organisation."""
+UNKNOWN: Final = b"?"
+
+_FIRST_ENVELOPE: Final = {Push.LABEL: (5, 0), Deltas.LABEL: (2, 0)}
+_LEAF_IN_RUN: Final = (5, 4)
+_LEAF_IN_HEADER: Final = 6
+
+
+def origin_of(core: Core, untrusted: bytes, sender_org: bytes) -> bytes:
+    """The organisation whose deltas a frame relays, `DIRECT` or `UNKNOWN`."""
+    path = _FIRST_ENVELOPE.get(label_of_untrusted(untrusted))
+    if path is None:
+        return DIRECT
+    envelope = peek_untrusted(untrusted, *path)
+    if header := peek_untrusted(envelope, 0):
+        leaf = peek_untrusted(header, _LEAF_IN_HEADER)
+    else:
+        leaf = peek_untrusted(envelope, *_LEAF_IN_RUN)
+    if len(leaf) != DIGEST_BYTES:
+        return DIRECT
+    try:
+        org = core.trust.org_of(RecordId(leaf))
+    except StoreError:  # ingress reads the same record and reports the error
+        return UNKNOWN
+    return DIRECT if org == sender_org else org or UNKNOWN
+
+
+def ends_reply(untrusted: bytes) -> bool:
+    """Whether a frame closes a reconciliation reply, and so must stay behind the frame before."""
+    return label_of_untrusted(untrusted) == Served.LABEL
