@@ -237,8 +237,10 @@ class Neighbours:
 
     def disconnected(self, peer: PeerId) -> None:
         """The stream to a peer broke. Groups notice who of theirs died or restarted; of others
-        nothing else tells."""
-        if self.hierarchy.standing(peer) is None:
+        nothing else tells. The end of a stream that is no longer wanted is no sign of a restart."""
+        known = self.introductions.known.get(peer)
+        is_wanted = known is not None and self.introductions.wants_stream(known)
+        if is_wanted and self.hierarchy.standing(peer) is None:
             self.introductions.may_have_restarted(peer)
 
     def _try_stream(self, peer: PeerId) -> Effects:

@@ -179,6 +179,7 @@ class Peer:
             providers.wanted = self.replication.disseminator
             providers.orgs_sought = self.replication.holder_links.orgs_sought
         self.replication.locate = self.neighbours.directory.locate
+        self.replication.is_joining = self.discovery.is_joining
         self.accusations = ForkProofs(self.core, self.stores)
         self.tolls = self.neighbours.tolls
         self.consequences = Dispatcher(

@@ -81,7 +81,7 @@ class Replication:
         self._members: dict[PeerId, int] = {}
         self._is_one_cell = True
         self._look_at = MonotonicUs(0)
-        self._looked_at: tuple[int, int] | None = None
+        self._looked_at: tuple[int, int, bool] | None = None
         self._summary: tuple[str, ...] = ("",)
         self._forgotten: BoundedMap[DeltaId, Forget] = BoundedMap(FORGOTTEN_COUNT_MAX)
         place = gossip.Place(own.org, own.region, CELL)
@@ -95,6 +95,7 @@ class Replication:
         self.holder_links = HolderLinks(core, introductions, self.disseminator, self.pins)
         self.locate: Callable[[PeerId, Now], Effects] = lambda peer, now: []
         """Looks a peer up in the DHT."""
+        self.is_joining: Callable[[], bool] = lambda: False
         self._review_at = 0
         self.reconciler = Reconciler(
             config.reconciliation,
@@ -114,7 +115,8 @@ class Replication:
     @property
     def deadline(self) -> MonotonicUs | None:
         """The earliest timer of both machines, and the next look at the members."""
-        look_at = self._look_at if self._members and self._looked_at != self._standing else None
+        has_peers = self._members or self._introductions.known
+        look_at = self._look_at if has_peers and self._looked_at != self._standing else None
         return earliest(self.disseminator.deadline, self.reconciler.deadline, look_at)
 
     @property
@@ -123,8 +125,8 @@ class Replication:
         return self._is_one_cell and self.disseminator.cell.is_mesh
 
     @property
-    def _standing(self) -> tuple[int, int]:
-        return self._introductions.change_count, self._hierarchy.change_count
+    def _standing(self) -> tuple[int, int, bool]:
+        return self._introductions.change_count, self._hierarchy.change_count, self.is_joining()
 
     def ticked(self, now: Now) -> Effects:
         """Timers of both machines."""
@@ -233,7 +235,7 @@ class Replication:
         ]
         self._is_one_cell = len(live) <= self._config.cell.mesh_max
         if self._is_one_cell:
-            return dict.fromkeys(live, CELL)
+            return dict.fromkeys(filter(self._may_mesh_with, live), CELL)
         is_speaker = self._hierarchy.is_super_peer
         speakers = self._speakers() if is_speaker else {}
         layers: dict[PeerId, int] = {}
@@ -265,8 +267,13 @@ class Replication:
             return True
         if known.peer in self._members:
             return self.disseminator.is_wanted(known.peer)
-        # A joining node meets dozens of DHT contacts between two looks.
-        return self._is_one_cell and self._fits_mesh()
+        return self._is_one_cell and self._may_mesh_with(known.peer) and self._fits_mesh()
+
+    def _may_mesh_with(self, peer: PeerId) -> bool:
+        """To a joining node every federation looks small, so other cells wait for the join."""
+        if peer in self._members or peer in self._core.connected or not self.is_joining():
+            return True
+        return self._hierarchy.place_of(peer) == self._hierarchy.place
 
     def _fits_mesh(self) -> bool:
         contacts = self._introductions.known.items()

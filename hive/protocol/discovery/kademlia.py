@@ -119,6 +119,10 @@ class Discovery:
         """Lookups, reads and publications that came to their end."""
         return self._errands.finished_count
 
+    def is_joining(self) -> bool:
+        """Whether the join lookup is running; until it ends the network's size is unknown."""
+        return self._errands.is_joining
+
     def handle(self, event: DiscoveryEvent, now: Now) -> list[DiscoveryEffect]:
         """Takes one event and gives the effects in their order."""
         self._start_timers(now)

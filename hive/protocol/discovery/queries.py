@@ -193,6 +193,11 @@ class Queries:
     def __len__(self) -> int:
         return len(self._errands)
 
+    @property
+    def is_joining(self) -> bool:
+        """Whether the lookup of our own id is running."""
+        return bool(self._errands) and any(each.wish.is_join for each in self._errands.values())
+
     def is_introducing(self, peer: PeerId) -> bool:
         """Whether an errand waits for a peer that it was told of."""
         return peer in self._introductions
@@ -241,7 +246,7 @@ class Queries:
     def _may_start(self, wish: Wish) -> bool:
         if len(self._errands) >= self._config.lookups_max:
             return False
-        return not (wish.is_for_record and any(q.wish.is_join for q in self._errands.values()))
+        return not (wish.is_for_record and self.is_joining)
 
     def seek(self, wish: Wish, told_by: PeerId, now: Now) -> list[DiscoveryEffect]:
         """Looks for a peer: first by asking who named it."""

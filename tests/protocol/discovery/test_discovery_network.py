@@ -272,3 +272,15 @@ def test_contact_is_not_verified_twice() -> None:
     world.acquaint(one, other)
     assert len(one.machine.table) == 1
     assert one.machine.table.contact(make_contact(1).peer) is not None
+
+
+def test_the_first_node_publishes_again_in_a_network_smaller_than_k() -> None:
+    world = World(12)
+    first, second, *later = (world.add(index) for index in range(6))
+    world.acquaint(first, second)
+    world.publish(first, peer_record(first))
+    for newcomer in later:
+        world.acquaint(newcomer, second)
+        world.tell(newcomer, RefreshRequested())
+    world.run(until_us=world.now_us + 25 * SECOND_US)
+    assert all(one.machine._service.store.get(first.peer) for one in later)
