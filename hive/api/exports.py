@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -10,6 +9,7 @@ from typing import Final
 
 import trio
 
+from hive.api.pacing import paced_map, to_base64
 from hive.errors import ConfigError, StateError
 from hive.memory.bundle import (
     DELTA_COUNT_MAX,
@@ -110,10 +110,11 @@ async def export(node: Node, named: Sequence[Held], namespace: str | None, place
             "nothing to export", hint=f"specify ids, or a namespace that contains memories{holding}"
         )
     expiry = node.peer.stores.expiry
-    whole = (*once.values(), *part.forgets, *forgets_of(node.store, named))
-    made = await _bundle(node, [as_of_now(expiry, each).delta for each in whole])
+    forgets = await trio.to_thread.run_sync(forgets_of, node.store, named)
+    whole = (*once.values(), *part.forgets, *forgets)
+    made = await _bundle(node, await paced_map(lambda each: as_of_now(expiry, each).delta, whole))
     return {
-        "bundle": base64.b64encode(made).decode("ascii"),
+        "bundle": await to_base64(made),
         "count": len(once),
         "damaged": part.damaged_count,
         "next": part.following,
@@ -135,7 +136,7 @@ def _below(reader: StoreReader, namespace: str | None) -> list[str]:
 
 async def _bundle(node: Node, deltas: Sequence[Delta]) -> bytes:
     """The evidence for some deltas: every record their chains rest on, and what concerns them."""
-    chains = {delta.header.chain for delta in deltas}
+    chains = set(await paced_map(lambda delta: delta.header.chain, deltas))
     forks = [proof for proof in node.peer.core.quarantine.proofs() if proof.chain in chains]
     cited = await trio.to_thread.run_sync(cited_records, deltas, forks)
     needed = needed_records(node.peer.core.trust, cited, node.store.record)

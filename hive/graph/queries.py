@@ -8,14 +8,17 @@ from __future__ import annotations
 
 import heapq
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.graph.entities import Entities
 from hive.graph.model import Direction, Link
 from hive.graph.view import End, View
 
+T = TypeVar("T")
+
+SORT_COUNT: Final = 4_096
 CONTRADICTS: Final = "contradicts"
 """The relation by which an author declares a contradiction."""
 
@@ -122,9 +125,11 @@ class Graph:
         """The contradictions about one subject, or about all in order of their names."""
         reported: set[tuple[bytes, ...]] = set()
         for subject, links in self._links_per_subject(entity):
-            links.sort(key=lambda link: (link.relation, link))
-            for relation, group in groupby(links, key=lambda link: link.relation):
-                found = list(group)
+            by_relation: dict[str, list[Link]] = defaultdict(list)
+            for link in links:
+                by_relation[link.relation].append(link)
+            for relation in _sorted(list(by_relation)):
+                found = _sorted(by_relation[relation])
                 if relation != CONTRADICTS:
                     found = self._conflicting(found)
                 ids = tuple(link.id for link in found)
@@ -145,12 +150,12 @@ class Graph:
                 done.add(name)
                 yield from self._links_per_subject(name)
 
-    def _conflicting(self, links: Iterable[Link]) -> list[Link]:
+    def _conflicting(self, links: Sequence[Link]) -> list[Link]:
         """The links that overlap one with another object: a sweep over their start times."""
         found: list[Link] = []
         ends: dict[frozenset[str], int] = {}
         undisputed: dict[frozenset[str], list[Link]] = defaultdict(list)
-        for link in sorted(links, key=lambda link: link.valid_from_ms):
+        for link in _sorted(links, key=lambda link: link.valid_from_ms):
             start, end = link.valid_from_ms, link.valid_until_ms
             if start == end:
                 continue
@@ -164,7 +169,7 @@ class Graph:
             else:
                 undisputed[names].append(link)
             ends[names] = max(end, ends.get(names, end))
-        return sorted(found)
+        return _sorted(found)
 
     def _has_rival(self, ends: dict[frozenset[str], int], names: frozenset[str], at: int) -> bool:
         """Whether another object still holds at a time. Drops those that have ended."""
@@ -199,3 +204,9 @@ class Graph:
 
     def _reached(self, step: Step) -> tuple[str, ...]:
         return self.entities.names(step.link.origin.org, step.far)
+
+
+def _sorted(items: Sequence[T], key: Callable[[T], Any] = lambda item: item) -> list[T]:
+    """A stable sort in short runs. One long sort would hold the GIL, and so stop the event loop."""
+    runs = [sorted(items[at : at + SORT_COUNT], key=key) for at in range(0, len(items), SORT_COUNT)]
+    return runs[0] if len(runs) == 1 else list(heapq.merge(*runs, key=key))

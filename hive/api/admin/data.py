@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import base64
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Final
@@ -15,12 +14,14 @@ from hive.api.arguments import Id
 from hive.api.call import Call
 from hive.api.drafts import refused
 from hive.api.operation import operation
+from hive.api.pacing import from_base64, paced_map
 from hive.errors import ConfigError
 from hive.node.views import View, absent_count
 from hive.protocol.commands import Import, Imported
 from hive.store.backup import back_up
 
-IMPORT_COUNT: Final = 1_024
+IMPORT_BYTES: Final = 2**20
+IMPORT_COUNT: Final = 256
 """Deltas of a bundle that go through ingress at a time."""
 
 
@@ -35,23 +36,23 @@ async def bundle(
     if place and namespace is None:
         raise ConfigError("`place` has no effect without `namespace`", hint="give both")
     wanted = None if namespace is None else call.namespace(namespace)
-    return await exports.export(call.node, tuple(map(call.find, ids)), wanted, place)
+    return await exports.export(call.node, await paced_map(call.find, ids), wanted, place)
 
 
 @operation()
 async def take_bundle(call: Call, bundle: Annotated[str, "The bundle in base64."]) -> View:
     """Run a bundle's records and deltas through ingress, like those of a peer."""
     try:
-        untrusted = base64.b64decode(bundle, validate=True)
+        untrusted = await from_base64(bundle)
     except ValueError:
         raise ConfigError("the bundle is not base64", hint="see `hive --help`") from None
-    records, deltas = exports.opened(untrusted)
+    records, deltas = await trio.to_thread.run_sync(exports.opened, untrusted)
     envelopes = tuple(deltas.values())
     outcomes = await call.node.admit(records)
     count_absent = partial(absent_count, call.node.store, deltas)
     before = await trio.to_thread.run_sync(count_absent)
-    for first in range(0, len(envelopes), IMPORT_COUNT):
-        answer = await call.node.driver.ask(Import(envelopes[first : first + IMPORT_COUNT]))
+    for batch in _batches(envelopes):
+        answer = await call.node.driver.ask(Import(batch))
         if not isinstance(answer, Imported):
             raise refused(answer)
     absent = await trio.to_thread.run_sync(count_absent)
@@ -61,6 +62,16 @@ async def take_bundle(call: Call, bundle: Annotated[str, "The bundle in base64."
         "absent": absent,
         "outcomes": list(outcomes),
     }
+
+
+def _batches(envelopes: Sequence[bytes]) -> Iterator[tuple[bytes, ...]]:
+    """Ingress checks a batch in one step of the event loop."""
+    first = size = 0
+    for end, envelope in enumerate(envelopes, 1):
+        size += len(envelope)
+        if size >= IMPORT_BYTES or end - first == IMPORT_COUNT or end == len(envelopes):
+            yield tuple(envelopes[first:end])
+            first, size = end, 0
 
 
 @operation()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Iterable
 from typing import Annotated, Final, Literal, NotRequired, TypedDict
 
@@ -11,7 +10,7 @@ from hive.api.arguments import Id
 from hive.api.call import Call
 from hive.api.log import entry
 from hive.api.operation import operation
-from hive.api.pacing import paced_map
+from hive.api.pacing import from_base64, paced_map, to_base64
 from hive.api.schema import Range
 from hive.errors import DeltaTooLarge
 from hive.graph.index import GraphIndex
@@ -113,9 +112,9 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     relatives = [Relative(held.delta.id, 0, held), *ancestors]
     items = await paced_map(lambda relative: _item(call, relative, []), relatives)
     made = await exports.export(call.node, [each.held for each in relatives if each.held], None, "")
-    content = write_lineage(held.delta.id, base64.b64decode(made["bundle"]))
+    content = write_lineage(held.delta.id, await from_base64(made["bundle"]))
     return {
-        "bundle": base64.b64encode(content).decode("ascii"),
+        "bundle": await to_base64(content),
         "count": made["count"],
         "unavailable": [each["id"] for each in items if each["state"] not in ("live", "forgotten")],
         "residency": made["residency"],
