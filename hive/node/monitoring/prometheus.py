@@ -332,7 +332,7 @@ def _inbox(node: Node) -> Iterator[MetricFamily]:
     yield one(
         "hive_transport_inbox_drops_total",
         "counter",
-        "Datagrams dropped unread because this node was overloaded.",
+        "Datagrams and relayed frames dropped unread because this node was overloaded.",
         inbox.dropped_count,
     )
 

@@ -13,6 +13,9 @@ nearest have answered; who fails is removed and the next candidate moves up. Who
 for `hedge_us` is slow, and the next candidate is asked as well; after `patience_us` it is in
 doubt and not waited for. A late answer still counts.
 
+A *background* lookup (a join, refresh or publication) does not hedge, and has few queries open.
+When many peers join at once, answers are slow because of handshakes, and hedging would add more.
+
 An answer names k, the dead among them, and so reaches only up to a *horizon*. Where the k
 nearest that answered lie partly behind it, the nearest answerers are asked for a further page:
 otherwise those who live just behind many silent dead are never named by anybody.
@@ -34,9 +37,10 @@ of the network (ground ids; the target itself excepted).
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from heapq import nsmallest
 from itertools import islice
+from typing import Final
 
 from kademlia.node import Node
 
@@ -45,6 +49,9 @@ from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact, split_pointer_untrusted, to_integer
 from hive.protocol.discovery.shortlist import Candidate, Shortlist, Standing
 from hive.wire.ids import PEER_ID_BYTES, PeerId
+
+BACKGROUND_OPEN_MAX: Final = 8
+"""Open queries of a background lookup over all paths, apart from those in doubt."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +80,7 @@ class Path:
         self._thoroughness = thoroughness
         self._width = thoroughness.width or config.k
         self._queries = 0
+        self.open_max: int | None = None
         self.shortlist = Shortlist(target, config.k, config.candidates_max)
         self.open: dict[PeerId, Candidate] = {}
 
@@ -116,12 +124,18 @@ class Path:
 
     def next_queries(self, claims: dict[PeerId, Path], now_us: int) -> list[Candidate]:
         """Whom to query now; claims them."""
+        allowed = self._config.queries_max - self._queries
+        if self.open_max is not None:
+            open_count = sum(not c.is_doubtful for c in self.open.values())
+            if open_count >= self.open_max:
+                return []
+            allowed = min(allowed, self.open_max - open_count)
         nearest = self._nearest_quick(claims)
         if all(c.standing is Standing.ANSWERED for c in nearest[: self._config.beta]):
             room = self._config.k
         else:
             room = self._alpha - sum(not c.is_slow for c in self.open.values())
-        room = max(0, min(room, self._config.queries_max - self._queries))
+        room = max(0, min(room, allowed))
         wanted = [c for c in nearest if c.standing is Standing.KNOWN][:room]
         for candidate in wanted:
             candidate.standing = Standing.INTRODUCING
@@ -175,7 +189,11 @@ class Lookup:
         network_bits: int,
         config: DiscoveryConfig,
         thoroughness: Thoroughness | None = None,
+        *,
+        is_background: bool = False,
     ) -> None:
+        if is_background:
+            config = replace(config, hedge_us=config.patience_us)
         self.target = Node(target)
         self._own = own
         self._config = config
@@ -187,6 +205,8 @@ class Lookup:
         self._paths = [
             Path(self.target, alpha, self._thoroughness, config) for _ in range(path_count)
         ]
+        for path in self._paths if is_background else ():
+            path.open_max = max(1, BACKGROUND_OPEN_MAX // max(1, min(path_count, len(start))))
         for index, contact in enumerate(start):
             path = self._paths[index % path_count]
             path.shortlist.push(Candidate(contact.peer, b"", None, contact))

@@ -233,6 +233,7 @@ class Queries:
             self._table.network_bits(),
             self._config,
             self._thoroughness(wish),
+            is_background=wish.token is None or wish.opened is not None,
         )
         self._table.touch(lookup.target, now.monotonic_us)
         reading = Reading(wish.target, self._key_book, self._config) if wish.is_read else None

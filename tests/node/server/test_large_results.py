@@ -66,7 +66,7 @@ def test_a_large_recall_is_read_and_encoded_in_slices(served, work, interface):
     elif interface == "http":
         result = served.http.post("/v1/recall", json={"text": "pump", "count": COUNT}).json()
     else:
-        result = over_mcp(served, query="pump", limit=COUNT)["structuredContent"]
+        result = over_mcp(served, context="pump", limit=COUNT)["structuredContent"]
     assert len(result["hits"]) == COUNT
     assert sum(amount for key, amount in work.items() if key[0] == "dumps") >= COUNT
     assert max(work.values()) <= COUNT // 2

@@ -23,7 +23,7 @@ from hive.protocol.discovery.events import (
 )
 from hive.protocol.discovery.publications import Publications
 from hive.protocol.discovery.records import provider_key
-from hive.protocol.machine import Token
+from hive.protocol.machine import Ticked, Token
 from hive.transport.packets import PAYLOAD_BYTES_MAX
 from hive.wire.clock import HOUR_US, SECOND_US
 from hive.wire.ids import digest
@@ -284,3 +284,14 @@ def test_the_first_node_publishes_again_in_a_network_smaller_than_k() -> None:
         world.tell(newcomer, RefreshRequested())
     world.run(until_us=world.now_us + 25 * SECOND_US)
     assert all(one.machine._service.store.get(first.peer) for one in later)
+
+
+def test_a_join_asks_no_further_peers_because_answers_are_slow() -> None:
+    world = World(13)
+    newcomer = world.add(0)
+    for index in range(1, 30):
+        world.introduce(newcomer, world.add(index))
+    sent = newcomer.machine.handle(RefreshRequested(), world.clock())
+    world.now_us += 2 * world.config.hedge_us
+    sent += newcomer.machine.handle(Ticked(), world.clock())
+    assert len({each.receiver for each in sent}) == 8
