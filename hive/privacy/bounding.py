@@ -12,6 +12,7 @@ from hive.privacy.table import RecordTable, label_keys
 from hive.protocol.aggregates.messages import TAG, Query
 from hive.search.catalogue import Integers
 
+_RANK_BITS: Final = 12
 _MIXER: Final = 0x5851F42D4C957F2D
 """Odd, so that multiplying by it permutes the 64-bit numbers."""
 
@@ -50,13 +51,15 @@ def bound(units: Integers, labels: Integers, bounds: Bounds) -> dict[int, int]:
         return {}
     ranks = (units ^ labels * _MIXER) * _MIXER
     ranks = (ranks ^ (ranks >> 32 & 0xFFFFFFFF)) * _MIXER
-    order = np.lexsort((ranks, units))
-    units, labels = units[order], labels[order]
-    is_new_unit = np.append(True, units[1:] != units[:-1])
-    starts = np.flatnonzero(is_new_unit | np.append(True, labels[1:] != labels[:-1]))
-    shares = np.minimum(np.diff(starts, append=len(units)), bounds.per_label)
-    pairs = np.arange(len(starts))
-    is_kept = pairs - np.maximum.accumulate(pairs * is_new_unit[starts]) < bounds.labels
-    kept = np.repeat(labels[starts[is_kept]], shares[is_kept])
-    keys, counts = np.unique(kept, return_counts=True)
-    return dict(zip(keys.tolist(), counts.tolist(), strict=True))
+    keys, label_numbers = np.unique(labels, return_inverse=True)
+    unit_numbers = np.unique(units, return_inverse=True)[1]
+    # Sorting (unit, rank, label) as one integer is much faster than `lexsort`.
+    shape = len(units), 2**_RANK_BITS, len(keys)
+    ranks = (ranks >> (64 - _RANK_BITS)) % shape[1]
+    packed = np.ravel_multi_index((unit_numbers, ranks, label_numbers), shape)
+    pairs, shares = np.unique(packed, return_counts=True)
+    owners = pairs // (shape[1] * shape[2])
+    shares[bounds.labels :][owners[bounds.labels :] == owners[: -bounds.labels]] = 0
+    counts = np.zeros(len(keys), dtype=np.int64)
+    np.add.at(counts, pairs % len(keys), np.minimum(shares, bounds.per_label))
+    return dict(zip(keys[counts > 0].tolist(), counts[counts > 0].tolist(), strict=True))
