@@ -48,11 +48,14 @@ def test_older_nodes_block_the_upgrade_or_are_fenced_by_it(
     with pytest.raises(StateError, match="older: bell"):  # as a replica
         enact("acme", GRANT)
     call("bell", "remember", text="with a lease", namespace="bell/ruled")
+    call("bell", "remember", text="a badger", namespace="commons")
+    eventually(lambda: "badger" in str(call("acme", "log")))  # acme now stores bell's records
 
     # After a restart the leader does not know the version of a stopped node.
     nodes.stop("bell")
     nodes.stop("acme")
     nodes.start("acme")
+    eventually(lambda: status("acme")["available"])
     before = status("acme")["index"]
     enact("acme", GRANT)
     nodes.start("bell", previous_release)
