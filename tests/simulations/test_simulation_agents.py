@@ -22,6 +22,15 @@ def test_a_small_global_hive_keeps_every_guarantee():
     assert seen["agent wrote"] == seen["agent renewed"] == 200
 
 
+@pytest.mark.slow
+def test_a_distant_region_catches_up_with_many_new_authors():
+    pairs = {"nodes": "4", "clusters": "4", "orgs": '["acme", "bell"]', "voters": "0"}
+    agents = {"population": "2000", "sharing": "0", "inject_s": "24", "converge_s": "60"}
+    outcome = run(case_of(with_settings(load("global-hive"), pairs | agents), 0))
+    assert not outcome.violations
+    assert outcome.sometimes["reconciled deltas"] > 500
+
+
 @pytest.mark.parametrize("setting", [{"population": "-1"}, {"revoked": "100001"}])
 def test_impossible_populations_are_refused(setting):
     with pytest.raises(ConfigError, match=next(iter(setting))):
