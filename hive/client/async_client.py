@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol, Self, Unpack, cast
 import anyio
 
 from hive.api import results
+from hive.api.aggregates.results import Aggregates, Budgets
 from hive.client import shapes
 from hive.client.client import PAGE_COUNT, Client, connect
 from hive.client.faults import closed, forked, silent
@@ -20,7 +21,6 @@ from hive.client.requests import Credentials, is_url
 from hive.node.home import Home
 
 if TYPE_CHECKING:
-    from hive.api.aggregates.results import Aggregates, Budgets
     from hive.custody.passphrase import Passphrase
 
 

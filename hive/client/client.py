@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol, Self, Unpack, cast
 
 from hive.api import results
+from hive.api.aggregates.results import Aggregates, Budgets
 from hive.client import shapes
 from hive.client.faults import forked
 from hive.client.graph import GraphMethods
@@ -19,7 +20,6 @@ from hive.node.config import absent
 from hive.node.home import Home
 
 if TYPE_CHECKING:
-    from hive.api.aggregates.results import Aggregates, Budgets
     from hive.custody.passphrase import Passphrase
 
 PAGE_COUNT: Final = 256
