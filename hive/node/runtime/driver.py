@@ -54,7 +54,7 @@ the disk's word waits no longer than that and one event, however many frames of 
 UNSTORED_DELTAS_MAX: Final = 192
 """Deltas on their way to the disk before further frames wait: three full receipts. More gives
 throughput, and delays own writes by some 10 µs each."""
-UNVERIFIED_CHECKS_MAX: Final = 1_024
+VERIFYING_CHECKS_MAX: Final = 1_024
 """Signatures at the verifiers before further frames wait. Ingress is first in, first out, so a
 backlog must stay in the inbox, where organisations take turns."""
 YIELD_TICKS: Final = 3
@@ -96,7 +96,7 @@ class Driver:
         origin = partial(origin_of, peer.core)
         self._origin_of_sent = partial(origin, sender_org=peer.core.own.org)
         self.inbox = Inbox(clocks.read, peer.core.budgets.org_of, origin, self._is_paused)
-        self._gated_at_us = self._unverified_count = 0
+        self._gated_at_us = self._verifying_count = 0
         self._precedence = Scheduler()
         self._alarm = Alarm()
         self._pushes = PushBatcher(self._send_frame)
@@ -242,7 +242,7 @@ class Driver:
         """Whether disk and verifiers keep up. Also sets the time by which pauses are judged."""
         self._gated_at_us = now.monotonic_us
         has_idle_disk = self._unstored_count < UNSTORED_DELTAS_MAX
-        return has_idle_disk and self._unverified_count < UNVERIFIED_CHECKS_MAX
+        return has_idle_disk and self._verifying_count < VERIFYING_CHECKS_MAX
 
     def _is_paused(self, flow: Flow) -> bool:
         return self._precedence.resumes_at_us(flow) > self._gated_at_us
@@ -441,12 +441,12 @@ class Driver:
         if len(effect.checks) <= INLINE_COUNT_MAX:
             self.post(Verified(effect.token, check_all(effect.checks)))
         else:
-            self._unverified_count += len(effect.checks)
+            self._verifying_count += len(effect.checks)
             self._start(self._verify_in_thread, effect)
 
     async def _verify_in_thread(self, effect: Verify) -> None:
         verdicts = await self._verifiers.verify(effect.checks)
-        self._unverified_count -= len(effect.checks)
+        self._verifying_count -= len(effect.checks)
         self.post(Verified(effect.token, verdicts))
 
     def _sign(self, effect: ev.SignAs) -> None:
