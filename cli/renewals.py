@@ -91,7 +91,8 @@ def make_standby(session: Session, directory: Path, descriptor: int | None) -> N
         key, place = keyring.material(ISSUER_KEY)[0], {}
         if not isinstance(key, bytes):
             unlock_if_needed(client, key.uri)
-            key, place = key.public.octets, {"custody": key.uri, "label": key.label}
+            place = {"custody": key.uri, "label": key.label}
+            key = key.public.octets
         done = client.call("issuer_standby", key=base64.b64encode(key).decode("ascii"), **place)
     session.emit(done, f"{done['node']} holds the issuer key")
     if not done["issues"]:

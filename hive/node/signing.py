@@ -28,7 +28,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 _STARTED_MS: Final = ContextVar("started_ms", default=0)
-_LIMITER: Final = trio.lowlevel.RunVar[trio.CapacityLimiter]("signing")
+_LIMITER: Final = trio.lowlevel.RunVar[trio.CapacityLimiter | None]("signing")
 
 
 class _SignatureNeeded(Exception):

@@ -206,7 +206,8 @@ def _previous(node: Node, current: Ended, reason: str) -> Ended:
     if reason == "retired":
         raise ConfigError("retiring ends every generation", hint="omit --reason")
     core, now = node.peer.core, clocks.read()
-    records = (each.record for each in (*orgs_of(core.trust), *issuers_of(core.trust)))
+    records: list[Ended] = [each.record for each in orgs_of(core.trust)]
+    records += [each.record for each in issuers_of(core.trust)]
     wanted = current.inception, current.generation - 1
     found = next((each for each in records if (each.inception, each.generation) == wanted), None)
     if found is None:
