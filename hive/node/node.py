@@ -395,6 +395,7 @@ class Node:
             stream = Stream(clocks.entropy(SEED_BYTES), "datagrams", self.peer.core.own.peer)
             machine = DatagramMachine(datagram_config(self.settings), self._own_identity(), stream)
             datagrams = Datagrams(machine, interfaces.transmit, self.driver.post)
+            datagrams.receive_buffer_bytes = min(each.receive_buffer_bytes for each in carriers)
             datagrams.told_apart = self.log.apart
             reception = IssuerServer(self.desk, self.store, self.admit, self.log, self.orgs.answer)
             post, has_room = self.driver.post, self.driver.has_room

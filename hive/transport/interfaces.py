@@ -13,6 +13,8 @@ from typing import Final
 
 from hive.transport.addresses import Address
 from hive.transport.ports import DatagramCarrier
+from hive.transport.source_addresses import SourceAddresses
+from hive.transport.udp import UdpCarrier
 
 HEARD_COUNT_MAX: Final = 16_384
 """Addresses whose socket is remembered, about 200 bytes each; the oldest goes first."""
@@ -26,17 +28,25 @@ class Interfaces:
         self.carriers = tuple(carriers)
         self._heard_by: dict[Address, DatagramCarrier] = {}
         self._asked: tuple[DatagramCarrier, Address] | None = None
+        self._sources: SourceAddresses | None = None
 
     def answering(self, carrier: DatagramCarrier, address: Address) -> None:
         """What goes there from now on answers a datagram that this carrier brought."""
         self._asked = carrier, address
+        self._sources = carrier.sources if isinstance(carrier, UdpCarrier) else None
+        if self._sources:
+            self._sources.answering(address)
 
     def answered(self) -> None:
-        """Until now."""
+        """The batch has been handled."""
+        if self._sources:
+            self._sources.end_batch()
         self._asked = None
 
     def heard(self, carrier: DatagramCarrier, address: Address) -> None:
         """Whoever receives there was heard at this carrier."""
+        if self._sources:
+            self._sources.confirm(address)
         if len(self.carriers) == 1 or self._heard_by.get(address) is carrier:
             return
         self._heard_by.pop(address, None)

@@ -1,14 +1,15 @@
 """Datagrams over UDP: a raw non-blocking socket, drained per wake-up.
 
 Python has no recvmmsg; what makes UDP fast under trio is to wait for readability once and then
-take everything that is there. Errors that ICMP reports are the network's gossip about single
-datagrams: they are counted and forgotten.
+take everything that is there. A failed send or receive loses one datagram and is counted. ICMP
+errors are not seen: the kernel does not report them on an unconnected socket.
 """
 
 from __future__ import annotations
 
 import errno
 import socket
+import sys
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -20,6 +21,7 @@ import trio
 from hive.errors import ConfigError, TransportError
 from hive.transport.addresses import Address, format_address
 from hive.transport.packets import DATAGRAM_BYTES_MAX
+from hive.transport.source_addresses import Source, track
 
 _Waiting: TypeAlias = Callable[[socket.socket], Awaitable[None]]
 
@@ -77,7 +79,11 @@ class UdpCarrier:
             raise kind(f"cannot bind {format_address(address)}", hint=hint) from error
         name = self._socket.getsockname()
         self._address: Address = (name[0], name[1])
-        self._outbox: list[tuple[Address, bytes]] = []
+        self.sources = track(self._socket)
+        granted = self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)
+        self.receive_buffer_bytes = granted // 2 if sys.platform == "linux" else granted
+        """Linux silently caps the request at `net.core.rmem_max`, and reports twice the result."""
+        self._outbox: list[tuple[Address, bytes, Source | None]] = []
         self._has_outgoing = trio.Event()
         self.losses: Counter[Loss] = Counter()
 
@@ -98,20 +104,26 @@ class UdpCarrier:
         if len(datagram) > DATAGRAM_BYTES_MAX:
             self.losses[Loss.TOO_LARGE] += 1
             return
-        if self._outbox or not self._try(address, datagram):
+        source = self.sources.choose(address) if self.sources else None
+        if self._outbox or not self._try(address, datagram, source):
             if len(self._outbox) >= self._config.outbox_count:
                 self.losses[Loss.OUTBOX_FULL] += 1
                 return
-            self._outbox.append((address, datagram))
+            self._outbox.append((address, datagram, source))
             self._has_outgoing.set()
 
-    def _try(self, address: Address, datagram: bytes) -> bool:
+    def _try(self, address: Address, datagram: bytes, source: Source | None) -> bool:
         """False where the kernel's buffer is full; any other failure loses this datagram only."""
         try:
-            self._socket.sendto(datagram, address)
+            if source is None:
+                self._socket.sendto(datagram, address)
+            else:
+                self._socket.sendmsg([datagram], [source], 0, address)
         except BlockingIOError:
             return False
         except (OSError, ValueError, OverflowError, TypeError):  # the last: a NUL in the host
+            if source is not None:  # this host may have lost that address
+                return self._try(address, datagram, None)
             self.losses[Loss.NETWORK] += 1
         return True
 
@@ -125,7 +137,9 @@ class UdpCarrier:
 
     def _drain(self) -> list[tuple[Address, bytes]]:
         batch: list[tuple[Address, bytes]] = []
-        receive = self._socket.recvfrom
+        if self.sources:
+            self.sources.end_batch()
+        receive = (self.sources or self._socket).recvfrom
         for _ in range(self._config.drain_count):
             try:
                 untrusted, name = receive(DATAGRAM_BYTES_MAX + 1)

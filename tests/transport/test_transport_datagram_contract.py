@@ -150,7 +150,7 @@ def test_a_full_kernel_buffer_fills_the_outbox_then_drops_and_flush_empties_it()
         taken: list[bytes] = []
         is_full = True
 
-        def take(address: Address, datagram: bytes) -> bool:
+        def take(address: Address, datagram: bytes, source: object) -> bool:
             if not is_full:
                 taken.append(datagram)
             return not is_full

@@ -10,6 +10,7 @@ from hive.node.logs import UPGRADE_HINT, described
 from hive.node.node import Node
 from hive.node.views import View
 from hive.transport.addresses import is_numeric
+from hive.transport.udp import UdpConfig
 from hive.trust.records import NodeRecord
 
 ADDRESSES_SHOWN_MAX: Final = 4
@@ -17,7 +18,7 @@ ADDRESSES_SHOWN_MAX: Final = 4
 
 def findings(node: Node) -> list[View]:
     """Every finding about others, in no order."""
-    return [*_alone(node), *_apart(node), *_crowded(node), *_exposed(node)]
+    return [*_alone(node), *_apart(node), *_crowded(node), *_exposed(node), *_small_buffer(node)]
 
 
 def _alone(node: Node) -> list[View]:
@@ -86,6 +87,28 @@ def _crowded(node: Node) -> list[View]:
             ),
             "remedy": "Put new nodes in another cell: `hive join --cell CLUSTER/CELL`.",
             "detail": f"{len(cell.view)} members, {cell.view.live_count} of them live",
+        }
+    ]
+
+
+def _small_buffer(node: Node) -> list[View]:
+    datagrams, wanted = node.driver.datagrams, UdpConfig().buffer_bytes
+    granted = datagrams.receive_buffer_bytes if datagrams else None
+    if granted is None or granted >= wanted:
+        return []
+    if all(ip_address(host).is_loopback for host in node.settings.hosts):
+        return []  # the default limit of most systems is enough for one machine
+    return [
+        {
+            "code": "udp_buffer_small",
+            "step": 0,
+            "severity": "info",
+            "cause": "The kernel limits the UDP receive buffer, so bursts of gossip may be lost.",
+            "remedy": (
+                f"Run `sysctl -w net.core.rmem_max={wanted} net.core.wmem_max={wanted}` on the "
+                "host, and restart the node."
+            ),
+            "detail": f"{granted} of {wanted} bytes",
         }
     ]
 

@@ -38,6 +38,8 @@ class Datagrams:
         self.apart: wire.VersionsApart | None = None
         """The last one whose protocol versions do not meet ours."""
         self.told_apart: Callable[[wire.VersionsApart], None] = lambda apart: None
+        self.receive_buffer_bytes: int | None = None
+        """The smallest kernel buffer of the sockets; None on a simulated network."""
         self.sent_count = self.sent_bytes = 0
         self.said_bytes: Counter[int] = Counter()
         """Payloads that the peer sent, by kind: who of its machines talks how much."""
