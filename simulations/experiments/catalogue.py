@@ -283,6 +283,7 @@ def _death(task: Task, died: Died[Task]) -> Row:
         "seed": task.seed,
         "figures": {},
         "died": died.exit_code,
+        "cause": died.reason,
         "build": build(),
         "origin": origin(),
     }

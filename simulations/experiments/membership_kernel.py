@@ -323,6 +323,6 @@ def _all(
     with Pool(run_share, worker_count) as pool:
         for share, tally in pool.run(shares):
             if isinstance(tally, Died):
-                raise StateError(f"worker {share.worker} died with code {tally.exit_code}")
+                raise StateError(f"worker {share.worker} died: {tally.reason}")
             whole.add(tally)
     return whole

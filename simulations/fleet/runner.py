@@ -133,8 +133,7 @@ def _run_all(shares: list[Share], worker_count: int) -> Iterator[Ran]:
         for share, ran in pool.run(shares):
             if isinstance(ran, Died):
                 raise StateError(
-                    f"seed {share.seed}: the worker of portion {share.portion} died with exit "
-                    f"code {ran.exit_code}",
+                    f"seed {share.seed}: the worker of portion {share.portion} died: {ran.reason}",
                     hint="use smaller portions to reduce memory use, and a checkpoint to save "
                     "progress",
                 )

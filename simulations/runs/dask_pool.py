@@ -67,8 +67,11 @@ class DaskPool(Generic[Task, Result]):
             give()
 
     def _taken(self, future: Any, task: Task) -> Result | Died[Task]:
+        if future.status == "error":
+            error = future.exception()
+            return Died(task, None, f"{type(error).__name__}: {error}")
         if future.status != "finished":
-            return Died(task, None)
+            return Died(task, None, f"the task was {future.status}")
         result: Result = future.result()
         return result
 

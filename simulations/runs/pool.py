@@ -9,7 +9,7 @@ from __future__ import annotations
 import multiprocessing
 import signal
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from typing import Any, Generic, TypeVar
@@ -24,6 +24,13 @@ class Died(Generic[Task]):
 
     task: Task
     exit_code: int | None
+    cause: str = field(default="", compare=False)
+    """The exception that the task raised, or the scheduler's explanation."""
+
+    @property
+    def reason(self) -> str:
+        """The cause, or else the exit code."""
+        return self.cause or f"exit code {self.exit_code}"
 
 
 @dataclass(slots=True)
@@ -71,13 +78,15 @@ class Pool(Generic[Task, Result]):
     def _taken(self, worker: _Worker[Task], task: Task) -> Result | Died[Task]:
         worker.task = None
         try:
-            result: Result = worker.pipe.recv()
+            result: Result | Died[Task] = worker.pipe.recv()
         except (EOFError, ConnectionResetError):
-            worker.process.join()
-            worker.pipe.close()
-            self._workers.remove(worker)
-            return Died(task, worker.process.exitcode)
-        return result
+            result = Died(task, None)
+        if not isinstance(result, Died):
+            return result
+        worker.process.join()
+        worker.pipe.close()
+        self._workers.remove(worker)
+        return Died(task, worker.process.exitcode, result.cause)
 
     def _give(self, waiting: Iterator[Task], worker: _Worker[Task] | None) -> bool:
         """Hands the next task to a worker, a new one where none is given."""
@@ -104,4 +113,8 @@ def _serve(work: Callable[[Any], Any], pipe: Connection) -> None:
             task = pipe.recv()
         except EOFError:
             return
-        pipe.send(work(task))
+        try:
+            pipe.send(work(task))
+        except Exception as error:
+            pipe.send(Died(task, None, f"{type(error).__name__}: {error}"))
+            raise

@@ -54,6 +54,8 @@ def test_whoever_dies_is_told_with_its_task_once_and_the_others_go_on(
         results = list(pool.run(range(1, 6)))
     died = [result for _, result in results if isinstance(result, Died)]
     assert died == [Died(2, None if engine is DaskPool else EXIT_CODES[work])]
+    killed = "KilledWorker" if engine is DaskPool else "exit code -9"
+    assert died[0].reason.startswith("KeyError: 2" if work is fail else killed)
     assert sorted(task for task, _ in results) == [1, 2, 3, 4, 5]
     assert {task: result for task, result in results if task != 2} == {
         task: work(task) for task in (1, 3, 4, 5)
