@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
 import click
+
+from hive.errors import ConfigError
 
 from ..command import command, group
 from ..output import FAILED
@@ -102,6 +105,11 @@ def _made(name: str, sentence: str) -> click.Command:
         help="Set a benchmark parameter, such as a count.",
     )
     def run(session: Session, settings: tuple[str, ...], **options: Path | None) -> None:
+        if sys.platform != "linux":
+            raise ConfigError(
+                "the benchmarks need Linux: they use /proc, epoll and fdatasync",
+                hint="run them on a Linux host or virtual machine",
+            )
         measure = import_module(f"...bench.{name}", __package__ + ".bench").measure
         report = measure(**_arguments(measure, settings, LEAST.get(name, {})), **options)
         session.emit(report.as_dict(), report.text())

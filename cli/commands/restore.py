@@ -115,6 +115,7 @@ def _newer(session: Session, store: Path, backup: Path) -> LmdbStore | None:
 
     Never what is restored itself: it holds nothing newer, and is to lie at rest.
     """
+    from hive.store.errors import OutOfMemory
     from hive.store.lmdb.store import LmdbStore
 
     number = int(_free_name(store.with_name("store.before")).name.rpartition("-")[2])
@@ -124,7 +125,7 @@ def _newer(session: Session, store: Path, backup: Path) -> LmdbStore | None:
             continue
         try:
             found = LmdbStore(place)
-        except StateError:
+        except (StateError, OutOfMemory):  # intact, so its forgets must be carried over
             raise
         except HiveError as error:
             session.say(f"{place} cannot be opened ({error}); nothing is carried over from it.")

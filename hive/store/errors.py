@@ -20,6 +20,10 @@ class DiskFull(StoreFull):
     """It is the disk, whatever the store's own cap."""
 
 
+class OutOfMemory(StoreError):
+    """The process lacks address space or memory; the store is not damaged."""
+
+
 FULL_HINT: Final = (
     "forget unneeded memories, or raise `map_mib_max` in config.toml and restart; reading, "
     "forgetting and exporting still work"
@@ -70,7 +74,7 @@ def fault_of(error: Exception) -> StoreError:
     if _is_one_of(_CLOSED, error):
         return StoreError(f"the store cannot be written: {error}", hint=CLOSED_HINT)
     if _is_one_of((errno.ENOMEM,), error):
-        return StoreError(f"the store is out of address space or memory: {error}", hint=MEMORY_HINT)
+        return OutOfMemory(f"the store is out of address space: {error}", hint=MEMORY_HINT)
     if isinstance(error, _DAMAGE):
         return StoreError(f"the store is damaged: {error}", hint=DAMAGED_HINT)
     return StoreError(f"the store failed: {error}", hint=FAILED_HINT)

@@ -8,12 +8,13 @@ the reserve. Acknowledged writes are synced, and a crash needs no repair.
 from __future__ import annotations
 
 import os
+import resource
 import shutil
 import struct
 import threading
 import weakref
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
@@ -43,6 +44,12 @@ _WRITE_BYTES_MAX: Final = 2 * DELTA_BYTES_MAX
 """More than one write can add to the file, its index pages included."""
 
 
+def _default_map_bytes() -> int:
+    """64 GiB, or a share of `ulimit -v`: backup and restore map several stores at once."""
+    limit, _ = resource.getrlimit(resource.RLIMIT_AS)
+    return 64 << 30 if limit == resource.RLIM_INFINITY else min(64 << 30, limit // 8)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LmdbStoreConfig:
     """How an LMDB store is opened.
@@ -58,7 +65,7 @@ class LmdbStoreConfig:
     `readers_max`: questions that may be open at once over all threads.
     """
 
-    map_bytes_max: int = 64 << 30
+    map_bytes_max: int = field(default_factory=_default_map_bytes)
     reserve_bytes: int = 1 << 30
     is_durable: bool = True
     group_batches_max: int = 256
