@@ -89,7 +89,7 @@ def run(
     def announce(node: Node, event: str, *states: str) -> None:
         node.log.write("info", event, pid=os.getpid())
         if ready_fd is None:  # a detached node must not report for the service that started it
-            systemd.notify(node.log, *states)
+            systemd.notify(os.environ.get("NOTIFY_SOCKET", ""), node.log, *states)
 
     def ready(node: Node) -> None:
         nonlocal is_told

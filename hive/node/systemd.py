@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import socket
 from typing import Final
 
@@ -11,9 +10,8 @@ from hive.node.logs import Log
 SEND_TIMEOUT_S: Final = 5
 
 
-def notify(log: Log, *assignments: str) -> None:
-    """Sends lines such as `READY=1` to `NOTIFY_SOCKET`, if it is set. A failure is only logged."""
-    name = os.environ.get("NOTIFY_SOCKET")
+def notify(name: str, log: Log, *assignments: str) -> None:
+    """Sends lines such as `READY=1` to the socket `name`, if any. A failure is only logged."""
     if not name:
         return
     address = "\0" + name[1:] if name.startswith("@") else name

@@ -14,11 +14,12 @@ from typing import Final
 from hive.federation.renewal import ends_of
 from hive.node import clocks
 from hive.node.monitoring import custody
+from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.protocol import events as ev
 from hive.protocol.membership.cell import Tally
 from hive.protocol.membership.place import Level
-from hive.protocol.refusals import REASONS
+from hive.protocol.refusals import REASONS, Fault
 from hive.protocol.state.freshness import NEVER_US
 from hive.transport.events import Drop
 from hive.transport.streams import StreamEnd
@@ -84,6 +85,22 @@ def by_both(
 def exposition(node: Node) -> str:
     """Every family of every machine."""
     return "".join(family.text() for part in _PARTS for family in part(node))
+
+
+def is_ready(node: Node) -> bool:
+    """Whether the node can accept writes now."""
+    is_blocked = not node.peer.core.freshness.is_fresh(clocks.read())
+    for refusal in default_writes(node, 1).values():
+        # A fault of the default agent alone does not stop the other agents.
+        is_blocked = refusal is not None and (is_blocked or refusal.reason.fault is Fault.OURSELVES)
+    return not (is_blocked or node.is_copy or node.stop.is_set() or node.store.usage().is_full)
+
+
+def _health(node: Node) -> Iterator[MetricFamily]:
+    is_up = node.driver.datagrams is not None  # not where a command opened the store itself
+    yield one("hive_up", "gauge", "1 if the node is running and listens for peers.", int(is_up))
+    ready = int(is_up and is_ready(node))
+    yield one("hive_ready", "gauge", "1 if the node is up and /readyz succeeds.", ready)
 
 
 def _ingress(node: Node) -> Iterator[MetricFamily]:
@@ -320,9 +337,12 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
         "hive_trust_left_seconds", "gauge", "Time until the trust record expires.", "record", left
     )
     age_us = core.freshness.age_us(now)
-    age_s = -1.0 if age_us >= NEVER_US else age_us / 1e6
+    age_s = -1.0 if age_us >= NEVER_US or node.driver.datagrams is None else age_us / 1e6
     yield one(
-        "hive_freshness_age_seconds", "gauge", "Age of this node's revocation information.", age_s
+        "hive_freshness_age_seconds",
+        "gauge",
+        "Age of this node's revocation information; -1 if it has none or is not up.",
+        age_s,
     )
 
 
@@ -419,6 +439,7 @@ _KINDS: Final = {
 _GROUPS: Final = (Level.CELL, Level.CLUSTER, Level.REGION)
 _PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
     *(
+        _health,
         _ingress,
         _waiting,
         _governance,

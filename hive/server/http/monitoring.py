@@ -6,9 +6,7 @@ from fastapi import APIRouter, Request, Response
 
 from hive.api.service import Api
 from hive.errors import NotPermitted, ResourceError
-from hive.node import clocks
-from hive.node.monitoring.writes import default_writes
-from hive.protocol.refusals import Fault
+from hive.node.monitoring.prometheus import is_ready
 
 
 def router(api: Api) -> APIRouter:
@@ -21,13 +19,7 @@ def router(api: Api) -> APIRouter:
 
     @routes.api_route("/readyz", methods=["GET", "HEAD"])
     async def readyz() -> dict[str, str]:
-        is_blocked = not node.peer.core.freshness.is_fresh(clocks.read())
-        for refusal in default_writes(node, 1).values():
-            # A fault of the default agent alone does not stop the other agents.
-            is_blocked = refusal is not None and (
-                is_blocked or refusal.reason.fault is Fault.OURSELVES
-            )
-        if is_blocked or node.is_copy or node.stop.is_set() or node.store.usage().is_full:
+        if not is_ready(node):
             raise ResourceError("the node cannot accept writes now", hint="run `hive doctor`")
         return {"status": "ok"}
 

@@ -1,0 +1,142 @@
+# promtool test rules alerts.test.yml
+# Each alert must fire for the instance `bad` and not for `good`. Samples are a minute apart.
+
+rule_files:
+  - alerts.yml
+
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{instance="bad", job="hive"}', values: "0+0x60"}
+      - {series: 'up{instance="good", job="hive"}', values: "1+0x60"}
+    alert_rule_test:
+      - alertname: HiveDown
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical, job: hive}
+            exp_annotations:
+              summary: The node is down or cannot be scraped. Check its log and the token.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_ready{instance="bad"}', values: "0+0x60"}
+      - {series: 'hive_ready{instance="good"}', values: "1+0x58 0 0"}
+      - {series: 'hive_up{instance="bad"}', values: "1+0x60"}
+      - {series: 'hive_up{instance="good"}', values: "1+0x60"}
+    alert_rule_test:
+      - alertname: HiveNotReady
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations:
+              summary: The node refuses writes. Run `hive doctor`.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_introduction_contacts{instance="bad", state="reached"}', values: "3+0x30 0+0x30"}
+      - {series: 'hive_introduction_contacts{instance="good", state="reached"}', values: "0+0x60"}
+    alert_rule_test:
+      - alertname: HiveIsolated
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical, state: reached}
+            exp_annotations:
+              summary: The node has lost all its peers. Check the network and `hive peers`.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_ingress_forks{instance="bad"}', values: "0+0x30 1+0x30"}
+      - {series: 'hive_ingress_forks{instance="good"}', values: "1+0x60"}
+    alert_rule_test:
+      - alertname: HiveForkDetected
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations:
+              summary: An author signed conflicting entries, so its key may be stolen. Run `hive doctor`.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_trust_left_seconds{instance="bad", record="node"}', values: "40000-60x60"}
+      - {series: 'hive_trust_left_seconds{instance="good", record="node"}', values: "46800-60x60"}
+    alert_rule_test:
+      - alertname: HiveRenewalFailing
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, record: node}
+            exp_annotations:
+              summary: A node or agent record is overdue for renewal. Check the issuer's node.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_trust_left_seconds{instance="bad", record="issuer"}', values: "600000+0x60"}
+      - {series: 'hive_trust_left_seconds{instance="good", record="issuer"}', values: "610000+0x60"}
+    alert_rule_test:
+      - alertname: HiveIssuerExpiring
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, record: issuer}
+            exp_annotations:
+              summary: The issuer record expires within 7 days. Run `hive org renew`.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_trust_left_seconds{instance="bad", record="root"}', values: "1800000+0x60"}
+      - {series: 'hive_trust_left_seconds{instance="good", record="root"}', values: "1820000+0x60"}
+    alert_rule_test:
+      - alertname: HiveCeremonyDue
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, record: root}
+            exp_annotations:
+              summary: The organisation or root record expires within 21 days. Arrange a signing ceremony.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_store_bytes{instance="bad", what="used"}', values: "81+0x60"}
+      - {series: 'hive_store_bytes{instance="good", what="used"}', values: "79+0x60"}
+      - {series: 'hive_store_bytes{instance="bad", what="max"}', values: "100+0x60"}
+      - {series: 'hive_store_bytes{instance="good", what="max"}', values: "100+0x60"}
+    alert_rule_test:
+      - alertname: HiveStoreFilling
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: The store is over 80% of its limit. Raise `map_mib_max` or forget memories.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_ingress_refused_total{instance="bad", reason="no_lease"}', values: "0+1x60"}
+      - {series: 'hive_ingress_refused_total{instance="good", reason="no_lease"}', values: "0+0x57 9+0x2"}
+    alert_rule_test:
+      - alertname: HiveNoLease
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, reason: no_lease}
+            exp_annotations:
+              summary: Writes under a policy are being refused. Run `hive governance status`.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_budget_shunned{instance="bad"}', values: "1+0x60"}
+      - {series: 'hive_budget_shunned{instance="good"}', values: "0+0x55 1+0x4"}
+    alert_rule_test:
+      - alertname: HivePeerBlocked
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: A peer keeps being blocked for invalid traffic. See `hive peers` and the log.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_transport_inbox_drops_total{instance="bad"}', values: "0+5x60"}
+      - {series: 'hive_transport_inbox_drops_total{instance="good"}', values: "500+0x60"}
+    alert_rule_test:
+      - alertname: HiveOverloaded
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: The node drops datagrams because it cannot keep up. Check its CPU and disk.

@@ -1,0 +1,80 @@
+groups:
+  - name: hive
+    rules:
+      - alert: HiveDown
+        expr: up{job="hive"} == 0 or hive_up == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The node is down or cannot be scraped. Check its log and the token.
+
+      - alert: HiveNotReady
+        expr: hive_ready == 0 and hive_up == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The node refuses writes. Run `hive doctor`.
+
+      - alert: HiveIsolated
+        expr: >-
+          hive_introduction_contacts{state="reached"} == 0
+          and max_over_time(hive_introduction_contacts{state="reached"}[1d]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The node has lost all its peers. Check the network and `hive peers`.
+
+      - alert: HiveForkDetected
+        expr: delta(hive_ingress_forks[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: An author signed conflicting entries, so its key may be stolen. Run `hive doctor`.
+
+      - alert: HiveRenewalFailing
+        expr: hive_trust_left_seconds{record=~"node|agent"} < 11 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A node or agent record is overdue for renewal. Check the issuer's node.
+
+      - alert: HiveIssuerExpiring
+        expr: hive_trust_left_seconds{record="issuer"} < 7 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The issuer record expires within 7 days. Run `hive org renew`.
+
+      - alert: HiveCeremonyDue
+        expr: hive_trust_left_seconds{record=~"org|root"} < 21 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The organisation or root record expires within 21 days. Arrange a signing ceremony.
+
+      - alert: HiveStoreFilling
+        expr: hive_store_bytes{what="used"} / ignoring (what) hive_store_bytes{what="max"} > 0.8
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The store is over 80% of its limit. Raise `map_mib_max` or forget memories.
+
+      - alert: HiveNoLease
+        expr: rate(hive_ingress_refused_total{reason="no_lease"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Writes under a policy are being refused. Run `hive governance status`.
+
+      - alert: HivePeerBlocked
+        expr: hive_budget_shunned > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A peer keeps being blocked for invalid traffic. See `hive peers` and the log.
+
+      - alert: HiveOverloaded
+        expr: rate(hive_transport_inbox_drops_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The node drops datagrams because it cannot keep up. Check its CPU and disk.
