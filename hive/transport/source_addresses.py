@@ -1,7 +1,7 @@
 """Chooses the source address of datagrams that leave a socket bound to `0.0.0.0` or `::`.
 
 The kernel picks the source by route, so a host with several addresses may answer from another
-address than the one that was called, and the caller drops the answer. `IP_PKTINFO` reports the
+address than the one that was called, and the caller then uses that. `IP_PKTINFO` reports the
 destination of each arrival and sets the source of each send.
 
 An immediate answer uses the destination of its request. Later datagrams use the address at which
