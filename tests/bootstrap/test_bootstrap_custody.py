@@ -1,9 +1,9 @@
 """The short path with its keys in a PKCS#11 token."""
 
 import pytest
+
 from cli.bench.fixtures.softhsm import temporary_token
 from tests.custody.key_stores import require
-
 from tests.node.node_world import address
 
 
