@@ -64,7 +64,7 @@ def _disk_failed(error: OSError) -> StoreError:
 
 
 def command(
-    name: str, *, example: str, has_home: bool = True
+    name: str, *, example: str, has_home: bool = True, cls: type[HiveCommand] = HiveCommand
 ) -> Callable[[Callable[..., Any]], HiveCommand]:
     """Makes a command; `example` is one line that runs."""
 
@@ -93,7 +93,7 @@ def command(
         for option in options:
             run = option(run)
         made = click.command(
-            name, cls=HiveCommand, epilog=f"\b\nExample:\n  {example}", context_settings=SETTINGS
+            name, cls=cls, epilog=f"\b\nExample:\n  {example}", context_settings=SETTINGS
         )(run)
         made.example = example
         return made

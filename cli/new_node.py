@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import time
+from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from hive.errors import HiveError
+from hive.errors import ConfigError, HiveError
 
 from .inputs import ADDRESS
 from .output import FAILED, USAGE, Failure
@@ -19,6 +21,7 @@ if TYPE_CHECKING:
     from hive.node.home import Made
 
 READY_WAIT_S: Final = 45
+_OVERRIDES: Final = ("HIVE_LISTEN", "HIVE_ALSO_LISTEN", "HIVE_UDP_PORT", "HIVE_TLS_PORT")
 
 LISTEN = click.option(
     "--listen",
@@ -44,14 +47,51 @@ def is_loopback(address: str) -> bool:
     return ip_address(host).is_loopback if is_numeric(host) else host == "localhost"
 
 
+def check_listen(session: Session, listen: str, peers: Sequence[str], *, is_up: bool) -> None:
+    """Refuses --up for a node that could not listen, or could reach none of `peers`.
+
+    Call it before writing anything: a complete home would block the corrected command. Without
+    --up it only warns, because the settings can still be edited before the node starts.
+    """
+    from hive.node.network.reachability import bind_failure, isolation
+    from hive.transport.addresses import is_numeric, parse_address, parse_seed
+
+    if any(name in os.environ for name in _OVERRIDES):
+        return  # the node will not use --listen as it stands
+    host, port = parse_address(listen)
+    if is_up and (failure := bind_failure((host, port))):
+        hint = "pass --listen with a free port and an address of this machine"
+        raise ConfigError(f"cannot listen on {listen}: {failure}", hint=hint)
+    hosts = [parse_seed(each)[0] for each in peers]
+    hosts = list(filter(is_numeric, hosts)) or hosts  # an invite repeats its name as an address
+    if reason := isolation([host], hosts):
+        problem = f"the node could not reach {peers[0]}, because {reason}"
+        is_ipv6 = ":" in hosts[0]
+        if is_up:
+            wanted = f"'[::]:{port}'" if is_ipv6 else f"0.0.0.0:{port}"
+            raise ConfigError(problem, hint=f"pass --listen {wanted}")
+        wanted = "::" if is_ipv6 else "0.0.0.0"
+        session.say(f'Note: {problem}. Set listen = "{wanted}" in config.toml before `hive up`.')
+
+
 def finish(session: Session, made: Made, *, is_up: bool, **more: Any) -> None:
     """Reports a new home, after starting its node if asked to."""
     from hive.node import config
     from hive.node.home import Home
+    from hive.transport.addresses import is_numeric, parse_advertised
 
     path = Home(session.home).config_file
     kept = config.load(path, environment={})
-    if kept.advertise and is_loopback(kept.listen) and not is_loopback(kept.advertise):
+    host = parse_advertised(kept.advertise)[0] if kept.advertise else ""
+    if (
+        is_numeric(host)
+        and (version := ip_address(kept.listen).version) != ip_address(host).version
+    ):
+        session.say(
+            f"Note: the node advertises {kept.advertise} but listens only on IPv{version}. "
+            f"Unless a gateway translates between them, change listen or advertise in {path}."
+        )
+    elif host and is_loopback(kept.listen) and not is_loopback(host):
         session.say(
             f"Note: the node advertises {kept.advertise} but listens only on {kept.listen}. "
             f'Unless you forward the port, set listen = "0.0.0.0" in {path}.'

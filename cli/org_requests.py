@@ -178,6 +178,11 @@ def _founded(client: Client) -> Founded:
 
 def _report(session: Session, done: dict[str, Any]) -> None:
     session.emit(done, outline(done))
+    if done.get("competes_with"):
+        session.say(
+            "warning: a change of the root with other terms is pending. Agree on one, and withdraw "
+            "the other where it was made: `hive org reject root --fingerprint FINGERPRINT`."
+        )
     others = [
         name for name in done.get("waiting_for", ()) if name not in done.get("rejected_by", ())
     ]

@@ -10,7 +10,7 @@ from ..command import command
 from ..custody import CUSTODY
 from ..flags import refuse_flags, typed_flags
 from ..inputs import CELL, NAMESPACE, OLD_FILE, SEED
-from ..new_node import ADVERTISE, LISTEN, UP, finish
+from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
 from ..session import Session
 
 
@@ -100,6 +100,7 @@ def init(
     from hive.node.home import initialise, require_vacant
 
     require_vacant(session.home)  # before anybody thinks of a passphrase
+    check_listen(session, listen, bootstrap if founder else (), is_up=is_up)
     if founder is None or federation is None:
         made = initialise(
             session.home,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -125,11 +126,13 @@ def invite(
         raise click.UsageError("specify the agent's permissions: --allow PREFIX=remember,recall")
     if assertions and not allowed and kind != "org":
         raise click.UsageError("--assertion requires --allow")
+    if session.is_stdout_taken:  # `-o -`
+        session, output = replace(session, is_stdout_taken=False), None
     if output is not None and output.exists():
         raise click.BadParameter(
             f"{output} already exists and will not be overwritten", param_hint="-o"
         )
-    if output is not None and not session.is_stdout_taken and not os.access(output.parent, os.W_OK):
+    if output is not None and not os.access(output.parent, os.W_OK):
         raise click.BadParameter(f"{output.parent} is not a writable directory", param_hint="-o")
     if kind == "org":
         made = session.call_node(
@@ -167,7 +170,10 @@ def invite(
             if common
             else f"{name} will share no namespace with you; see --share."
         )
-        session.say(f"Next: {name} runs `hive join INVITE --up` and tells you its fingerprint.")
+        session.say(
+            f"Next: {name} runs `hive join INVITE --listen HOST:PORT --up` and tells you its "
+            "fingerprint."
+        )
     elif kind == "node" and not writer:
         session.say("The node will join without an agent. To let it write at once, add --writer.")
     if made.get("is_name_in_use"):

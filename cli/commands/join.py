@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import codecs
 import os
+import re
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import click
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, MalformedFrame
 
-from ..command import command
+from ..command import HiveCommand, command
 from ..custody import CUSTODY
-from ..flags import refuse_flags
+from ..flags import refuse_flags, typed_flags
 from ..inputs import CELL, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
-from ..new_node import ADVERTISE, LISTEN, UP, finish
+from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
 from ..output import unbroken
 from ..session import Session
 
@@ -25,7 +26,33 @@ if TYPE_CHECKING:
     from hive.node.orgs.joining import OrgJoin
 
 
-@command("join", example="hive join berlin.invite --home hive-berlin --listen 192.0.2.7:7440 --up")
+_ARMOUR: Final = "-----BEGIN HIVE "
+_DAMAGED: Final = re.compile(r"^\s*hive:|[A-Za-z0-9_-]{100}")
+"""The start of a one-line invite, or a longer run of its characters than a file's name has."""
+_NODE_FLAGS: Final = (
+    "--name",
+    "--agent",
+    "--region",
+    "--zone",
+    "--cell",
+    "--listen",
+    "--advertise",
+    "--up",
+)
+
+
+class _JoinCommand(HiveCommand):
+    """Takes an armoured invite as an argument, although it starts with dashes."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        return super().parse_args(ctx, [f"\n{a}" if a.startswith(_ARMOUR) else a for a in args])
+
+
+@command(
+    "join",
+    example="hive join berlin.invite --home hive-berlin --listen 192.0.2.7:7440 --up",
+    cls=_JoinCommand,
+)
 @click.argument("invite")
 @click.option(
     "--name", type=NAMESPACE, help="The node's name.  [default: from the invite, or ORG-1]"
@@ -63,7 +90,7 @@ def join(
 ) -> None:
     """Create a node's home and join a federation with an invite.
 
-    INVITE is the line or file from `hive invite`, or `-` for stdin. It can be used once, and the
+    INVITE is the text or file from `hive invite`, or `-` for stdin. It can be used once, and the
     inviting node must be running. Keys are generated here and stay here.
 
     With an organisation's invite, this prints a fingerprint and waits for the root's holders to
@@ -75,6 +102,11 @@ def join(
     from hive.node import placement
     from hive.node.home import Home, first_settings, require_vacant
 
+    if invite == "-" and session.passphrase_fd == 0:
+        raise click.UsageError(
+            "the invite and the passphrase cannot both come from stdin: "
+            "use --passphrase-fd 3 3<FILE"
+        )
     text = _text_of(str(invite))
     if Home(session.home).exists:  # keys alone belong to an attempt that can be continued
         require_vacant(session.home)
@@ -86,14 +118,17 @@ def join(
         offer = OrgInvite.from_body_untrusted(body)
         name = name or f"{offer.name[:62]}-1"
         settings = first_settings(name, agent or "me", listen, advertise, offer.addresses)
+        check_listen(session, listen, offer.addresses, is_up=is_up)
         region = region or next(iter(offer.regions), "local")
         place = NodePlace(region, zone or placement.ZONE, cell or placement.CELL)
         attempt = OrgJoin(session.home, offer, settings, place, _passphrase(session), custody)
         _join_org(session, offer, attempt, is_up=is_up, no_wait=no_wait)
         return
     from hive.node.issuer.enrolment import join as enrol
+    from hive.node.issuer.enrolment import read_node_invite
 
     refuse_flags("with a node's invite, which needs no approval", "--no-wait")
+    check_listen(session, listen, read_node_invite(text).addresses, is_up=is_up)
     made = enrol(
         session.home,
         text,
@@ -111,10 +146,16 @@ def join(
 
 
 def _text_of(argument: str) -> str:
+    from hive.federation.invites import read_token
+
     if not argument:
         raise ConfigError("the invite is empty", hint="check for an unset shell variable")
-    if argument.lstrip().startswith("hive:") and not os.path.exists(argument):
-        return argument
+    if not os.path.exists(argument):
+        if read_token(argument)[0] or argument.lstrip().startswith(_ARMOUR):
+            return argument
+        if _DAMAGED.search(argument):  # the error for a missing file would print the secret
+            hint = "copy the whole line again: it starts with hive:org: or hive:writer:"
+            raise MalformedFrame("the invite is truncated or altered", hint=hint)
     content = read_file_bounded(Path(argument), INVITE_BYTES_MAX)
     is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     return content.decode("utf-16" if is_wide else "utf-8-sig", "replace")
@@ -150,6 +191,8 @@ def _join_org(
             session.emit(pending, fingerprint)
         if no_wait:
             session.say(f"Not a member yet: {unbroken(answer.detail)}.")
+            if unsaved := typed_flags(*_NODE_FLAGS):
+                session.say(f"Note: no node was created, so repeat {', '.join(unsaved)} next time.")
             return
         answer = trio.run(attempt.wait, answer, lambda detail: session.say(unbroken(detail)))
     finish(

@@ -100,3 +100,5 @@ class JoinAnswer(Record):
     state: Annotated[str, Text(16)]
     detail: Annotated[str, Text(2_048)]
     records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 64)] = ()
+    at_ms: Annotated[int, Integer()] = 0
+    """The inviting node's clock."""

@@ -1,15 +1,18 @@
 """Writing nodes, advertised addresses, and bad options of `init`, `invite` and `join`."""
 
 import socket
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 import trio
 
 from hive.errors import ConfigError
+from hive.federation.invites import ORG, OrgInvite, read_token, write_token
 from hive.node.home import Home
+from hive.node.network.reachability import isolation
 from hive.transport.addresses import parse_advertised
-from tests.node.node_world import address, eventually, found
+from tests.node.node_world import address, eventually, found, free_port
 
 FOUNDER = "--founder acme-founder --federation federation"
 BAD_EVERYWHERE = [
@@ -98,13 +101,75 @@ def test_bad_options_leave_invites_usable(world):
     ):
         world.fails("two", f"join {options}", 2, "")
         assert not Path("two").exists(), options
-    assert world.ask("bell", "join org --no-wait")["state"] == "pending"
+    pending = world.type("bell", "join org --no-wait --region eu")
+    assert (pending.exit_code, "repeat --region next time" in pending.stderr) == (0, True)
 
     world.down("acme")
     world.fails("two", "join plain --zone a", 4, "responded")
     world.up("acme")
     world.fails("two", "join plain --zone b", 2, "already tried with --zone a")
     assert world.ask("two", "join plain --zone a")["agent"] == ""
+
+
+@pytest.mark.parametrize(
+    ("listen", "peers", "reason"),
+    [
+        (["127.0.0.1"], ["127.0.0.2"], ""),
+        (["127.0.0.1"], ["localhost"], ""),
+        (["127.0.0.1"], [], ""),
+        (["0.0.0.0"], ["2001:db8::1", "192.0.2.1"], ""),
+        (["::"], ["hive.test"], ""),
+        (["127.0.0.1", "::"], ["2001:db8::1"], ""),
+        (["127.0.0.1"], ["192.0.2.1"], "it listens only on loopback"),
+        (["127.0.0.1"], ["hive.test"], "it listens only on loopback"),
+        (["::"], ["192.0.2.1"], "it listens only on IPv6"),
+        (["0.0.0.0"], ["::1"], "it listens only on IPv4"),
+    ],
+)
+def test_which_listen_addresses_reach_which_peers(listen, peers, reason):
+    assert isolation(listen, peers) == reason
+
+
+@pytest.mark.parametrize("kind", [socket.SOCK_DGRAM, socket.SOCK_STREAM])
+def test_init_up_writes_nothing_if_the_port_is_in_use(world, kind):
+    with socket.socket(socket.AF_INET, kind) as holder:
+        holder.bind(parse_advertised(taken := address()))
+        world.fails("home", f"init --listen {taken} --up", 2, "in use")
+    assert not Path("home").exists()
+
+
+def test_mistakes_at_join_cost_neither_the_invite_nor_its_secrecy(world, monkeypatch):
+    world.start()
+    writer = world.ask("acme", "invite two --writer")["invite"]
+    org = world.ask("acme", "invite bell --kind org")["invite"]
+    taken = world.ask("acme", "status")["node"]["address"]
+    offer = OrgInvite.from_body_untrusted(read_token(org)[1])
+    ipv6 = write_token(ORG, replace(offer, addresses=(f"[::1]:{free_port()}",)).to_body())
+    with monkeypatch.context() as patch:
+        patch.setattr("hive.node.issuer.enrolment.exchange", lambda *_: pytest.fail("it dialled"))
+        for token in (writer, org):
+            world.fails("two", f"join {token} --listen {taken} --up", 2, "in use")
+            for damaged in (token[1:], token.rpartition(":")[2], token.replace(":", ":x", 1)):
+                done = world.type("two", f"join -- {damaged}")
+                assert "truncated or altered" in done.stderr
+                assert token[-20:] not in done.output
+        world.fails("two", f"join {ipv6} --listen {address()} --up", 2, "pass --listen '[::]:")
+        world.fails("two", "join - --passphrase-fd 0", 2, "both come from stdin")
+    assert not Path("two").exists()
+    assert world.ask("two", f"join {writer}")["agent"] == "two-agent"
+
+    replica = world.type("acme", "invite three -o -").stdout
+    assert world.ask("three", f"join '{replica}'")["node"] == "three"
+
+
+def test_a_node_that_cannot_reach_its_peers_is_told_which_setting_to_change(world, tmp_path):
+    found(tmp_path)
+    options = f"--listen {address()} --bootstrap [::1]:{free_port()} --advertise ::1"
+    told = world.type("home", f"init {FOUNDER} {options}").stderr
+    assert 'Set listen = "::"' in told
+    assert "advertises ::1 but listens only on IPv4" in told
+    world.up("home")
+    assert "because it listens only on IPv4" in world.type("home", "doctor").stdout
 
 
 def test_a_writer_joins_by_name_and_writes_within_its_rights(world):

@@ -15,6 +15,7 @@ from hive.federation.invites import ORG, OrgInvite, read_token, write_token
 from hive.node.home import Home, first_settings
 from hive.node.issuer.client import exchange
 from hive.node.orgs.joining import OrgJoin
+from hive.node.orgs.ledger import now_ms
 from hive.trust.issuing import NodePlace
 from hive.trust.records import DAY_MS
 from tests.compatibility.release import federation
@@ -126,6 +127,20 @@ def test_a_request_outlives_its_invite_and_expires_after_a_week(skew, world):
     assert states(world) == {"bell": "expired", "corp": "expired"}
 
 
+def test_a_wrong_clock_stops_a_join_before_it_dates_the_first_records(world, monkeypatch):
+    world.start()
+    join, fingerprint = world.apply("bell")
+    world.ask("acme", f"org approve bell --fingerprint {fingerprint}")
+    for offset_ms in (60 * DAY_MS, -7_200_000):
+        with monkeypatch.context() as patch:
+            patch.setattr("hive.node.orgs.joining.now_ms", lambda ms=offset_ms: now_ms() + ms)
+            world.fails("bell", join, 1, "synchronise both clocks")
+        assert not Home(Path("bell")).exists
+    assert world.ask("bell", join)["state"] == "approved"
+    waits_for = "the root names (its holders: acme); peer addresses: 127.0.0.1:"
+    world.fails("bell", "remember early -n commons", 3, waits_for)
+
+
 def test_a_joiner_waits_through_a_restart_and_keeps_its_keys(world):
     world.start()
     invite, reports = invite_for(world, "bell"), []
@@ -175,7 +190,11 @@ def test_holders_at_different_nodes_decide_together(world):
     change = "org holders acme bell --threshold 2"
     assert world.ask("acme", change)["waiting_for"] == ["bell"]
     world.fails("acme", "org holders acme bell --threshold 1", 1, "another change")
-    assert world.ask("bell", change)["round"] == 2
+    mistyped = world.ask("bell", "org holders acme bell --threshold 1")
+    assert [(r["sponsor"], r["threshold"]) for r in mistyped["competes_with"]] == [("acme", 2)]
+    world.ask("bell", f"org reject root --fingerprint {mistyped['fingerprint']}")
+    agreed = world.ask("bell", change)
+    assert (agreed["round"], "competes_with" in agreed) == (2, False)
     world.ask("acme", "org extend bell")  # the new root must not void this record
     assert world.ask("acme", change)["state"] == "approved"
     world.settle()

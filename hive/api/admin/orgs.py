@@ -217,7 +217,8 @@ async def _open(node: Node, request: Request) -> View:
     located = Located(request, ledger.org_name)
     _tally(node, located)
     fingerprint = fingerprint_of(request, ledger.founded)
-    for other in (await _pending(node, ""))[0]:
+    pending, _ = await _pending(node, "")
+    for other in pending:
         if _view(node, other).get("fingerprint") == fingerprint:
             located = other
             break
@@ -226,7 +227,14 @@ async def _open(node: Node, request: Request) -> View:
             raise StateError("another change of the root is pending", hint=hint)
     else:
         await ledger.open(request)
-    return _view(node, await _approve(node, located))
+    # Another node's request only warns: otherwise any member could block every change of the root.
+    rivals = [
+        {key: view[key] for key in ("sponsor", "holders", "threshold", "fingerprint")}
+        for view in (_view(node, each) for each in pending if each.request.kind == ROOT)
+        if request.kind == ROOT and view.get("fingerprint", fingerprint) != fingerprint
+    ]
+    done = _view(node, await _approve(node, located))
+    return done | ({"competes_with": rivals} if rivals else {})
 
 
 async def _approve(node: Node, located: Located) -> Located:

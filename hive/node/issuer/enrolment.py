@@ -87,15 +87,9 @@ def join(
     Where neither joiner nor invite names a cell, the inviting node chooses one that has room.
     With a writer's invite or an `agent_name`, the node issues its first agent.
     """
-    kind, body = read_token(invite_text)
-    if kind == ORG:
-        raise StateError("this invite is for an organisation", hint="use `hive join`")
-    text = armour(INVITE, body) if kind == WRITER else invite_text.encode()
-    invite = read_invite(text, clocks.read().wall_us // 1_000)
-    if invite.kind != "node":
-        raise StateError("this invite is for an agent", hint="use `hive agent join` on a node")
+    invite = read_node_invite(invite_text)
     name = name or invite.name
-    if kind == WRITER:
+    if read_token(invite_text)[0] == WRITER:
         agent_name = agent_name or re.sub("[./]", "-", name[:51]) + "-agent"
     _require_fitting(invite, name, NodePlace(region, zone, cell), agent_name)
     settings = first_settings(name, agent_name, listen, advertise, invite.addresses)
@@ -129,6 +123,18 @@ def join(
         namespaces=prefixes,
         custody_class=keyring.custody_class,
     )
+
+
+def read_node_invite(untrusted: str) -> Invite:
+    """An unexpired invite for a node, from its one-line or its armoured form."""
+    kind, body = read_token(untrusted)
+    if kind == ORG:
+        raise StateError("this invite is for an organisation", hint="use `hive join`")
+    text = armour(INVITE, body) if kind == WRITER else untrusted.encode()
+    invite = read_invite(text, clocks.read().wall_us // 1_000)
+    if invite.kind != "node":
+        raise StateError("this invite is for an agent", hint="use `hive agent join` on a node")
+    return invite
 
 
 def _first_agent(keyring: FileKeyring, node: Signed[NodeRecord], name: str) -> Signed[AgentRecord]:
@@ -244,7 +250,7 @@ def _opened(invite: Invite, reply: EnrolmentReply) -> EnrolmentAnswer:
     if not reply.sealed:
         raise NotPermitted(
             "the inviting node refused: the invite is unknown, already used or expired",
-            hint="ask for a new invite; each can be used once, before it expires",
+            hint="ask for a new invite; each works once, and only the newest for a name",
         )
     answer = open_answer(invite.secret, reply.sealed)
     if answer.refusal:

@@ -7,6 +7,7 @@ from typing import Final
 
 from hive.node import clocks
 from hive.node.logs import UPGRADE_HINT, described
+from hive.node.network.reachability import isolation
 from hive.node.node import Node
 from hive.node.views import View
 from hive.transport.addresses import is_numeric
@@ -32,17 +33,23 @@ def _alone(node: Node) -> list[View]:
     greeted = node.acquaintances.greeted
     if not greeted and not _knows_others(node):
         return []
+    remedy = (
+        "Check the network and firewalls, and that the other nodes are running. If their "
+        "addresses changed, set `bootstrap` in config.toml or run `hive up --bootstrap HOST:PORT`."
+    )
+    hosts = [each.rpartition(":")[0].strip("[]") for each in greeted]
+    if reason := isolation(node.settings.hosts, list(filter(is_numeric, hosts)) or hosts):
+        remedy = (
+            f"The node cannot send to these addresses, because {reason}. Change `listen` in "
+            "config.toml, for example to 0.0.0.0 for IPv4 or :: for IPv6, and restart it."
+        )
     return [
         {
             "code": "alone",
             "step": 0,
             "severity": "warning",
             "cause": "This node cannot reach any peer, so its writes are not being replicated.",
-            "remedy": (
-                "Check the network and firewalls, and that the other nodes are running. If their "
-                "addresses changed, set `bootstrap` in config.toml or run `hive up --bootstrap "
-                "HOST:PORT`."
-            ),
+            "remedy": remedy,
             "detail": f"tried: {', '.join(greeted[:ADDRESSES_SHOWN_MAX]) or 'no addresses'}",
         }
     ]

@@ -152,20 +152,24 @@ def _silent_issuers(node: Node) -> str:
     """No record says which node holds an issuer's key, so it lists the organisation's nodes."""
     core, trust = node.peer.core, node.peer.core.trust
     silent = core.freshness.silent_issuers(clocks.read())
-    issuers = filter(None, (trust.chain_of(each.id) for each in trust.records_of(IssuerRecord)))
+    issuers = [*filter(None, (trust.chain_of(each.id) for each in trust.records_of(IssuerRecord)))]
+    known = {chain.identity for chain in issuers}
     orgs = {chain.org: chain.org_name for chain in issuers if chain.identity in silent}
     names: dict[bytes, list[str]] = {}
     for each in trust.records_of(NodeRecord):
         assert isinstance(each.record, NodeRecord)
-        names.setdefault(each.record.org, []).append(each.record.name)
-    who = (
+        if each.record.inception != core.own.inception:
+            names.setdefault(each.record.org, []).append(each.record.name)
+    who = [
         name + (f" [{_listed(names[org])}]" if org in names else "") for org, name in orgs.items()
-    )
+    ]
+    if not known.issuperset(silent) and trust.root:  # a new node lacks other issuers' records
+        holders = _listed(each.holder for each in trust.root.record.keys)
+        who.append(f"an organisation that the root names (its holders: {holders})")
     text = f"node {core.own.name} has not heard from the issuer node of {_listed(who)}"
-    if all(org in names for org in orgs):
-        return text
-    # Other organisations' node records are not stored until those nodes write.
-    return f"{text}; peer addresses: {_listed(node.acquaintances.greeted)}"
+    # Other nodes' records are not stored until those nodes write, so the names may be incomplete.
+    addresses = node.acquaintances.greeted
+    return f"{text}; peer addresses: {_listed(addresses)}" if addresses else text
 
 
 def _listed(names: Iterable[str]) -> str:

@@ -15,7 +15,7 @@ from hive.custody.device import require_ready
 from hive.custody.file import custody_of
 from hive.custody.folder import is_keyring
 from hive.custody.passphrase import Passphrase
-from hive.errors import NotPermitted, TransportError
+from hive.errors import NotPermitted, StateError, TransportError
 from hive.federation.cards import ORG_KEY, make_card, make_keys
 from hive.federation.file import founded_of, issuer_for
 from hive.federation.invites import JoinAnswer, JoinRequest, OrgInvite
@@ -31,6 +31,7 @@ from hive.node.placement import require_place, require_region
 from hive.trust.invite import open_message, require_unexpired, seal_message
 from hive.trust.issuing import NodePlace
 from hive.trust.sealing import NONCE_BYTES
+from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
 from hive.wire.ids import FederationId
 
 POLL_INTERVAL_S_MAX: Final = 3.0
@@ -71,9 +72,14 @@ class OrgJoin:
         self.request = JoinRequest(body, signer.sign(JoinRequest.LABEL, invite.subject(body)))
 
     async def ask(self) -> JoinAnswer:
-        """Sends the request. Raises `NotPermitted` unless it is pending or approved."""
+        """Sends the request. Raises `NotPermitted` unless it is pending or approved.
+
+        Raises `StateError` if the clocks differ. This machine dates the organisation's issuer and
+        first node, and peers would refuse those records until their date.
+        """
         secret, nonce = self._invite.secret, clocks.entropy(NONCE_BYTES)
         message = JoinMessage(seal_message(secret, TO_INVITER, self.request.to_body(), nonce))
+        sent_ms = now_ms()
         sealed = (await ask_inviter(self._invite.addresses, message)).sealed
         if not sealed:
             raise NotPermitted("the invite is unknown, withdrawn or replaced", hint=_INVITE_AGAIN)
@@ -82,6 +88,12 @@ class OrgJoin:
         )
         if answer.state not in (PENDING, APPROVED):
             raise NotPermitted(answer.detail, hint=_INVITE_AGAIN)
+        if not sent_ms - HLC_AHEAD_MS_MAX <= answer.at_ms <= now_ms() + HLC_AHEAD_MS_MAX:
+            raise StateError(
+                f"this machine's clock says {iso_time(now_ms())}, but the inviting node's says "
+                f"{iso_time(answer.at_ms)}",
+                hint="synchronise both clocks (NTP), then run the same `hive join` again",
+            )
         return answer
 
     async def wait(self, answer: JoinAnswer, report: Callable[[str], None]) -> JoinAnswer:

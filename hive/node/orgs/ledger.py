@@ -232,7 +232,8 @@ class RequestLedger:
                 answer = self._join(entry, invite, JoinRequest.from_body_untrusted(opened))
             except (ConfigError, NotPermitted, StateError) as error:
                 answer = JoinAnswer(REJECTED, str(error))
-        return seal_message(invite.secret, TO_JOINER, answer.to_body(), clocks.entropy(NONCE_BYTES))
+        body = replace(answer, at_ms=now_ms()).to_body()
+        return seal_message(invite.secret, TO_JOINER, body, clocks.entropy(NONCE_BYTES))
 
     def _join(self, entry: Entry, invite: OrgInvite, asked: JoinRequest) -> JoinAnswer:
         card = Card.from_body_untrusted(asked.card)
