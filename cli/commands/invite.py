@@ -176,6 +176,11 @@ def invite(
         )
     elif kind == "node" and not writer:
         session.say("The node will join without an agent. To let it write at once, add --writer.")
+        if idle := [each["prefix"] for each in allowed if "issue_agent" not in each["actions"]]:
+            session.say(  # not an error, because earlier releases documented it
+                f"warning: --allow has no effect on {', '.join(map(repr, idle))} without --writer. "
+                "It limits the agents that a node issues, not what the node stores."
+            )
     if made.get("is_name_in_use"):
         session.say(
             f"Note: your organisation already has a node or agent named {name}. Choose another "

@@ -158,8 +158,9 @@ def test_mistakes_at_join_cost_neither_the_invite_nor_its_secrecy(world, monkeyp
     assert not Path("two").exists()
     assert world.ask("two", f"join {writer}")["agent"] == "two-agent"
 
-    replica = world.type("acme", "invite three -o -").stdout
-    assert world.ask("three", f"join '{replica}'")["node"] == "three"
+    replica = world.type("acme", "invite three -o - --allow acme=recall --allow commons=all")
+    assert "--allow has no effect on 'acme' without --writer" in replica.stderr
+    assert world.ask("three", f"join '{replica.stdout}'")["node"] == "three"
 
 
 def test_a_node_that_cannot_reach_its_peers_is_told_which_setting_to_change(world, tmp_path):
