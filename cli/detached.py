@@ -7,7 +7,7 @@ import os
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from hive.errors import HiveError, ResourceError, StateError
 
@@ -15,17 +15,25 @@ from .custody import pass_secrets
 from .output import FAILED, Failure
 from .session import VARIABLE, Session
 
+if TYPE_CHECKING:
+    from hive.custody.passphrase import Passphrase
+
 _LOG_BYTES_SHOWN = 4_096
 
 
 def start(
-    session: Session, log: Path, bootstrap: tuple[str, ...], http: str | None = None
+    session: Session,
+    log: Path,
+    bootstrap: tuple[str, ...],
+    http: str | None = None,
+    *,
+    passphrase: Passphrase | None = None,
 ) -> dict[str, Any]:
     """Starts the node and gives what it says once it listens; its own error where it does not."""
     from hive.node.home import Home
 
     Home(session.home).settings(bootstrap=bootstrap or None, http=http)
-    secret = session.passphrase(session.home / "keys")
+    secret = passphrase or session.passphrase(session.home / "keys")
     reading, writing = os.pipe()
     command = [sys.executable, "-P", "-m", "hive.cli", "up", "--home", str(session.home.absolute())]
     command += ["--ready-fd", str(writing)]

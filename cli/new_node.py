@@ -18,6 +18,7 @@ from .session import Session
 from .views import emit_made
 
 if TYPE_CHECKING:
+    from hive.custody.passphrase import Passphrase
     from hive.node.home import Made
 
 READY_WAIT_S: Final = 45
@@ -74,7 +75,9 @@ def check_listen(session: Session, listen: str, peers: Sequence[str], *, is_up: 
         session.say(f'Note: {problem}. Set listen = "{wanted}" in config.toml before `hive up`.')
 
 
-def finish(session: Session, made: Made, *, is_up: bool, **more: Any) -> None:
+def finish(
+    session: Session, made: Made, passphrase: Passphrase | None, *, is_up: bool, **more: Any
+) -> None:
     """Reports a new home, after starting its node if asked to."""
     from hive.node import config
     from hive.node.home import Home
@@ -96,17 +99,16 @@ def finish(session: Session, made: Made, *, is_up: bool, **more: Any) -> None:
             f"Note: the node advertises {kept.advertise} but listens only on {kept.listen}. "
             f'Unless you forward the port, set listen = "0.0.0.0" in {path}.'
         )
-    emit_made(
-        session, made, has_peers=bool(kept.bootstrap), **more, **(_start(session) if is_up else {})
-    )
+    started = _start(session, passphrase) if is_up else {}
+    emit_made(session, made, has_peers=bool(kept.bootstrap), **more, **started)
 
 
-def _start(session: Session) -> dict[str, Any]:
+def _start(session: Session, passphrase: Passphrase | None) -> dict[str, Any]:
     """Starts the node, and waits until it has the freshness statements that writes need."""
     from .detached import start
 
     try:
-        started = start(session, session.home / "node.log", ())
+        started = start(session, session.home / "node.log", (), passphrase=passphrase)
     except (Failure, HiveError) as error:
         failure = error if isinstance(error, Failure) else Failure(error)
         failure.hint += f"; the home is complete, so go on with `hive up --home {session.home}`"

@@ -102,6 +102,7 @@ def init(
     require_vacant(session.home)  # before anybody thinks of a passphrase
     check_listen(session, listen, bootstrap if founder else (), is_up=is_up)
     if founder is None or federation is None:
+        passphrase = session.new_passphrase()
         made = initialise(
             session.home,
             name=name,
@@ -115,7 +116,7 @@ def init(
             listen=listen,
             advertise=advertise,
             bootstrap=bootstrap,
-            passphrase=session.new_passphrase(),
+            passphrase=passphrase,
             custody=custody,
         )
         if bootstrap:
@@ -126,6 +127,8 @@ def init(
     else:
         from hive.node.first_node import initialise_member
 
+        founder_passphrase = session.passphrase(founder, founder_passphrase_fd)
+        passphrase = session.new_passphrase()
         made = initialise_member(
             session.home,
             founder=founder,
@@ -139,8 +142,8 @@ def init(
             listen=listen,
             advertise=advertise,
             bootstrap=bootstrap,
-            founder_passphrase=session.passphrase(founder, founder_passphrase_fd),
-            passphrase=session.new_passphrase(),
+            founder_passphrase=founder_passphrase,
+            passphrase=passphrase,
             custody=custody,
         )
-    finish(session, made, is_up=is_up)
+    finish(session, made, passphrase, is_up=is_up)

@@ -121,14 +121,16 @@ def join(
         check_listen(session, listen, offer.addresses, is_up=is_up)
         region = region or next(iter(offer.regions), "local")
         place = NodePlace(region, zone or placement.ZONE, cell or placement.CELL)
-        attempt = OrgJoin(session.home, offer, settings, place, _passphrase(session), custody)
-        _join_org(session, offer, attempt, is_up=is_up, no_wait=no_wait)
+        passphrase = _passphrase(session)
+        attempt = OrgJoin(session.home, offer, settings, place, passphrase, custody)
+        _join_org(session, offer, attempt, passphrase, is_up=is_up, no_wait=no_wait)
         return
     from hive.node.issuer.enrolment import join as enrol
     from hive.node.issuer.enrolment import read_node_invite
 
     refuse_flags("with a node's invite, which needs no approval", "--no-wait")
     check_listen(session, listen, read_node_invite(text).addresses, is_up=is_up)
+    passphrase = _passphrase(session)
     made = enrol(
         session.home,
         text,
@@ -137,12 +139,12 @@ def join(
         cell=cell or "",
         listen=listen,
         advertise=advertise,
-        passphrase=_passphrase(session),
+        passphrase=passphrase,
         region=region or "",
         agent_name=agent or "",
         custody=custody,
     )
-    finish(session, made, is_up=is_up)
+    finish(session, made, passphrase, is_up=is_up)
 
 
 def _text_of(argument: str) -> str:
@@ -171,7 +173,13 @@ def _passphrase(session: Session) -> Passphrase | None:
 
 
 def _join_org(
-    session: Session, offer: OrgInvite, attempt: OrgJoin, *, is_up: bool, no_wait: bool
+    session: Session,
+    offer: OrgInvite,
+    attempt: OrgJoin,
+    passphrase: Passphrase | None,
+    *,
+    is_up: bool,
+    no_wait: bool,
 ) -> None:
     import trio
 
@@ -195,6 +203,5 @@ def _join_org(
                 session.say(f"Note: no node was created, so repeat {', '.join(unsaved)} next time.")
             return
         answer = trio.run(attempt.wait, answer, lambda detail: session.say(unbroken(detail)))
-    finish(
-        session, attempt.finish(answer), is_up=is_up, state=answer.state, fingerprint=fingerprint
-    )
+    made = attempt.finish(answer)
+    finish(session, made, passphrase, is_up=is_up, state=answer.state, fingerprint=fingerprint)

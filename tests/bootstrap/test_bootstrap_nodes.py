@@ -138,6 +138,14 @@ def test_init_up_writes_nothing_if_the_port_is_in_use(world, kind):
     assert not Path("home").exists()
 
 
+def test_up_reuses_the_passphrase_that_was_just_typed(world, monkeypatch):
+    monkeypatch.setattr("cli.session._is_person", lambda: True)
+    done = world.type("home", f"init --listen {address()} --up", "otter\notter\n")
+    stopped = world.type("home", "down")
+    assert (done.exit_code, stopped.exit_code) == (0, 0), done.output
+    assert "file-sealed" in done.stdout
+
+
 def test_mistakes_at_join_cost_neither_the_invite_nor_its_secrecy(world, monkeypatch):
     world.start()
     writer = world.ask("acme", "invite two --writer")["invite"]
