@@ -118,7 +118,7 @@ class RecordTable:
         else:
             names = {t for t in content.tags if t.startswith(self._unit.removeprefix(TAG_UNIT))}
         if len(names) == 1:
-            return label_hash("unit", names.pop())
+            return label_hash(TAG, names.pop())  # for a tag unit, also the key of that tag
         return _SEVERAL_UNITS if names else _NO_UNIT
 
     def erase(self, rows: Iterable[int]) -> None:
@@ -154,6 +154,9 @@ class RecordTable:
         is_counted = found[slots]
         if query.labels:
             is_counted &= np.isin(labels, label_keys(query))
+        elif self._unit.startswith(TAG_UNIT):
+            # The threshold hides a unit's own tag, which must not use up its `max_labels`.
+            is_counted &= labels != units[slots]
         return units[slots[is_counted]], labels[is_counted]
 
     def _current(self, live: Mask) -> tuple[Integers, Mask]:

@@ -18,6 +18,7 @@ from hive.protocol.aggregates.messages import (
     AggregateRequest,
     AggregateResponse,
     Charge,
+    Figures,
     Query,
     Voucher,
 )
@@ -34,10 +35,11 @@ def grant(rho=3, unit="memory", **more):
 
 
 class Private(Governed):
-    """bell asks; `eu` and `us` hold. `responses` has every response that a holder sent."""
+    """bell asks; `eu` and `us` hold. It records the holders' `responses` and `computed` jobs."""
 
     def __init__(self):
         self.responses, self.aggregators, self.salts = [], {}, count()
+        self.computed = []
         super().__init__()
         self.budgets, self.org = self.eu.peer.aggregates.budgets, self.bell.peer.core.own.org
 
@@ -48,6 +50,10 @@ class Private(Governed):
 
     def _perform_one(self, node, effect):
         if isinstance(effect, Compute):
+            self.computed.append(effect)
+            if effect.is_trial and node.peer in self.aggregators:  # only the first, to save time
+                self.ask(node, Computed(effect.ticket, Figures((), 0)))
+                return
             driver = SimpleNamespace(peer=node.peer, store=node.store)
             aggregator = self.aggregators.setdefault(node.peer, Aggregator(driver))
             self.ask(node, Computed(effect.ticket, trio.run(aggregator.compute, effect)))

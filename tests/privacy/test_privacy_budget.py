@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from hive.policy.actions import PROPOSE
+from hive.privacy.table import RecordTable
 from hive.protocol.aggregates import budgets
 from hive.protocol.aggregates.budgets import CHARGE
 from hive.protocol.consensus.charter import RESET
@@ -111,10 +112,31 @@ def test_bad_requests_cost_nothing(world):
         (world.request(fields={"by": "tag"}, delta=1), "budget_spent"),
         (world.request(fields={"by": "tag", "labels": ("a", "a")}), "unsupported"),
         (world.request(fields={"edges_ms": ()}), "unsupported"),
-        (replace(world.request(), wait_us=1), "timeout"),
+        (replace(world.request(), wait_us=0), "timeout"),
     ):
         assert reasons(world.put((world.eu, request))) == [reason]
     assert world.spent() == 0
+
+
+def test_a_query_meets_the_data_only_after_its_charge(world, monkeypatch):
+    """Otherwise an asker could time the matching for free."""
+    spent, matches = [], RecordTable.matches
+    monkeypatch.setattr(
+        RecordTable, "matches", lambda *given: spent.append(world.spent()) or matches(*given)
+    )
+    world.store("acme/x", ["one"])
+    assert reasons(world.put((world.eu, replace(world.request(), wait_us=0)))) == ["timeout"]
+    request = world.request()
+    assert reasons(world.put((world.eu, request), (world.us, request))) == ["", "already_charged"]
+    world.isolate(world.eu)
+    assert reasons(world.put((world.us, world.request()))) == ["no_quorum"]
+    assert spent == [1]
+    assert [each.namespaces for each in world.computed if each.namespaces] == [("acme/x",)]
+
+
+def test_a_holder_that_drops_the_namespace_after_the_charge_sends_no_false_zero(world, monkeypatch):
+    monkeypatch.setattr(world.eu.peer.aggregates, "keeps", lambda prefix: not world.spent())
+    assert reasons(world.put((world.eu, world.request()))) == ["policy_changed"]
 
 
 def test_rules_narrow_silently_and_nothing_else_reaches_the_asker(world):

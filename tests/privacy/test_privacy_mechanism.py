@@ -8,8 +8,10 @@ from types import SimpleNamespace
 import opendp.prelude as dp
 import pytest
 
+from hive.api.aggregates.queries import make_query
 from hive.memory.bodies import REMOVED, Content, body_for
 from hive.memory.delta import Kind
+from hive.memory.filters import RecallFilter
 from hive.memory.log import Held, State
 from hive.policy.document import check
 from hive.policy.grants import DELTA_UNITS, Grant, Loss
@@ -21,6 +23,8 @@ from hive.privacy.table import RecordTable
 from hive.protocol.aggregates.messages import Query
 from hive.wire.randomness import Stream
 from tests.privacy.privacy_world import grant
+
+DAY_MS = 86_400_000
 
 
 def memory(number, text="otter", replaces=None, author=b"a", org=b"acme", **fields):
@@ -109,6 +113,20 @@ def test_the_bound_favours_no_label():
     )
     assert sum(found.values()) == 900
     assert all(250 < found[each] < 350 for each in "abc")
+
+
+def test_a_units_own_tag_takes_no_share_from_the_labels_to_discover():
+    records = [memory(n, tags=(f"p{n}", "flu")) for n in range(20)]
+    assert counts(records, "tag:p", Bounds(1, 1), by="tag") == {"flu": 20}
+
+
+@pytest.mark.parametrize(
+    ("until_ms", "expected"), [(2 * DAY_MS, [1, 1]), (2 * DAY_MS + 1, [1] * 3)]
+)
+def test_a_memory_at_midnight_does_not_count_for_the_day_before(until_ms, expected):
+    records = [memory(day, created_at_ms=day * DAY_MS or 1) for day in range(3)]
+    query = make_query("n", "", RecallFilter(since_ms=0, until_ms=until_ms), "time", (), "day")
+    assert list(counts(records, by="time", edges_ms=query.edges_ms).values()) == expected
 
 
 def test_the_noise_has_its_scale_and_the_interval_its_coverage():

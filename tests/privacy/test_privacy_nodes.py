@@ -69,6 +69,7 @@ def test_queries_and_their_refusals(tmp_path, monkeypatch):
             for wrong in (
                 {"top": 1},
                 {"labels": ["a"]},
+                {"by": "tag", "labels": [""]},
                 {"interval": "day"},
                 {"by": "time"},
                 {"by": "time", "since": "1900"},
@@ -101,6 +102,10 @@ def test_queries_and_their_refusals(tmp_path, monkeypatch):
             assert budgets["budgets"][0]["spent"]["threshold_delta"] == 5e-8
             assert not bell.node.peer.replication.disseminator.wants("acme/x")
             assert not bell.node.store.namespaces()
+            own = 'namespace = "acme/own"\n' + grant(org="acme")
+            await acme.call("policy_propose", source=own, approve=True)
+            with pytest.raises(StateError, match="no other holder"):
+                await acme.call("aggregate", namespace="acme/own", timeout_s=1)
 
     run(main)
 

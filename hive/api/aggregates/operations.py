@@ -112,6 +112,9 @@ async def aggregate(
     if holder is None or figures is None:
         if not is_charged:
             _require_budget(call, command.prefix, grant, command.cost)
+        if not answer.attempts and call.node.peer.aggregates.keeps(command.prefix):
+            problem = f"no other holder of {command.prefix} is reachable; nothing was charged"
+            raise StateError(problem, hint="a node does not answer its own queries; ask on another")
         raise _failure(answer, is_charged=is_charged)
     spent = budgets.spent(org, command.prefix).plus(Loss() if is_charged else command.cost)
     return {

@@ -37,6 +37,8 @@ def labels_for(grant: Grant, by: str, labels: Sequence[str], discover: bool) -> 
                 "`labels` and `discover` need a histogram", hint="set `by` to tag or relation"
             )
         return ()
+    if "" in labels:
+        raise ConfigError("a label is empty", hint="name a tag or relation")
     if labels and discover:
         raise ConfigError("`labels` and `discover` exclude each other", hint="give one of them")
     if by == RELATION and grant.unit not in (MEMORY, AUTHOR):
@@ -108,7 +110,8 @@ def _edges(filter: RecallFilter, interval: str) -> tuple[int, ...]:
         if len(edges) > LABEL_COUNT_MAX:
             hint = "use a longer `interval` or a shorter range"
             raise ConfigError(f"the range has more than {LABEL_COUNT_MAX} {interval}s", hint=hint)
-    return (*edges, last_ms + 1)
+    # A memory that has only a date is at midnight, and must not count for the day before.
+    return (*edges, min(edge, last_ms + 1))
 
 
 def _next_edge(at_ms: int, interval: str) -> int:

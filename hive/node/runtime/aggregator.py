@@ -77,7 +77,7 @@ class Aggregator:
             await self._changed.wait()
 
     async def serve(self, job: Compute) -> None:
-        """Computes the figures and hands them to the peer, which charges for them."""
+        """Computes the figures and hands them to the peer."""
         try:
             result = await self.compute(job) if has_opendp() else "no_opendp"
         except Exception as error:  # noqa: BLE001 (P13: no peer's input may stop the node)
@@ -97,6 +97,8 @@ class Aggregator:
             expired_ms = {name: expiry.expired_up_to_ms(name) for name in job.namespaces}
 
             def draw() -> Figures:
+                if job.is_trial:
+                    return add_noise({"": 0}, bounds, job.cost)
                 counts = bounded_counts(table, job.query, expired_ms, bounds)
                 return add_noise(counts, bounds, job.cost)
 

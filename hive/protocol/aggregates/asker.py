@@ -36,7 +36,7 @@ from hive.wire.schema import Record
 from hive.wire.version import AGGREGATES
 
 CHARGE_TIME_DIVISOR: Final = 5
-"""The last fifth of the time is kept for the commit and the response."""
+"""The last fifth of the time is kept for the commit, the computation and the response."""
 
 
 @dataclass(frozen=True, slots=True)

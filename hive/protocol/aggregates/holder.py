@@ -1,16 +1,20 @@
 """Answers aggregate queries.
 
 1. Wait for the agent's chain and the policy that it saw, then authorise without reading any data.
-2. Have the driver compute noisy figures. A holder that cannot do so has charged nothing.
-3. Wait for the next multiple of `PAD_US`, which blurs how long that took, and propose the charge.
-4. Send the figures only if this very proposal took effect. Any other draw for the same voucher, on
-   another holder or after a restart, finds it used and is discarded.
+2. Have the driver prepare its table and the mechanism. A holder that cannot has charged nothing.
+3. Propose the charge, and go on only if this very proposal took effect. Any other request with the
+   same voucher, on another holder or after a restart, finds it used.
+4. Have the driver compute the figures, and send them at the next multiple of `PAD_US`, which blurs
+   how long that took.
+
+The query meets the data only after the charge. Otherwise an asker could time a computation any
+number of times for free, with a request that is then declined.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
@@ -62,6 +66,8 @@ class Compute(Evaluate):
     """The namespace of the grant."""
     grant: Grant
     cost: Loss
+    is_trial: bool
+    """Prepare for the query, but do not match it against the data. The figures are discarded."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,8 +86,10 @@ class _Job:
     began_us: int
     due_us: int | None = 0
     """None while the driver or the log is working."""
-    result: Figures | str | None = None
+    trial: Compute | None = None
     outcome: Outcome | None = None
+    computing_since_us: int | None = None
+    result: Figures | str | None = None
 
 
 class AggregateHolder(Extension):
@@ -135,9 +143,13 @@ class AggregateHolder(Extension):
     def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
         assert isinstance(command, Computed)
         job = self._jobs[command.ticket]
-        job.result = command.result
-        job.due_us = now.monotonic_us + PAD_US - (now.monotonic_us - job.began_us) % PAD_US
-        return [Reply(request, Done())]
+        job.due_us = now.monotonic_us
+        if job.computing_since_us is not None:
+            job.result = command.result
+            job.due_us += PAD_US - (now.monotonic_us - job.computing_since_us) % PAD_US
+        elif isinstance(command.result, str):
+            job.result = command.result
+        return [Reply(request, Done()), *self.ticked(now)]
 
     def ticked(self, now: Now) -> Effects:
         effects: Effects = []
@@ -148,12 +160,11 @@ class AggregateHolder(Extension):
         return effects
 
     def _step(self, ticket: int, job: _Job, now: Now) -> Effects:
-        if job.result is None:
+        if job.trial is None:
             return self._start(ticket, job, now)
         if isinstance(job.result, str):
             return self._decline(ticket, job.result)
         if job.outcome is None:
-            # Checked after the padding, or the asker could time the computation with it.
             if now.monotonic_us - job.began_us >= job.request.wait_us:
                 return self._decline(ticket, "timeout")
             self.charge(job.request.charge, now, partial(self._charged, job))
@@ -161,6 +172,8 @@ class AggregateHolder(Extension):
         if not job.outcome.ok:
             reason = "no_quorum" if job.outcome.is_unavailable else job.outcome.refusal
             return self._decline(ticket, reason if reason in REASONS else "failed")
+        if job.result is None:
+            return self._compute(job, job.trial, now)
         del self._jobs[ticket]
         response = AggregateResponse(job.voucher, figures=(job.result,))
         self._answered.put(job.voucher, response)
@@ -187,15 +200,24 @@ class AggregateHolder(Extension):
         if reason := self._refusal(job, agent, now):
             return self._decline(ticket, reason)
         assert grant is not None
+        terms = query, voucher.namespace, grant, voucher.cost
+        job.trial = Compute(ticket, Query.LABEL, b"", (), agent, *terms, is_trial=True)
+        return [job.trial]
+
+    def _compute(self, job: _Job, trial: Compute, now: Now) -> Effects:
+        core, prefix = self.core, trial.query.namespace
+        # A policy may have changed since the trial. The figures would then be a false zero.
+        if not self._permits(job, trial.agent, prefix, now) or not self.keeps(trial.prefix):
+            return self._decline(trial.ticket, "policy_changed")
         namespaces = tuple(
             name
             for name in core.reader.namespaces()
-            if covers_namespace(query.namespace, name)
+            if covers_namespace(prefix, name)
             and core.may_hold(core.own.peer, name)
-            and self._permits(job, agent, name, now)
+            and self._permits(job, trial.agent, name, now)
         )
-        terms = query, voucher.namespace, grant, voucher.cost
-        return [Compute(ticket, Query.LABEL, b"", namespaces, agent, *terms)]
+        job.computing_since_us = now.monotonic_us
+        return [replace(trial, namespaces=namespaces, is_trial=False)]
 
     def _refusal(self, job: _Job, agent: Chain, now: Now) -> str:
         query, voucher = job.request.query, job.request.charge.voucher

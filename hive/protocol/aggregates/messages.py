@@ -160,4 +160,4 @@ REASONS: Final = {
     "failed": "failed",
     "timeout": "did not answer in time",
 }
-"""Why a holder gave no figures. None of its checks looks at the stored memories."""
+"""Why a holder gave no figures. Before the charge, none of its checks matches the query."""
