@@ -60,7 +60,7 @@ def pass_secrets(client: Client, uris: Sequence[str]) -> list[str]:
     given, unknown = [], []
     for location in map(parse, uris):
         device = device_at(location)
-        if device.secret and not device.failure:  # this command has already used it
+        if device.secret and not device.failure_at(location):  # this command has already used it
             given.append((location, device.secret))
         else:
             unknown.append(location)

@@ -12,6 +12,7 @@ from hive._moved import MovedFinder
 from hive.errors import (
     BudgetSpent,
     ConfigError,
+    CustodyUnavailable,
     DeltaTooLarge,
     HiveError,
     LeaseLost,
@@ -41,6 +42,7 @@ __all__ = [
     "BudgetSpent",
     "Client",
     "ConfigError",
+    "CustodyUnavailable",
     "DeltaTooLarge",
     "HiveError",
     "LeaseLost",

@@ -6,7 +6,7 @@
     ├── RemoteError     the peer's fault
     │     MalformedFrame · ProtocolViolation · Refused
     └── ResourceError   disk or network
-          StoreError · TransportError · QuorumNotMet · LeaseLost
+          StoreError · TransportError · QuorumNotMet · LeaseLost · CustodyUnavailable
 
 A refusal is a value first (`hive.protocol.refusals.Refusal`); `Refused` is its form at the API.
 """
@@ -95,6 +95,10 @@ class TransportError(ResourceError):
     """A link could not be made or broke."""
 
 
+class CustodyUnavailable(ResourceError):
+    """The device or ssh-agent that holds a key is locked, does not answer, or answers wrongly."""
+
+
 class QuorumNotMet(ResourceError):
     """Too few voters or holders answered."""
 
@@ -126,6 +130,7 @@ FAMILY = (
     ResourceError,
     StoreError,
     TransportError,
+    CustodyUnavailable,
     QuorumNotMet,
     NotYetDurable,
     LeaseLost,

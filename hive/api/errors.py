@@ -16,6 +16,7 @@ _COARSE: Final = {
     "NotFound": "StateError",
     "Unauthenticated": "NotPermitted",
     "BudgetSpent": "NotPermitted",
+    "CustodyUnavailable": "ResourceError",
     "NotYetDurable": "QuorumNotMet",
 }
 """Base classes, sent as `type` for clients of version 0.1, which do not read `code`."""

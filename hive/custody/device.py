@@ -5,7 +5,11 @@ whoever sends them. It serves one request at a time, each with a deadline. A fai
 connection and the next request opens a new one, which is all that recovery needs.
 
 A rejected PIN is not sent again unless the operator gives it again. If it came from a file, a
-marker in the keyring's directory extends this to later processes, until the file is rewritten.
+marker in the keyring's directory extends this to later processes, until the file is rewritten or
+the device accepts that PIN from the operator.
+
+URIs of one device can name different files. A missing or rejected secret affects only the URIs with
+that source; any other failure affects them all.
 """
 
 from __future__ import annotations
@@ -15,8 +19,10 @@ import hashlib
 import re
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
+from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,8 +40,8 @@ ALGORITHMS: Final = {ED25519: "ed25519", P256: "p256"}
 COOLDOWN_S: Final = 3.0
 """After a timeout, requests fail at once for this long, so that their waits do not add up."""
 _NOT_RETRIED: Final = (
-    "hive does not try it again: correct its file, or give the right one (to a running node with "
-    "`hive keys unlock`)"
+    "give the right one, in its file or with `hive keys unlock` if the node is running; hive does "
+    "not retry a rejected one"
 )
 
 T = TypeVar("T")
@@ -66,8 +72,6 @@ class Device:
     def __init__(self) -> None:
         self.secret = ""
         """Given by the operator; takes precedence over the URI's file."""
-        self.failure: CustodyUnavailable | None = None
-        """Why the last request failed; None if it succeeded."""
         self.request_count = self.failure_count = 0
         self.algorithms: list[str] = []
         self._lock = threading.Lock()
@@ -75,6 +79,17 @@ class Device:
         self._accepted = ""
         self._rejected: dict[str, str] = {}
         self._deadline = self._retry_at = 0.0
+        # By `secret_file`, and under None for the device itself.
+        self._failures: dict[str | None, CustodyUnavailable] = {}
+        self._failure_counts: Counter[str | None] = Counter()
+
+    def failure_at(self, location: Location) -> CustodyUnavailable | None:
+        """Why requests with this URI fail; None if the last one succeeded."""
+        return self._failures.get(location.secret_file) or self._failures.get(None)
+
+    def failure_count_at(self, location: Location) -> int:
+        """How many failures have affected this URI."""
+        return self._failure_counts[location.secret_file] + self._failure_counts[None]
 
     def request(
         self,
@@ -83,25 +98,43 @@ class Device:
         directory: Path | None = None,
         *,
         new_secret: str = "",
+        prefers_file: bool = False,
     ) -> T:
-        """Runs `action` on a logged-in connection. Raises `CustodyUnavailable`."""
+        """Runs `action` on a logged-in connection. Raises `CustodyUnavailable`.
+
+        `prefers_file` uses the URI's file, if it names one, instead of the operator's secret.
+        """
         if not new_secret and threading.current_thread() is threading.main_thread():
             ask_for_secrets([location])  # a node signs in worker threads, and must not prompt
         if not self._lock.acquire(timeout=location.timeout_s):
             raise CustodyUnavailable(f"{location.name} is busy", hint="try again")
         try:
-            if self.failure and time.perf_counter() < self._retry_at:
-                raise CustodyUnavailable(str(self.failure), hint=self.failure.hint)
+            if time.perf_counter() < self._retry_at and (failure := self.failure_at(location)):
+                raise CustodyUnavailable(str(failure), hint=failure.hint)
             self.request_count += 1
             self._deadline = time.perf_counter() + location.timeout_s
+            self._rejected.pop(new_secret, None)
+            secret, marker = new_secret, None
             try:
-                result = self._request(location, action, directory, new_secret)
+                if not secret:
+                    secret, marker = self._secret_for(location, directory, prefers_file)
+                if secret in self._rejected:
+                    raise self._reject(secret, self._rejected[secret], marker)
+            except (HiveError, OSError) as error:
+                raise self._failed(location, error, location.secret_file) from None
+            self._failures.pop(location.secret_file, None)
+            try:
+                result = self._request(location, action, secret)
+            except WrongPin as error:
+                self.close()
+                rejected = self._reject(secret, str(error), marker)
+                raise self._failed(location, rejected, location.secret_file) from None
             except (HiveError, OSError) as error:
                 self.close()
-                self.failure_count += 1
-                self.failure = _explained(location, error)
-                raise self.failure from None
-            self.failure, self.secret = None, new_secret or self.secret
+                raise self._failed(location, error, None) from None
+            self._failures.pop(None, None)
+            if new_secret:
+                self.secret, self._failures = new_secret, {}
             return result
         finally:
             self._lock.release()
@@ -112,38 +145,44 @@ class Device:
         if connection is not None:
             connection.close()
 
-    def _request(
-        self,
-        location: Location,
-        action: Callable[[Connection], T],
-        directory: Path | None,
-        new_secret: str,
-    ) -> T:
-        self._rejected.pop(new_secret, None)
-        secret, marker = (new_secret, None) if new_secret else self._secret_for(location, directory)
-        try:
-            if secret in self._rejected:
-                raise WrongPin(self._rejected[secret])
-            if self._connection is not None and secret == self._accepted:
-                try:
-                    return self._timed(action, self._connection)
-                except CustodyUnavailable as error:  # the session may predate a reconnection
-                    if isinstance(error, WrongPin):
-                        raise
-            return self._timed(action, self._connect(location, secret))
-        except WrongPin as error:
-            self._rejected[secret] = str(error)
-            if marker is not None:
-                try:
-                    write_private(marker, b"")
-                except StoreError as failure:
-                    raise WrongPin(f"{error} (not remembered: {failure})") from None
-            raise
+    def _failed(
+        self, location: Location, error: Exception, source: str | None
+    ) -> CustodyUnavailable:
+        self.failure_count += 1
+        self._failure_counts[source] += 1
+        failure = self._failures[source] = _explained(location, error)
+        return failure
 
-    def _secret_for(self, location: Location, directory: Path | None) -> tuple[str, Path | None]:
+    def _request(self, location: Location, action: Callable[[Connection], T], secret: str) -> T:
+        if self._connection is not None and secret == self._accepted:
+            try:
+                return self._timed(action, self._connection)
+            except CustodyUnavailable as error:  # the session may predate a reconnection
+                if isinstance(error, WrongPin):
+                    raise
+        return self._timed(action, self._connect(location, secret))
+
+    def _reject(self, secret: str, reason: str, marker: Path | None) -> WrongPin:
+        self._rejected[secret] = reason
+        try:
+            if marker is not None:
+                write_private(marker, b"")
+        except StoreError as failure:
+            return WrongPin(f"{reason} (not remembered: {failure})")
+        return WrongPin(reason)
+
+    def _secret_for(
+        self, location: Location, directory: Path | None, prefers_file: bool
+    ) -> tuple[str, Path | None]:
         """The secret to use, and the marker to write if it is rejected."""
         what, path = location.secret_name, location.secret_file
-        if self.secret and not (path and self.secret in self._rejected):
+        is_proven = self.secret == self._accepted and self.secret not in self._rejected
+        if path and self.secret and is_proven:
+            with suppress(ConfigError):  # the operator's secret may stand in for a missing file
+                secret, marker = _from_file(location, directory)
+                if marker is not None and secret == self.secret and marker.exists():
+                    marker.unlink()
+        if self.secret and not (path and (prefers_file or self.secret in self._rejected)):
             return self.secret, None
         if not path:
             raise CustodyUnavailable(
@@ -151,9 +190,7 @@ class Device:
                 hint=f"enter it at the prompt or set {pins.VARIABLE} to an open file descriptor; "
                 "for a running node, use `hive keys unlock`; in Python, hive.custody.device.unlock",
             )
-        secret, version = pins.from_file(path)
-        name = hashlib.sha256(f"{location.name} {version}".encode()).hexdigest()[:16]
-        marker = directory / f"{name}.rejected" if directory else None
+        secret, marker = _from_file(location, directory)
         if marker is not None and marker.exists():
             raise WrongPin(f"the {what} in {path} was rejected")
         return secret, marker
@@ -191,6 +228,13 @@ class Device:
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
             problem = f"malformed response ({type(error).__name__})"
             raise CustodyUnavailable(problem, hint="check the URI") from None
+
+
+def _from_file(location: Location, directory: Path | None) -> tuple[str, Path | None]:
+    """The secret in the URI's file, and the marker that records a rejection of this version."""
+    secret, version = pins.from_file(location.secret_file)
+    name = hashlib.sha256(f"{location.name} {version}".encode()).hexdigest()[:16]
+    return secret, directory / f"{name}.rejected" if directory else None
 
 
 def _connection_to(location: Location) -> Connection:
@@ -255,15 +299,18 @@ def unlock(uri: str, secret: str) -> None:
     device_at(location).request(location, lambda _: None, new_secret=secret)
 
 
-def require_ready(custody: str) -> None:
-    """Raises unless keys can be generated there. Call it before writing anything."""
+def require_ready(custody: str, directory: Path | None = None) -> None:
+    """Raises unless keys can be generated there. Call it before writing anything.
+
+    It tests the URI's file also if the device is unlocked, because a restart will depend on it.
+    """
     if is_device(custody):
-        _algorithm_at(parse(custody), None)
+        _algorithm_at(parse(custody), directory, prefers_file=True)
 
 
-def _algorithm_at(location: Location, directory: Path | None) -> int:
+def _algorithm_at(location: Location, directory: Path | None, *, prefers_file: bool = False) -> int:
     device = device_at(location)
-    device.request(location, lambda _: None, directory)
+    device.request(location, lambda _: None, directory, prefers_file=prefers_file)
     for algorithm, name in ALGORITHMS.items():
         if name in device.algorithms and location.options.get("algorithm", name) == name:
             return algorithm

@@ -98,6 +98,7 @@ class FileKeyring:
     def generate(self, name: str, custody: str = "") -> PublicKey:
         """Generates a key and its successor, in files or in the device of a URI."""
         self._require_free(name)
+        device.require_ready(custody, self._directory)
         return self.create(name, self._generated(name, custody), self._generated(name, custody))
 
     def ensure(self, name: str, custody: str = "") -> None:
@@ -175,6 +176,8 @@ class FileKeyring:
         """
         entry = self._read(name)
         custody = custody or custody_of(entry.keys[1])
+        if custody != custody_of(entry.keys[1]):
+            device.require_ready(custody, self._directory)
         unused = [key for key in entry.keys[2:] if key not in entry.keys[:2]]
         found = [key for key in unused if custody_of(key) == custody][:count]
         for key in found:

@@ -29,6 +29,10 @@ _ERRORS: Final = {
         ("NoSuchToken", "TokenNotPresent", "DeviceRemoved"),
         ("the token is not present", "connect it, and check its label in the URI"),
     ),
+    "GeneralError": (
+        "the PKCS#11 module failed with CKR_GENERAL_ERROR",
+        "check that the token is connected, and the module's settings in the node's environment",
+    ),
     "MultipleTokensReturned": ("several tokens match", "add serial=NUMBER to the URI"),
     "NoSuchKey": ("the key is not in the token", "connect the token that generated it"),
     "Extractable": ("the token made an extractable key", "configure it to protect private keys"),

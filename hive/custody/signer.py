@@ -7,7 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol, TypeAlias
 
-from hive.errors import ConfigError, NotPermitted, ResourceError, StateError, StoreError
+from hive.errors import ConfigError, NotPermitted, StateError, StoreError
+from hive.errors import CustodyUnavailable as CustodyUnavailable
 from hive.trust.keys import ED25519, Ed25519Key, P256Key, PublicKey, SigningKey, verify_bytes
 from hive.wire.ids import Digest
 
@@ -39,10 +40,6 @@ class ExposedKeys(NotPermitted):
 
 class CorruptKeyFile(StoreError):
     """A key file or backup is damaged; nothing of it was used."""
-
-
-class CustodyUnavailable(ResourceError):
-    """Whoever holds the key does not answer, or answers wrongly."""
 
 
 class WrongPin(CustodyUnavailable):

@@ -23,8 +23,13 @@ _CHECK: Final = "check that the server is running, unsealed and reachable"
 _HINTS: Final = {
     307: "use the address of the active server or of its load balancer",
     400: "check that the key exists and that its version 1 may still sign",
-    403: "the token must be valid, with read and update on keys/hive-* and update on sign/hive-*",
+    403: "check the URI's mount path; the token needs read and update on MOUNT/keys/+, and update "
+    "on MOUNT/sign/hive-*",
     404: "check that a transit engine is mounted at the URI's path",
+}
+_TLS_HINTS: Final = {
+    "CERTIFICATE": "name its authority with ca-file",
+    "WRONG_VERSION_NUMBER": "the server does not use TLS; on loopback, use vault+http://",
 }
 
 
@@ -88,7 +93,7 @@ class VaultConnection:
                     if len(content) > _REPLY_BYTES_MAX:
                         raise CustodyUnavailable("the response is too large", hint=_CHECK)
         except httpx2.HTTPError as error:
-            hint = "name its authority with ca-file" if "CERTIFICATE" in str(error) else _CHECK
+            hint = next((hint for text, hint in _TLS_HINTS.items() if text in str(error)), _CHECK)
             raise CustodyUnavailable(f"cannot reach the server: {error}", hint=hint) from None
         reply = json.loads(content) if content.startswith(b"{") else {}
         status, errors = response.status_code, reply.get("errors")

@@ -36,13 +36,13 @@ class DeviceMonitor:
         """Held by operations that generate or rotate keys."""
 
     def _devices(self) -> dict[str, DeviceSigner]:
-        """One key of each device."""
-        return {each.location.name: each for each in self._signers.in_devices.values()}
+        """One key for each URI. Those of one device can differ in their PIN or token file."""
+        return {each.location.uri: each for each in self._signers.in_devices.values()}
 
     def failure_of(self, name: str) -> CustodyUnavailable | None:
         """The last error of the device that holds a key, if it is failing."""
         signer = self._signers.in_devices.get(name)
-        return device_at(signer.location).failure if signer else None
+        return device_at(signer.location).failure_at(signer.location) if signer else None
 
     async def ask_for_secrets(self) -> None:
         """Reads PINs from the descriptor or the prompt, before the first signature."""
@@ -67,22 +67,25 @@ class DeviceMonitor:
         """Checks the devices until cancelled."""
         for turn in count():
             await trio.sleep(RETRY_S)
-            for name, signer in self._devices().items():
-                failures = device_at(signer.location).failure_count
-                has_failed = failures != self._failure_counts.get(name, 0)
+            for uri, signer in self._devices().items():
+                has_failed = _failure_count(signer) != self._failure_counts.get(uri, 0)
                 if has_failed or turn % HEALTHY_EVERY == 0:
-                    await self._check(name, signer, has_failed=has_failed)
+                    await self._check(uri, signer, has_failed=has_failed)
 
-    async def _check(self, name: str, signer: DeviceSigner, *, has_failed: bool) -> None:
+    async def _check(self, uri: str, signer: DeviceSigner, *, has_failed: bool) -> None:
         try:
             await signing.in_thread(signer.check)
             if has_failed:
                 await self.resume()
         except (HiveError, OSError) as error:
-            if self._logged.get(name) != str(error):
+            if self._logged.get(uri) != str(error):
                 self._log.write("error", "custody_unavailable", reason=str(error))
-            self._logged[name] = str(error)
+            self._logged[uri] = str(error)
             return
-        self._failure_counts[name] = device_at(signer.location).failure_count
-        if self._logged.pop(name, ""):
-            self._log.write("info", "custody_recovered", device=name)
+        self._failure_counts[uri] = _failure_count(signer)
+        if self._logged.pop(uri, ""):
+            self._log.write("info", "custody_recovered", device=signer.location.name)
+
+
+def _failure_count(signer: DeviceSigner) -> int:
+    return device_at(signer.location).failure_count_at(signer.location)

@@ -21,9 +21,10 @@ def status(node: Node) -> list[View]:
 
 def _device(location: Location) -> View:
     device = device_at(location)
-    state = "unavailable" if device.failure else "ready" if device.request_count else "unchecked"
-    error, hint = str(device.failure or ""), device.failure.hint if device.failure else ""
-    if lacks_secret(location) or isinstance(device.failure, WrongPin):
+    failure = device.failure_at(location)
+    state = "unavailable" if failure else "ready" if device.request_count else "unchecked"
+    error, hint = str(failure or ""), failure.hint if failure else ""
+    if lacks_secret(location) or isinstance(failure, WrongPin):
         state = "locked"
         error = error or f"no {location.secret_name} was given ({location.name})"
         hint = hint or "run `hive keys unlock`"

@@ -149,7 +149,8 @@ def _governance(node: Node) -> Iterator[MetricFamily]:
 
 def _custody(node: Node) -> Iterator[MetricFamily]:
     devices = custody.status(node)
-    up = {each["device"]: int(each["state"] == "ready") for each in devices}
+    down = {each["device"] for each in devices if each["state"] != "ready"}
+    up = {each["device"]: int(each["device"] not in down) for each in devices}
     yield by("hive_custody_up", "gauge", "1 if the device's last request succeeded.", "device", up)
     for name, help in (("requests", "Requests to a device."), ("failures", "Failed requests.")):
         counts = {each["device"]: each[name] for each in devices}
