@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+import textwrap
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -12,12 +14,14 @@ import click
 from hive.errors import ConfigError
 
 from ..command import command, group
-from ..output import FAILED
+from ..flags import refuse_flags
+from ..output import FAILED, table
 from ..progress import bar
 from ..session import Session
 from ..simulation.failures import shrink_finding, shrink_option, shrink_to, text_of
 from ..simulation.kernels import kernel
 from ..simulation.options import (
+    at_most,
     cell_option,
     expect_rows,
     module,
@@ -26,6 +30,7 @@ from ..simulation.options import (
     workers_option,
 )
 from ..simulation.reports import compare, grid_of, measure, range_of, report
+from ..simulation.scenarios import scenarios, template
 
 FINDINGS_SHOWN: Final = 10
 
@@ -37,11 +42,19 @@ _SET: Final = click.option(
     metavar="KEY=VALUE[,VALUE…]",
     help="Override a scenario setting, such as loss=0.01 or faults.crash=1.",
 )
+_REQUIRE_COVERAGE: Final = click.option(
+    "--require-coverage",
+    is_flag=True,
+    help="Also exit 1 if something that the scenario is meant to exercise was never exercised.",
+)
 
 
 @group("simulate", example="hive simulate run two-orgs --seed 7")
 def simulate() -> None:
-    """Simulate the production peer code under seeded faults and check its guarantees."""
+    """Simulate the production peer code under seeded faults and check its guarantees.
+
+    Start with `scenarios` or `template`, then `run` one seed or `sweep` many.
+    """
 
 
 @command("run", example="hive simulate run two-orgs --seed 7", has_home=False)
@@ -56,6 +69,7 @@ def simulate() -> None:
     help="Save the case and its faults for `replay` and `shrink`.",
 )
 @shrink_option
+@_REQUIRE_COVERAGE
 def run(
     session: Session,
     scenario: str,
@@ -63,20 +77,28 @@ def run(
     settings: tuple[str, ...],
     case_file: Path | None,
     shrink_s: int,
+    require_coverage: bool,
 ) -> None:
     """Run one seed of a SCENARIO (a name or a TOML file) and report on each guarantee.
 
-    The exit code is 1 if a guarantee was violated, or if one that the scenario requires was never
-    exercised.
+    The exit code is 1 if a guarantee was violated.
     """
-    scenarios, trials = module("sweeps.scenario"), module("sweeps.trial")
+    parser, trials = module("sweeps.scenario"), module("sweeps.trial")
     single = {key: values[0] for key, values in grid_of(settings, is_single=True)}
-    chosen = scenarios.with_settings(scenarios.load(scenario), single)
+    chosen = parser.with_settings(parser.load(scenario), single)
+    parser.require_effect(single, [chosen])
     case = trials.case_of(chosen, seed)
     if case_file is not None:
         case_file.write_text(case.to_json(), encoding="utf-8")
     line = module("sweeps.sweep").replay_line(scenario, seed, single)
-    _judge(session, case, line, exercises=chosen.exercises, shrink_s=shrink_s)
+    _judge(
+        session,
+        case,
+        line,
+        exercises=chosen.exercises,
+        shrink_s=shrink_s,
+        require_coverage=require_coverage,
+    )
 
 
 @command("replay", example="hive simulate replay case.json", has_home=False)
@@ -150,6 +172,7 @@ def shrink(session: Session, case_file: Path, to_file: Path | None, seconds: int
     help="Run every Nth seed twice and compare the histories; 0 disables this.",
 )
 @shrink_option
+@_REQUIRE_COVERAGE
 def sweep(
     session: Session,
     scenario: str,
@@ -161,13 +184,16 @@ def sweep(
     rows: Path | None,
     twice_every: int,
     shrink_s: int,
+    require_coverage: bool,
 ) -> None:
     """Run many seeds of a SCENARIO over a grid of settings and summarise the results.
 
-    Completed runs are kept if you interrupt it. The exit code is 1 if a guarantee was violated, a
-    worker died, or a guarantee or situation that the scenario requires was never exercised.
+    It prints one line for each combination of `--set` values. Completed runs are kept if you
+    interrupt it. The exit code is 1 if a guarantee was violated or a worker died.
     """
-    sweeps, scenarios = module("sweeps.sweep"), module("sweeps.scenario")
+    if scheduler and engine == "dask":
+        refuse_flags("with --scheduler: the sweep uses all of its workers", "--workers")
+    sweeps = module("sweeps.sweep")
     config = sweeps.SweepConfig(
         **range_of(seeds), grid=grid_of(settings), worker_count=workers, twice_every=twice_every
     )
@@ -181,15 +207,18 @@ def sweep(
         except KeyboardInterrupt:
             is_whole = False
     summary = running.summary
-    missed = summary.unexercised(scenarios.load(scenario)) if is_whole else []
+    missed = summary.unexercised(tasks[0].scenario) if is_whole else []
     lines = [
         sweeps.replay_line(row["source"], row["seed"], row["settings"]) for row in summary.findings
     ]
     data = {**summary.to_plain(), "is_whole": is_whole, "replay": lines, "never_exercised": missed}
     broken = running.broken_case() if is_whole else None
     data["smallest"] = None if broken is None else shrink_finding(broken, shrink_s)
-    session.emit(data, _sweep_text(data))
-    if summary.findings or missed or not is_whole:
+    text = [*_sweep_text(summary, data), *_missed_text(missed, require_coverage)]
+    if rows is not None and rows.suffix == ".jsonl" and rows.parent != Path():
+        text.append(f"next: hive simulate report {shlex.quote(str(rows.parent))}")
+    session.emit(data, "\n".join(text))
+    if summary.findings or (missed and require_coverage) or not is_whole:
         click.get_current_context().exit(FAILED)
 
 
@@ -225,8 +254,8 @@ def sweep(
     "--apart",
     type=click.IntRange(min=2),
     metavar="PEERS",
-    help="Isolate the cells and hold this many peers per worker at a time, for fleets that do not "
-    "fit in memory.",
+    help="Isolate the cells and hold this many peers per worker at a time, rounded up to whole "
+    "cells, for fleets that do not fit in memory.",
 )
 @click.option(
     "--mode",
@@ -264,7 +293,7 @@ def fleet(
     )
     config = roster.FleetConfig(
         peer_count=peers,
-        cell_size=min(cell, peers),
+        cell_size=at_most(session, "--cell", cell, "--peers", peers),
         for_all_every=manner["for_all_every"],
         loss_ppm=round(manner["loss"] * 1e6),
     )
@@ -294,23 +323,49 @@ def fleet(
         click.get_current_context().exit(FAILED)
 
 
-def _sweep_text(data: dict[str, Any]) -> str:
-    text = [f"{name:4} {said}" for name, said in data["promises"].items()]
-    text.append("")
-    text.append(f"{data['rows']} runs, {data['fault_classes']} fault classes, ")
-    text[-1] += (
-        f"{data['cpu_s_per_seed']} cpu-s per run, {data['events_per_cpu_s']} events per cpu-s"
-    )
+def _guarantees_text(checked: Mapping[str, int], violations: Iterable[str]) -> list[str]:
+    """A table of the guarantees that were checked, then the names of the others."""
+    described, violated = module("invariants.guarantees").PROMISES, Counter(violations)
+    rows = [
+        (name, f"{checked[name]:,}", violated[name], text)
+        for name, text in described.items()
+        if checked[name] or violated[name]
+    ]
+    lines = [table([("id", "checks", "violations", "guarantee"), *rows])]
+    if others := [name for name in described if not checked[name] and not violated[name]]:
+        lines.append(f"not checked: {', '.join(others)}")
+    return lines
+
+
+def _sweep_text(summary: Any, data: dict[str, Any]) -> list[str]:
+    findings, groups = data["findings"], list(summary.by_setting.values())
+    violations = [each["promise"] for row in findings for each in row.get("violations", ())]
+    head = [*groups[0].settings, *module("sweeps.by_setting").COLUMNS]
+    seed_count = sum(len(group.seeds) for group in groups)
+    text = [
+        *_guarantees_text(summary.checked, violations),
+        "",
+        table([head, *([*group.settings.values(), *group.cells()] for group in groups)]),
+        "",
+        f"{sum(len(group.failed) for group in groups)} of {seed_count} runs failed; "
+        f"{data['rows'] - seed_count} repeated to check determinism; "
+        f"fault classes injected: {data['fault_classes']}",
+    ]
     if not data["is_whole"]:
         text.append("interrupted: completed runs are kept")
-    for finding, line in list(zip(data["findings"], data["replay"], strict=True))[:FINDINGS_SHOWN]:
-        broken = finding.get("violations") or [{"promise": "worker died", "text": ""}]
-        text.append(f"{broken[0]['promise']}: {broken[0]['text']}")
+    for finding, line in list(zip(findings, data["replay"], strict=True))[:FINDINGS_SHOWN]:
+        if "died" in finding:
+            text.append(f"worker died: {finding['cause']}")
+        else:
+            first = finding["violations"][0]
+            text.append(
+                f"{first['promise']} violated: " + f"{first['node']} {first['text']}".strip()
+            )
         text.append(f"  {line}")
-    text += _unshown_text(data["findings"])
+    text += _unshown_text(findings)
     if data["smallest"]:
         text.append(text_of(data["smallest"]))
-    return "\n".join([*text, *_missed_text(data["never_exercised"])])
+    return text
 
 
 def _unshown_text(found: Sequence[object]) -> list[str]:
@@ -318,14 +373,26 @@ def _unshown_text(found: Sequence[object]) -> list[str]:
     return [f"and {more_count} more (use --json to list them)"] if more_count > 0 else []
 
 
-def _missed_text(missed: Sequence[str]) -> list[str]:
-    return [f"{name}: required by this scenario but never seen" for name in missed]
+def _missed_text(missed: Sequence[str], require_coverage: bool) -> list[str]:
+    if not missed:
+        return []
+    verdict = "this fails --require-coverage" if require_coverage else "not a failure"
+    return [
+        f"expected by the scenario but never exercised ({verdict}; try more seeds):",
+        textwrap.fill(", ".join(missed), 100, initial_indent="  ", subsequent_indent="  "),
+    ]
 
 
 def _judge(
-    session: Session, case: Any, line: str, *, exercises: Sequence[str] = (), shrink_s: int = 0
+    session: Session,
+    case: Any,
+    line: str,
+    *,
+    exercises: Sequence[str] = (),
+    shrink_s: int = 0,
+    require_coverage: bool = False,
 ) -> None:
-    """Runs a case and says what came of it; `line` runs it again."""
+    """Runs a case and prints the outcome. `line` is the command that repeats the run."""
     trials, promises = module("sweeps.trial"), module("invariants.guarantees")
     phases = case.scenario.phases
     with bar("converging", phases.converge_s) as advance:
@@ -333,20 +400,20 @@ def _judge(
     missed = [name for name in exercises if not outcome.checked[name]]
     standing = {name: trials.standing(name, outcome.checked[name]) for name in promises.PROMISES}
     data = {**outcome.to_plain(), "promises": standing, "never_exercised": missed}
-    text = [f"{name:4} {said:26} {promises.PROMISES[name]}" for name, said in standing.items()]
+    text = _guarantees_text(outcome.checked, (each.promise for each in outcome.violations))
     text += ["", f"{outcome.event_count} events, {outcome.virtual_us / 1e6:.0f} virtual seconds, "]
-    text[-1] += f"{outcome.cpu_s:.2f} cpu-s; faults: {', '.join(outcome.faults) or 'none'}"
+    text[-1] += f"{outcome.cpu_s:.2f} CPU s; faults: {', '.join(outcome.faults) or 'none'}"
     text.append(f"history {outcome.digest}")
     for each in outcome.violations[:FINDINGS_SHOWN]:
         text.append(f"{each.promise} violated at {each.at_us / 1e6:.3f} s {each.node}: {each.text}")
     text += _unshown_text(outcome.violations)
-    text += _missed_text(missed)
+    text += _missed_text(missed, require_coverage)
     if outcome.violations:
         text.append(f"replay: {line}")
         data |= {"replay": line, "smallest": shrink_finding(case, shrink_s)}
         text += [text_of(data["smallest"])] if data["smallest"] else []
     session.emit(data, "\n".join(text))
-    if outcome.violations or missed:
+    if outcome.violations or (missed and require_coverage):
         click.get_current_context().exit(FAILED)
 
 
@@ -359,5 +426,17 @@ def _read(case_file: Path) -> Any:
     return module("sweeps.trial").parse_case(text)
 
 
-for _each in (run, sweep, replay, shrink, measure, report, compare, fleet, kernel):
+for _each in (
+    scenarios,
+    template,
+    run,
+    sweep,
+    replay,
+    shrink,
+    measure,
+    report,
+    compare,
+    fleet,
+    kernel,
+):
     simulate.add_command(_each)

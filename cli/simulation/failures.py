@@ -28,9 +28,9 @@ shrink_option: Final = click.option(
 
 
 def shrink_to(target: Path, case: Any, seconds: int) -> dict[str, Any]:
-    """Writes the smallest case that was found, and says what it is.
+    """Shrinks a case, writes the result to `target` and describes it.
 
-    StateError: the case breaks no promise.
+    StateError: the case violates no guarantee.
     """
     target.parent.mkdir(parents=True, exist_ok=True)
     shrinking = module("sweeps.shrinking")
@@ -50,8 +50,7 @@ def shrink_to(target: Path, case: Any, seconds: int) -> dict[str, Any]:
 
 
 def shrink_finding(case: Any, seconds: int) -> dict[str, Any] | None:
-    """The same for a seed of a run or sweep, beside whoever asks; None where it is not wanted or
-    does not come about: what was found is told all the same."""
+    """Shrinks a failing seed into the current directory. None: disabled, or it did not succeed."""
     if not seconds:
         return None
     target = Path(f"{case.scenario.name}-{case.seed}.small.json")
@@ -68,7 +67,7 @@ def shrink_finding(case: Any, seconds: int) -> dict[str, Any] | None:
 
 
 def text_of(smallest: dict[str, Any]) -> str:
-    """What people read of a smallest case."""
+    """Describes a shrunk case."""
     text = [f"{smallest['promise']} is still violated with {len(smallest['faults'])} faults"]
     text += [f"  {fault}" for fault in smallest["faults"]]
     if not smallest["is_whole"]:

@@ -9,9 +9,18 @@ from typing import Any, Final, TypeVar
 import click
 
 from ..command import command, group
+from ..flags import refuse_flags
 from ..output import FAILED
 from ..session import Session
-from .options import cell_option, expect_rows, module, rows_option, seed_option, workers_option
+from .options import (
+    at_most,
+    cell_option,
+    expect_rows,
+    module,
+    rows_option,
+    seed_option,
+    workers_option,
+)
 
 MILLION: Final = 1_000_000
 
@@ -30,7 +39,7 @@ _BESIDE_REAL: Final = click.option(
 
 
 def _one_in(name: str, usual: int, what: str) -> Callable[[Handler], Handler]:
-    """An option that says of how many members one has a fault."""
+    """An option that gives a fault to one member in N."""
     kind = click.IntRange(min=0)
     return click.option(name, type=kind, default=usual, show_default=True, metavar="N", help=what)
 
@@ -45,7 +54,7 @@ def kernel() -> None:
 
 
 def _end(session: Session, report: Any, rows: Path | None) -> None:
-    """Says what came out, and keeps it where asked."""
+    """Prints the result and appends it to `rows`."""
     row = report.as_row()
     if rows is not None:
         module("runs.rows").keep_row(rows, row)
@@ -102,10 +111,19 @@ def membership(
 
     Cells start converged and are isolated from each other.
     """
+    cell = at_most(session, "--cell", cell, "--peers", peers)
+    for flag, every in (
+        ("--crash-every", crash_every),
+        ("--slow-every", slow_every),
+        ("--half-connected-every", half_connected_every),
+        ("--liar-every", liar_every),
+    ):
+        if every > cell:
+            refuse_flags(f"above the cell size of {cell}, because it counts within a cell", flag)
     expect_rows(rows)
     config = module("components.membership_trace").SettledConfig(
         peer_count=peers,
-        cell_size=min(cell, peers),
+        cell_size=cell,
         loss_ppm=round(loss * MILLION),
         crash_every=crash_every,
         slow_every=slow_every,
@@ -175,6 +193,8 @@ def dissemination(
     The cell's views are static. Ten warm-up deltas from the first author build the tree and are not
     counted. `--loss` drops frames, as a full outbox would.
     """
+    at_most(session, "--authors", authors, "--deltas", deltas)
+    at_most(session, "--at-once", at_once, "--deltas", deltas)
     expect_rows(rows)
     config = module("components.overlay").OverlayConfig(
         peer_count=peers,

@@ -8,6 +8,9 @@ from typing import Any, Final
 
 import click
 
+from ..flags import typed_flags
+from ..session import Session
+
 SEED_END: Final = 1 << 64
 """Worlds take seeds of 64 bits."""
 _ROOT: Final = (__package__ or "").removesuffix("cli.simulation")
@@ -19,9 +22,16 @@ def module(name: str) -> Any:
 
 
 def expect_rows(path: Path | None) -> None:
-    """Before a long run: whether its row can be appended. ConfigError: it holds other things."""
+    """Checks before a long run that its row can be appended. ConfigError: not a file of rows."""
     if path is not None:
         module("runs.rows").drop_torn_line(path)
+
+
+def at_most(session: Session, flag: str, value: int, limit_flag: str, limit: int) -> int:
+    """The smaller of two options' values, with a note if that overrides what the user typed."""
+    if value > limit and typed_flags(flag):
+        session.say(f"Note: {flag} {value} exceeds {limit_flag}, so it acts as {flag} {limit}.")
+    return min(value, limit)
 
 
 seed_option: Final = click.option(

@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import re
+import shlex
 from pathlib import Path
 from typing import Final
 
 import click
 
 from ..command import command
-from ..output import FAILED
+from ..flags import refuse_flags
+from ..output import FAILED, plain
 from ..progress import bar
 from ..session import Session
 from .options import SEED_END, module
 
+FILES_LISTED: Final = 10
+
 _BETWEEN_VALUES: Final = re.compile(r",(?![^\[]*\])")
-"""A comma that stands in no list."""
+"""A comma outside square brackets."""
 
 
 def range_of(seeds: str) -> dict[str, int]:
@@ -31,7 +35,7 @@ def grid_of(
     settings: tuple[str, ...], *, is_single: bool = False
 ) -> tuple[tuple[str, tuple[str, ...]], ...]:
     """Settings `KEY=VALUE[,VALUE…]` as keys and values."""
-    grid = []
+    grid: dict[str, tuple[str, ...]] = {}
     for setting in settings:
         key, _, values = setting.partition("=")
         listed = tuple(_BETWEEN_VALUES.split(values))
@@ -39,8 +43,13 @@ def grid_of(
             raise click.BadParameter(
                 f"{setting!r} is not in the form KEY=VALUE", param_hint="--set"
             )
-        grid.append((key, listed))
-    return tuple(grid)
+        if key in grid:
+            hint = "" if is_single else f"; list its values as {key}=A,B"
+            raise click.BadParameter(f"{key} can be set only once{hint}", param_hint="--set")
+        if len(set(listed)) < len(listed):
+            raise click.BadParameter(f"{setting!r} repeats a value", param_hint="--set")
+        grid[key] = listed
+    return tuple(grid.items())
 
 
 @command("measure", example="hive simulate measure detection --to results", has_home=False)
@@ -90,6 +99,8 @@ def measure(
     lookups, partition, churn, engine.
     """
     experiments = module("experiments.catalogue")
+    if experiment in experiments.ALONE and workers > 1:
+        refuse_flags(f"on {experiment}, which runs one seed at a time", "--workers")
     given, grid = range_of(seeds), dict(grid_of(settings))
     tasks = experiments.tasks_of(experiment, range(given["first"], given["end"]), grid)
     rows = folder / f"{experiment}.jsonl"
@@ -111,7 +122,7 @@ def measure(
     text += [f"a worker died: {row['settings']}, seed {row['seed']}" for row in running.deaths]
     if not is_whole:
         text.append("interrupted: completed runs are kept")
-    text.append(f"next: hive simulate report {folder}")
+    text.append(f"next: hive simulate report {shlex.quote(str(folder))}")
     session.emit(data, "\n".join(text))
     if running.deaths or not is_whole:
         click.get_current_context().exit(FAILED)
@@ -129,15 +140,29 @@ def measure(
 def report(session: Session, folder: Path, target: Path | None) -> None:
     """Generate HTML and Markdown reports from the results in FOLDER.
 
-    A figure with no data shows the command that generates it.
+    It reads result rows (`measure`, `--rows`) and saved `--json` output, including subfolders, and
+    lists the files that it does not show. The exit code is 2 if a file is damaged; failures that
+    the results record do not change it.
     """
     made = module("report.document").report(folder)
     html, markdown = made.write(target or folder)
-    empty = {section.title: section.command for section in made.empty}
-    data = {"html": str(html), "markdown": str(markdown), "rows": made.row_count, "empty": empty}
-    text = [f"{html} and {markdown.name}: {made.row_count} rows"]
-    text += [f"no rows for {title!r}; {line}" for title, line in empty.items()]
-    session.emit(data, "\n".join(text))
+    empty = {section.key or section.title: section.command for section in made.empty}
+    data = {
+        "html": str(html),
+        "markdown": str(markdown),
+        "rows": made.row_count,
+        "empty": empty,
+        "summary": list(made.summary),
+        "failures": list(made.failures),
+        "not_shown": made.not_shown,
+    }
+    text = [*made.summary, *(f"  {failure}" for failure in made.failures)]
+    unshown = [f"not shown: {name} ({why})" for name, why in made.not_shown.items()]
+    text += unshown[:FILES_LISTED]
+    if len(unshown) > FILES_LISTED:
+        text.append(f"not shown: {len(unshown) - FILES_LISTED} more, listed in the report")
+    text.append(f"wrote {html} and {markdown}")
+    session.emit(data, plain("\n".join(text)))
 
 
 @command("compare", example="hive simulate compare baseline results", has_home=False)

@@ -2,31 +2,42 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ..components.gossip_figures import HOPS_GOALS, REDUNDANCY_GOALS
 from ..runs.rows import Result, Results
 from .components import by_setting, told
-from .pages import Section, Table
-from .plots import DOTS, Chart, Series, chart_svg
+from .pages import Section, Table, counted
+from .plots import DOTS, Chart, Series, plots_of
 
 _CPU: Final = {"cpu_s": "kernel", "real_cpu_s": "real code"}
 _MEMORY: Final = {"peak_bytes": "kernel"}
 _DETECTION: Final = {"detection_p50_ms": "p50", "detection_p99_ms": "p99"}
-_HOPS: Final = {"last hop": "last hop"}
+_HOPS: Final = {"last hop": "most hops"}
+_COSTS: Final = {
+    "events_per_cpu_s": "events per CPU s",
+    "cpu_s": "kernel CPU s",
+    "real_cpu_s": "real code CPU s",
+}
 _COMMAND: Final = "hive simulate kernel {} --beside-real --rows DIR/kernel.jsonl"
+_DIFFERENT: Final = "NOT EQUAL"
 _ONE_HISTORY: Final = "When both ran, their histories were identical unless the row says otherwise."
 
 
 def membership_kernel(results: Results) -> Section:
-    """How far one machine reaches, and where both histories were compared to the bit."""
+    """The membership kernel's results and cost."""
     groups = _groups(results, "membership")
-    names = (
-        *("detection_p50_ms", "detection_p99_ms", "first_detection_p50_ms", "unaware_count"),
-        *("false_death_count", "median_bytes_per_s", "events_per_cpu_s"),
-        *("cpu_s", "real_cpu_s", "peak_bytes"),
-    )
+    columns = {
+        "detection_p50_ms": "detection p50 ms",
+        "detection_p99_ms": "detection p99 ms",
+        "first_detection_p50_ms": "first detection p50 ms",
+        "unaware_count": "missed detections",
+        "false_death_count": "false deaths",
+        "median_bytes_per_s": "median B/s sent",
+        **_COSTS,
+        "peak_bytes": "peak MB",
+    }
     return Section(
         title="Membership kernel",
         about=(
@@ -35,38 +46,64 @@ def membership_kernel(results: Results) -> Section:
         ),
         command=_COMMAND.format("membership"),
         used=[row for rows in groups for row in rows],
-        plots=[
-            _plot(groups, "peers", "CPU time", "cpu-seconds", _CPU),
-            _plot(groups, "peers", "Peak memory of all processes", "bytes", _MEMORY),
+        headline=_headline(groups, "peers"),
+        failures=_differences(groups),
+        plots=plots_of(
+            _plot(groups, "peers", "CPU time", "seconds", _CPU),
+            _plot(groups, "peers", "Peak memory of all processes", "MB", _MEMORY),
             _plot(groups, "peers", "Time until all members detect a crash", "ms", _DETECTION),
-        ],
-        tables=[_table(groups, names)],
+        ),
+        tables=[_table(groups, columns)],
     )
 
 
 def dissemination_kernel(results: Results) -> Section:
-    """Trees of many nodes; how their times and bytes grow is in the section on scaling."""
+    """The dissemination kernel's results and cost."""
     groups = _groups(results, "dissemination")
-    names = (
-        *("redundancy", "last hop", "p50 ms", "p99 ms", "missed", "grafts", "prunes"),
-        *("events_per_cpu_s", "cpu_s", "real_cpu_s", "rss_bytes"),
-    )
+    columns = {
+        "redundancy": "duplicates per delivery",
+        "last hop": "most hops",
+        **{name: name for name in ("p50 ms", "p99 ms", "missed", "grafts", "prunes")},
+        **_COSTS,
+        "rss_bytes": "peak MB",
+    }
     return Section(
         title="Dissemination kernel",
         about=(
             "One cell with static views, running the production broadcast trees and their "
-            f"compiled kernel. {_ONE_HISTORY} Goals: redundancy {REDUNDANCY_GOALS['multi']}, in "
-            f"bursts {REDUNDANCY_GOALS['burst']}; last hop at 100 to 1,000 nodes "
-            f"{HOPS_GOALS['multi']}, in bursts {HOPS_GOALS['burst']}."
+            f"compiled kernel. {_ONE_HISTORY} The goals are at most "
+            f"{REDUNDANCY_GOALS['multi']} duplicates per delivery ({REDUNDANCY_GOALS['burst']} in "
+            f"bursts) and, for 100 to 1,000 nodes, at most {HOPS_GOALS['multi']} hops "
+            f"({HOPS_GOALS['burst']} in bursts)."
         ),
         command=_COMMAND.format("dissemination"),
         used=[row for rows in groups for row in rows],
-        plots=[
-            _plot(groups, "nodes", "CPU time", "cpu-seconds", _CPU),
-            _plot(groups, "nodes", "Last delivery hop", "hops", _HOPS),
-        ],
-        tables=[_table(groups, names)],
+        headline=_headline(groups, "nodes"),
+        failures=_differences(groups),
+        plots=plots_of(
+            _plot(groups, "nodes", "CPU time", "seconds", _CPU),
+            _plot(groups, "nodes", "Longest delivery path", "hops", _HOPS),
+        ),
+        tables=[_table(groups, columns)],
     )
+
+
+def _headline(groups: Sequence[Sequence[Result]], setting: str) -> str:
+    most = max((int(rows[0].settings[setting]) for rows in groups), default=0)
+    compared = [row for rows in groups for row in rows if row.plain.get("real_digest")]
+    if not compared:
+        return f"Up to {most:,} {setting}; not compared with the real code."
+    equal = sum(row.plain["real_digest"] == row.digest for row in compared)
+    runs = counted(len(compared), "compared run")
+    return f"Up to {most:,} {setting}; same history as the real code in {equal} of {runs}."
+
+
+def _differences(groups: Sequence[Sequence[Result]]) -> list[str]:
+    return [
+        f"Kernel history differs from the real code: {rows[0].label}"
+        for rows in groups
+        if _verdict(rows) == _DIFFERENT
+    ]
 
 
 def _groups(results: Results, machine: str) -> list[list[Result]]:
@@ -74,11 +111,18 @@ def _groups(results: Results, machine: str) -> list[list[Result]]:
     return [rows for rows in groups if rows[0].settings.get("machine") == machine]
 
 
-def _table(groups: Sequence[Sequence[Result]], names: Sequence[str]) -> Table:
-    rows = [
-        [_label(rows), *(told(rows, name) for name in names), _verdict(rows)] for rows in groups
+def _table(groups: Sequence[Sequence[Result]], columns: Mapping[str, str]) -> Table:
+    lines = [
+        [_label(rows), *(told(_measured(rows, name), name) for name in columns), _verdict(rows)]
+        for rows in groups
     ]
-    return Table(["run", *names, "history"], rows)
+    return Table(["settings", *columns.values(), "history"], lines)
+
+
+def _measured(rows: Sequence[Result], name: str) -> list[Result]:
+    """The rows that have a figure. Rows store 0 for a time that was not measured."""
+    is_optional = name == "real_cpu_s" or "detection" in name
+    return [row for row in rows if row.figures.get(name) or not is_optional]
 
 
 def _plot(
@@ -87,22 +131,13 @@ def _plot(
     title: str,
     y_label: str,
     figures: dict[str, str],
-) -> str:
+) -> Chart:
     series = []
     for colour, (name, label) in enumerate(figures.items()):
-        told_of = [rows for rows in groups if any(row.figures.get(name) for row in rows)]
-        points, band = by_setting(told_of, setting, name)
-        series.append(Series(name=label, points=points, band=band, colour=colour, style=DOTS))
-    shown = [one for one in series if one.points]
-    return chart_svg(
-        Chart(
-            title=title,
-            x_label=setting,
-            y_label=y_label,
-            series=shown,
-            is_x_log=True,
-            is_y_log=True,
-        )
+        points, _ = by_setting([_measured(rows, name) for rows in groups], setting, name)
+        series.append(Series(name=label, points=points, colour=colour, style=DOTS))
+    return Chart(
+        title=title, x_label=setting, y_label=y_label, series=series, is_x_log=True, is_y_log=True
     )
 
 
@@ -113,9 +148,9 @@ def _label(rows: Sequence[Result]) -> str:
 
 
 def _verdict(rows: Sequence[Result]) -> str:
-    """What became of the comparison."""
+    """The result of comparing the kernel's history with the real code's."""
     compared = [row for row in rows if row.plain.get("real_digest")]
     if not compared:
-        return "kernel alone"
+        return "not compared"
     is_equal = all(row.plain["real_digest"] == row.digest for row in compared)
-    return "equal" if is_equal else "NOT EQUAL"
+    return "equal" if is_equal else _DIFFERENT

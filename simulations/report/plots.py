@@ -1,11 +1,13 @@
 """Static SVG line charts and heat maps.
 
-The palette is colour-blind safe (Okabe and Ito 2008). Theory is dashed, and single seeds are dots.
+The palette is colour-blind safe (Okabe and Ito 2008). Theory is dashed. The legend is below the
+plot, so that a chart stays legible on a narrow screen.
 """
 
 from __future__ import annotations
 
 import math
+import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from html import escape
@@ -13,8 +15,9 @@ from typing import Final
 
 from ..runs.statistics import number
 
-WIDTH, HEIGHT = 700, 360
-LEFT, RIGHT, TOP, BOTTOM = 62, 220, 30, 46
+WIDTH, HEIGHT = 480, 310
+LEFT, RIGHT, TOP, BOTTOM = 68, 20, 44, 46
+TITLE_CHARACTERS, LEGEND_LINE = 56, 16
 COLOURS: Final = (
     *("#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#7f7f7f", "#000000"),
 )
@@ -99,18 +102,37 @@ class _Axis:
         return [(first_tick + n) * step_size for n in range(count)]
 
 
+def plots_of(*plots: Chart | Heat) -> list[str]:
+    """The SVG of each plot that has a measured value other than zero."""
+    return [
+        chart_svg(plot) if isinstance(plot, Chart) else heat_svg(plot)
+        for plot in plots
+        if _has_data(plot)
+    ]
+
+
+def _has_data(plot: Chart | Heat) -> bool:
+    if isinstance(plot, Heat):
+        return any(value for row in plot.values for value in row)
+    return any(y for series in plot.series if series.style != DASHED for _, y in series.points)
+
+
 def chart_svg(chart: Chart) -> str:
     """The chart as one SVG element."""
-    points = [point for series in chart.series for point in _all_points(series)]
+    shown = [series for series in chart.series if series.points]
+    named = [series for series in shown if series.name]
+    points = [point for series in shown for point in _all_points(series)]
     bars = chart.bars[:BARS_SHOWN_MAX]
-    height = HEIGHT + len(bars) * (BAR_HEIGHT + 2)
+    legend_top = HEIGHT + len(bars) * (BAR_HEIGHT + 2)
+    height = legend_top + len(named) * LEGEND_LINE + 6
     spans = [edge for start, end, _ in bars for edge in (start, end)]
     x = _Axis([p[0] for p in points] + spans, LEFT, WIDTH - RIGHT, chart.is_x_log)
     y = _Axis([p[1] for p in points], HEIGHT - BOTTOM, TOP, chart.is_y_log)
     parts = [*_frame(chart.title, chart.x_label, chart.y_label, height), *_grid(x, y)]
-    for place, series in enumerate(chart.series):
+    for series in shown:
         parts += _drawn(series, x, y)
-        parts += _legend(series, place)
+    for place, series in enumerate(named):
+        parts += _legend(series, legend_top + 10 + place * LEGEND_LINE)
     parts += _bars(bars, x)
     return _svg(parts, height)
 
@@ -122,7 +144,7 @@ def _all_points(series: Series) -> list[Point]:
 def _svg(parts: Sequence[str], height: int) -> str:
     head = (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" '
-        f'width="{WIDTH}" height="{height}" role="img" font-family="sans-serif" font-size="11">'
+        f'width="{WIDTH}" height="{height}" role="img" font-family="sans-serif" font-size="12">'
     )
     return "\n".join([head, *parts, "</svg>"])
 
@@ -134,10 +156,12 @@ def _text(x: float, y: float, text: str, more: str = "") -> str:
 def _frame(title: str, x_label: str, y_label: str, height: int) -> list[str]:
     middle_x, middle_y = (LEFT + WIDTH - RIGHT) / 2, (TOP + HEIGHT - BOTTOM) / 2
     turned = f'text-anchor="middle" transform="rotate(-90 14 {middle_y:.0f})"'
+    lines = textwrap.wrap(title, TITLE_CHARACTERS, max_lines=2, placeholder=" …")
+    bold = 'font-weight="bold" font-size="13"'
     return [
         f"<title>{escape(title)}</title>",
         f'<rect width="{WIDTH}" height="{height}" fill="#fff"/>',
-        _text(LEFT, 18, title, 'font-weight="bold" font-size="13"'),
+        *(_text(4, TOP - 12 - 16 * up, line, bold) for up, line in enumerate(reversed(lines))),
         _text(middle_x, HEIGHT - 10, x_label, 'text-anchor="middle"'),
         _text(14, middle_y, y_label, turned),
     ]
@@ -148,12 +172,19 @@ def _grid(x: _Axis, y: _Axis) -> list[str]:
     for tick in x.ticks():
         at = x.at(tick)
         parts.append(_line(at, TOP, at, HEIGHT - BOTTOM))
-        parts.append(_text(at, HEIGHT - BOTTOM + 15, number(tick), 'text-anchor="middle"'))
+        parts.append(_text(at, HEIGHT - BOTTOM + 15, _tick(tick), 'text-anchor="middle"'))
     for tick in y.ticks():
         at = y.at(tick)
         parts.append(_line(LEFT, at, WIDTH - RIGHT, at))
-        parts.append(_text(LEFT - 5, at + 4, number(tick), 'text-anchor="end"'))
+        parts.append(_text(LEFT - 5, at + 4, _tick(tick), 'text-anchor="end"'))
     return parts
+
+
+def _tick(value: float) -> str:
+    for least, unit, suffix in ((1e6, 1e6, "M"), (1e4, 1e3, "k")):
+        if value >= least:
+            return f"{value / unit:g}{suffix}"
+    return number(value)
 
 
 def _line(x1: float, y1: float, x2: float, y2: float, more: str = 'stroke="#ddd"') -> str:
@@ -167,7 +198,7 @@ def _drawn(series: Series, x: _Axis, y: _Axis) -> list[str]:
         edges = [low for low, _ in series.band] + [high for _, high in reversed(series.band)]
         corners = _path(edges, x, y)
         parts.append(f'<polygon points="{corners}" fill="{colour}" opacity="0.18"/>')
-    if series.style == DOTS:
+    if series.style == DOTS or len(series.points) == 1:
         parts += [
             f'<circle cx="{x.at(px):.1f}" cy="{y.at(py):.1f}" r="3.5" fill="{colour}"/>'
             for px, py in series.points
@@ -185,14 +216,14 @@ def _path(points: Sequence[Point], x: _Axis, y: _Axis) -> str:
     return " ".join(f"{x.at(px):.1f},{y.at(py):.1f}" for px, py in points)
 
 
-def _legend(series: Series, place: int) -> list[str]:
-    x, y = WIDTH - RIGHT + 10, TOP + 8 + place * 16
+def _legend(series: Series, y: int) -> list[str]:
+    x = LEFT
     colour = COLOURS[series.colour % len(COLOURS)]
     dash = ' stroke-dasharray="4 3"' if series.style == DASHED else ""
     mark = _line(x, y, x + 18, y, f'stroke="{colour}" stroke-width="2"{dash}')
     if series.style == DOTS:
         mark = f'<circle cx="{x + 9}" cy="{y}" r="3.5" fill="{colour}"/>'
-    return [mark, _text(x + 23, y + 4, series.name, 'font-size="10"')]
+    return [mark, _text(x + 23, y + 4, series.name)]
 
 
 def _bars(bars: Sequence[tuple[float, float, str]], x: _Axis) -> list[str]:
@@ -204,7 +235,9 @@ def _bars(bars: Sequence[tuple[float, float, str]], x: _Axis) -> list[str]:
             f'<rect x="{x.at(start):.1f}" y="{top}" width="{width:.1f}" height="{BAR_HEIGHT}" '
             'fill="#d55e00" opacity="0.6"/>'
         )
-        parts.append(_text(WIDTH - RIGHT + 10, top + BAR_HEIGHT - 1, name, 'font-size="9"'))
+        parts.append(
+            _text(LEFT - 5, top + BAR_HEIGHT - 1, name, 'font-size="10" text-anchor="end"')
+        )
     return parts
 
 

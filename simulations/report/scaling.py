@@ -12,15 +12,15 @@ from ..components.gossip import INGRESS_US
 from ..components.gossip_figures import IN_ZONE_US
 from ..runs.rows import Result, Results
 from . import theory
-from .components import MEASURE, SPREAD, by_setting, told
+from .components import MEASURE, by_setting, told
 from .pages import Section, Table
-from .plots import DASHED, DOTS, Chart, Series, chart_svg
+from .plots import DASHED, DOTS, Chart, Series, plots_of
 
 TIME, BYTES, MEMORY, SPEED = "time", "bytes", "memory", "speed"
 MEASURES: Final = {
-    TIME: ("Time until 99 % of deliveries", "ms"),
+    TIME: ("p99 delivery time", "ms"),
     BYTES: ("Traffic", "bytes per peer per second"),
-    MEMORY: ("Peak memory", "bytes"),
+    MEMORY: ("Peak memory", "MB"),
     SPEED: ("Speed", "events per CPU second"),
 }
 
@@ -78,25 +78,29 @@ KINDS: Final = (
 
 
 def scaling(results: Results) -> Section:
-    """As the number of peers grows."""
+    """Time, traffic, memory and speed by the number of peers."""
     found = {kind.name: kind.groups(results) for kind in KINDS}
     table = [
         [kind.name, rows[0].label, *(told(rows, _figure(kind, each)) for each in MEASURES)]
         for kind in KINDS
         for rows in found[kind.name]
     ]
+    largest = [_largest(kind, groups) for kind in KINDS if (groups := found[kind.name])]
+    head = ["simulated", "settings", *(", ".join(each) for each in MEASURES.values())]
     return Section(
         title="Scaling",
         about=(
             "Dissemination: production views and trees in one region, with one state machine per "
             "node. Full peers: converged cells, as many at a time as the settings specify. "
             "Kernels: their histories are identical to those of the real code. Memory is the peak "
-            f"over all processes; for full peers it is the increase from loading them. {SPREAD}"
+            "over all processes; for full peers it is the increase from loading them. "
+            "A line joins runs that differ only in size."
         ),
         command=f"{MEASURE} scaling --set nodes=100,1000,10000 --seeds 0:3 --to DIR",
         used=[row for groups in found.values() for rows in groups for row in rows],
-        plots=[_plot(found, measure) for measure in MEASURES],
-        tables=[Table(["points", "settings", *(" in ".join(m) for m in MEASURES.values())], table)],
+        headline=f"Most peers: {'; '.join(largest)}.",
+        plots=plots_of(*(_plot(found, measure) for measure in MEASURES)),
+        tables=[Table(head, table)],
         notes=tuple(
             f"No rows for {kind.name}: generate them with `hive simulate {kind.command} … --rows "
             f"DIR/{kind.experiment}.jsonl`."
@@ -106,32 +110,45 @@ def scaling(results: Results) -> Section:
     )
 
 
+def _largest(kind: Kind, groups: Sequence[Sequence[Result]]) -> str:
+    settings = max((rows[0].settings for rows in groups), key=lambda each: int(each[kind.setting]))
+    peers = int(settings[kind.setting])
+    is_apart = settings.get("apart") or settings.get("at_once", peers) < peers
+    is_isolated = is_apart if kind.experiment == "fleet" else kind.machine == "membership"
+    return f"{peers:,} ({kind.name}{', isolated cells' if is_isolated else ''})"
+
+
 def _figure(kind: Kind, measure: str) -> str:
     return kind.figures.get(measure, "events_per_cpu_s" if measure == SPEED else "")
 
 
-def _plot(found: dict[str, list[list[Result]]], measure: str) -> str:
+def _plot(found: dict[str, list[list[Result]]], measure: str) -> Chart:
     series = []
     for colour, kind in enumerate(KINDS):
         points, band = by_setting(found[kind.name], kind.setting, _figure(kind, measure))
-        series.append(Series(name=kind.name, points=points, band=band, colour=colour))
-        series.append(Series(name="", points=points, style=DOTS, colour=colour))
+        if _differ_only_in_size(kind, found[kind.name]):
+            series.append(Series(name="", points=points, band=band, colour=colour))
+        series.append(Series(name=kind.name, points=points, style=DOTS, colour=colour))
     if measure == TIME:
         series.append(_least(found[KINDS[0].name]))
     title, y_label = MEASURES[measure]
-    chart = Chart(
+    return Chart(
         title=title,
         x_label="peers",
         y_label=y_label,
-        series=[one for one in series if one.points],
+        series=series,
         is_x_log=True,
         is_y_log=True,
     )
-    return chart_svg(chart)
+
+
+def _differ_only_in_size(kind: Kind, groups: Sequence[Sequence[Result]]) -> bool:
+    others = [{**rows[0].settings, kind.setting: 0} for rows in groups]
+    return all(each == others[0] for each in others)
 
 
 def _least(groups: Sequence[Sequence[Result]]) -> Series:
-    """What the farthest node must wait at least, by theory."""
+    """The theoretical minimum latency to the farthest node."""
     counts = sorted({int(rows[0].settings["nodes"]) for rows in groups})
     hop_ms, active = (IN_ZONE_US + INGRESS_US) / 1e3, ViewConfig().active_max
     points = [(float(n), theory.hops_at_least(n, active) * hop_ms) for n in counts]

@@ -8,19 +8,47 @@ from typing import Final
 from ..invariants.guarantees import PROMISES
 from ..runs.rows import SWEEP, Result, Results
 from ..runs.statistics import number
+from ..sweeps.by_setting import COLUMNS, SettingSummary
 from ..sweeps.sweep import replay_line
 from ..sweeps.timeline import ONE_HIVE, SEEN, STALE, UP
-from ..sweeps.trial import standing
-from .components import MEASURE, SPREAD, course, told
-from .pages import Section, Table
-from .plots import Chart, Heat, chart_svg, heat_svg
+from .components import MEASURE, course, figure_table, highest, told
+from .files import violations_text
+from .pages import Section, Table, counted
+from .plots import Chart, Heat, plots_of
 
 FINDINGS_SHOWN: Final = 20
 WHOLE_PEERS: Final = (SWEEP, "partition", "churn")
+_SWEEP_COMMAND: Final = "hive simulate sweep correctness --seeds 0:200 --rows DIR/sweep.jsonl"
+MUTANT_DESCRIPTIONS: Final = {
+    "receipts are anybody's": "accepts a receipt from any signer",
+    "any encoding will do": "accepts non-canonical encodings",
+    "answers before the disk": "acknowledges a write before it is synced",
+    "never carries out a forget": "ignores forgets",
+    "voids what is good": "stores valid deltas as void",
+    "keeps forks quiet": "does not report forks",
+    "tells no revocations": "does not forward revocations",
+    "takes what revoked authors write": "accepts writes of revoked authors",
+    "writes on though it hears of no revocation": "keeps writing with stale revocation lists",
+    "chokes on garbage": "crashes on malformed input",
+    "remembers all that it refused": "keeps an unbounded table of refusals",
+    "keeps what is bound elsewhere": "stores data restricted to another region",
+    "believes a residency that is no law": "accepts a residency label that contradicts the policy",
+    "knows no regions": "ignores residency when sending",
+    "knows no owners": "ignores namespace ownership when sending",
+    "serves whoever asks": "serves private namespaces to any peer",
+    "answers no ping": "ignores pings",
+}
+"""Shown instead of the names in result rows that do not explain their bug."""
+LEGEND: Final = {
+    ONE_HIVE: "nodes in the largest group of equal replicas",
+    SEEN: "pairs of running nodes that consider each other alive",
+    UP: "nodes running",
+    STALE: "stale membership entries",
+}
 
 
 def partition(results: Results) -> Section:
-    """A hive in two, and one again."""
+    """A partition and the recovery from it."""
     return _course(
         results,
         "partition",
@@ -33,7 +61,7 @@ def partition(results: Results) -> Section:
 
 
 def churn(results: Results) -> Section:
-    """Who is there, and who is thought to be."""
+    """Nodes that leave and return, and how well membership tracks them."""
     return _course(
         results,
         "churn",
@@ -48,30 +76,30 @@ def _course(
     results: Results, experiment: str, title: str, curves: Sequence[str], about: str
 ) -> Section:
     groups = list(results.groups(experiment).values())
-    plots, table = [], []
-    for rows in groups:
-        series = [course(rows, curve, curve, at) for at, curve in enumerate(curves)]
-        plots.append(
-            chart_svg(
-                Chart(
-                    title=f"{title}: {rows[0].label}",
-                    x_label="virtual seconds",
-                    y_label="share",
-                    series=series,
-                    bars=[(start, end, name) for start, end, name in rows[0].bars],
-                )
-            )
+    charts = [
+        Chart(
+            title=f"{title}: {rows[0].label}",
+            x_label="virtual seconds",
+            y_label="fraction",
+            series=[course(rows, curve, LEGEND[curve], at) for at, curve in enumerate(curves)],
+            bars=[(start, end, name) for start, end, name in rows[0].bars],
         )
-        names = ("converged_s", "violations", "stale share mean", "population mean")
-        table.append([rows[0].label, *(told(rows, name) for name in names)])
-    head = ["settings", "s from healing to one hive", "promises broken"]
+        for rows in groups
+    ]
+    columns = {
+        "converged_s": "seconds to converge after healing",
+        "violations": "violations",
+        "stale share mean": "fraction of stale entries",
+        "population mean": "fraction of nodes running",
+    }
     return Section(
         title=title,
-        about=f"{about} {SPREAD}",
+        about=about,
         command=f"{MEASURE} {experiment} --seeds 0:3 --to DIR",
         used=[row for rows in groups for row in rows],
-        plots=plots,
-        tables=[Table([*head, "stale share", "population"], table)],
+        headline=highest(groups, "converged_s", "Time to converge after healing", " s"),
+        plots=plots_of(*charts),
+        tables=[figure_table(groups, columns)],
     )
 
 
@@ -81,35 +109,35 @@ def traffic(results: Results) -> Section:
     for row in results.rows:
         if row.experiment in WHOLE_PEERS and row.plain.get("traffic"):
             groups.setdefault(f"{row.experiment}: {row.label}", []).append(row)
-    plots, tables = [], []
+    plots, tables, peak = [], [], 0.0
     for name, rows in groups.items():
         regions = sorted(
             {end for row in rows for pair in row.plain["traffic"] for end in pair.split(">")}
         )
         values = [[_rate(rows, f"{one}>{other}") for other in regions] for one in regions]
-        plots.append(
-            heat_svg(
-                Heat(
-                    title=f"Bytes per virtual second, {name}",
-                    x_label="to",
-                    y_label="from",
-                    columns=regions,
-                    rows=regions,
-                    values=values,
-                )
+        peak = max(peak, *(value for line in values for value in line))
+        plots += plots_of(
+            Heat(
+                title=name,
+                x_label="to",
+                y_label="from",
+                columns=regions,
+                rows=regions,
+                values=values,
             )
         )
         texts = [
-            [one, *(number(value or 0) for value in line)]
+            [f"from {one}", *(number(value) for value in line)]
             for one, line in zip(regions, values, strict=True)
         ]
-        tables.append(Table([f"{name}: from \\ to", *regions], texts))
+        tables.append(Table([name, *(f"to {region}" for region in regions)], texts))
     return Section(
         title="Traffic between regions",
-        about="All traffic sent by full peers, including headers and encryption overhead, "
-        "averaged over all runs.",
+        about="Bytes per virtual second sent by full peers, including headers and encryption "
+        "overhead, averaged over the runs.",
         command=f"{MEASURE} partition --seeds 0:3 --to DIR",
         used=[row for rows in groups.values() for row in rows],
+        headline=f"Up to {number(peak)} bytes per second within or between regions.",
         plots=plots,
         tables=tables,
     )
@@ -121,7 +149,7 @@ def _rate(rows: Sequence[Result], pair: str) -> float:
 
 
 def promises(results: Results) -> Section:
-    """P1 to P14: checked, never exercised, or not built yet."""
+    """How often each guarantee was checked and violated, with commands that replay failures."""
     used = [row for row in results.rows if row.experiment in WHOLE_PEERS]
     checked = dict.fromkeys(PROMISES, 0)
     for row in used:
@@ -135,26 +163,61 @@ def promises(results: Results) -> Section:
             broken.append((again, {"promise": "P14", "text": text}))
     counts = {name: sum(each["promise"] == name for _, each in broken) for name in PROMISES}
     lines = [
-        [name, PROMISES[name], standing(name, checked[name]), str(counts[name])]
-        for name in PROMISES
+        [
+            name,
+            text,
+            f"{checked[name]:,}" if checked[name] else "never exercised",
+            str(counts[name]),
+        ]
+        for name, text in PROMISES.items()
     ]
     findings = [
         [each["promise"], each["text"], _replay(row)] for row, each in broken[:FINDINGS_SHOWN]
     ]
     dead = [row for row in results.rows if "died" in row.plain]
-    findings += [["worker died", "", _replay(row)] for row in dead]
-    tables = [Table(["", "promise", "standing", "broken"], lines)]
+    findings += [["worker died", row.plain.get("cause", ""), _replay(row)] for row in dead]
+    tables = [Table(["id", "guarantee", "checks", "violations"], lines)]
     if findings:
-        tables.append(Table(["broken", "how", "again"], findings))
+        tables.append(Table(["failure", "details", "replay"], findings))
+    violated = violations_text(each for _, each in broken)
+    failures = [violated] if broken else []
+    failures += [f"A worker died in {counted(len(dead), 'run')}"] if dead else []
+    exercised = sum(bool(checked[name]) for name in PROMISES)
+    unlisted = len(broken) - FINDINGS_SHOWN
     return Section(
-        title="Promises",
+        title="Guarantees",
+        key="Promises",
         about=(
-            "Invariant checks on simulations of full peers. A guarantee that is not implemented "
-            "or was never exercised is marked as such and does not count as kept."
+            "Invariant checks on simulations of full peers. These runs say nothing about a "
+            "guarantee that they never exercised."
         ),
-        command="hive simulate sweep correctness --seeds 0:200 --rows DIR/sweep.jsonl",
+        command=_SWEEP_COMMAND,
         used=[*used, *(row for row in dead if row not in used)],
+        headline=f"{violated or 'No violation'} in {counted(len(used), 'run')} of full peers; "
+        f"{exercised} of {len(PROMISES)} guarantees exercised.",
+        failures=failures,
         tables=tables,
+        notes=[f"Not listed: {counted(unlisted, 'more violation')}."] if unlisted > 0 else (),
+    )
+
+
+def sweeps(results: Results) -> Section:
+    """The table that `hive simulate sweep` prints, for every sweep."""
+    used = [row for row in results.rows if row.experiment == SWEEP]
+    groups: dict[str, SettingSummary] = {}
+    for row in used:
+        groups.setdefault(row.label, SettingSummary(row.settings)).add(row.plain)
+    failed = sum(len(group.failed) for group in groups.values())
+    runs = counted(sum(len(group.seeds) for group in groups.values()), "run")
+    lines = [[label, *group.cells()] for label, group in groups.items()]
+    return Section(
+        title="Sweeps",
+        about="One line for each scenario and combination of settings. Convergence is timed from "
+        "the end of the faults. Traffic is the total of all nodes.",
+        command=_SWEEP_COMMAND,
+        used=used,
+        headline=f"{failed} of {runs} failed, over {counted(len(groups), 'setting')}.",
+        tables=[Table(["settings", *COLUMNS], lines)],
     )
 
 
@@ -181,7 +244,7 @@ def _replay(row: Result) -> str:
 
 
 def mutants(results: Results) -> Section:
-    """What is wrong on purpose, and after how many seeds it was caught."""
+    """Deliberate bugs, and how many seeds it took to catch each."""
     used = results.of("mutants")
     promised: dict[str, str] = {}
     for row in used:
@@ -193,7 +256,9 @@ def mutants(results: Results) -> Section:
         died = any("died" in row.plain for row in rows)
         missed = "worker died" if died else "not caught" if rows else "not run"
         first = str(hits.index(True) + 1) if True in hits else missed
-        lines.append([name, broken, first, f"{sum(hits)} of {len(hits)}"])
+        lines.append(
+            [MUTANT_DESCRIPTIONS.get(name, name), broken, first, f"{sum(hits)} of {len(hits)}"]
+        )
     caught = sum(line[2].isdecimal() for line in lines)
     return Section(
         title="Mutants",
@@ -203,13 +268,16 @@ def mutants(results: Results) -> Section:
         ),
         command="python -m tests.simulations.mutant_rows DIR 0:5",
         used=used,
-        tables=[Table(["mutant", "must break", "seeds to catch", "seeds that catch"], lines)],
-        notes=[f"{caught} of {len(lines)} caught."],
+        headline=f"{caught} of {len(lines)} caught.",
+        failures=[f"Mutant not caught: {line[0]}" for line in lines if line[2] == "not caught"],
+        tables=[
+            Table(["bug", "should violate", "seeds until caught", "seeds that catch it"], lines)
+        ],
     )
 
 
 def engine(results: Results) -> Section:
-    """What everything cost."""
+    """The CPU time and memory of each experiment."""
     lines, used = [], []
     for experiment in results.experiments():
         for label, rows in results.groups(experiment).items():
@@ -219,21 +287,19 @@ def engine(results: Results) -> Section:
                 names = ("events", "cpu_s", "events_per_cpu_s", "virtual_s", "rss_bytes")
                 lines.append([experiment, label, *(told(alive, name) for name in names)])
     head = [
-        "experiment",
-        "settings",
-        "events",
-        "cpu-s",
-        "events per cpu-s",
-        "virtual s",
-        "peak memory",
+        *("experiment", "settings", "events", "CPU s"),
+        *("events per CPU s", "virtual s", "peak MB"),
     ]
+    total_s = sum(row.figures["cpu_s"] for row in used)
     return Section(
-        title="Engine",
+        title="Simulation cost",
+        key="Engine",
         about=(
             "The cost of each run, including the state machines; `engine` measures only the "
             "engine and network. Other load on the host slows the runs."
         ),
         command=f"{MEASURE} engine --seeds 0:3 --to DIR",
         used=used,
+        headline=f"{number(total_s)} CPU seconds for {counted(len(used), 'run')}.",
         tables=[Table(head, lines)],
     )

@@ -2,14 +2,16 @@
 
 A row is one seed: `experiment`, `settings`, `seed`, `figures`, `curves`, `digest` and provenance.
 Sweep rows count as the experiment "sweep". A torn last line is ignored; other bad lines are errors.
+Files without any row, such as benchmark output, are skipped.
 """
 
 from __future__ import annotations
 
 import json
+import math
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,6 +22,19 @@ from .statistics import Curve, Interval, interval
 
 SWEEP: Final = "sweep"
 Settings = dict[str, Any]
+
+DAMAGE: Final = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError)
+"""What reading a JSON document of the wrong shape raises."""
+DAMAGE_HINT: Final = "repair the file, or move it out of the folder"
+NO_ROWS_HINT: Final = "generate some: hive simulate sweep two-orgs --rows DIR/sweep.jsonl"
+
+SIGNED: Final = ("extra traffic %",)
+"""Figures that can be negative. All others are counts, durations, sizes, rates or fractions."""
+FRACTIONS: Final = (
+    *("reached before repair", "right", "recall", "ended"),
+    *("stale share mean", "population mean", "caught"),
+)
+"""Figures that cannot exceed 1."""
 
 _BEGINNINGS: Final = (b'{"experiment": ', b'{"scenario": ')
 """How every line of a file of rows begins."""
@@ -43,6 +58,8 @@ class Result:
     origin: dict[str, str] = field(default_factory=dict)
     plain: dict[str, Any] = field(default_factory=dict)
     """The whole row, for tables that are about more than numbers."""
+    place: str = field(default="", compare=False)
+    """Its file and line, for error messages."""
 
     @property
     def label(self) -> str:
@@ -89,41 +106,84 @@ class Results:
 
 
 def figure(rows: Sequence[Result], name: str) -> Interval | None:
-    """One figure over the seeds of a group; None where no row has it."""
+    """One figure over the seeds of a group, within its possible range; None if no row has it."""
     values = [row.figures[name] for row in rows if name in row.figures]
-    return interval(values) if values else None
+    if not values:
+        return None
+    if name in SIGNED or min(values) < 0:
+        return interval(values)
+    return interval(values).within(0, 1 if name in FRACTIONS else math.inf)
 
 
 def read(folder: Path) -> Results:
-    """Every row below a folder. ConfigError: no rows, or a line that is none."""
-    paths = sorted(folder.rglob("*.jsonl")) if folder.is_dir() else []
-    if not paths:
-        raise ConfigError(
-            f"{folder} contains no rows",
-            hint="generate some: hive simulate measure detection --to DIR",
-        )
-    rows: dict[tuple[str, str, int, int], Result] = {}
-    for path in paths:
+    """Every row below a folder. ConfigError: there is none, or a file of rows is damaged."""
+    results = rows_below(folder)
+    if not results.rows:
+        raise ConfigError(f"{folder} contains no rows", hint=NO_ROWS_HINT)
+    return results
+
+
+def rows_below(folder: Path) -> Results:
+    """Every row below a folder, if any. A later row replaces an earlier one of the same run."""
+    rows: dict[tuple[str, str, int, bool], Result] = {}
+    for path in filter(holds_rows, files_of(folder)):
         for row in read_file(path):
-            rows[(*row.key, row.plain.get("turn", 0))] = row
+            rows[(*row.key, row.is_repeat)] = row
     return Results(list(rows.values()))
 
 
+def files_of(folder: Path) -> list[Path]:
+    """The files below a folder, except hidden ones."""
+    return [
+        path
+        for path in sorted(folder.rglob("*"))
+        if path.is_file() and not any(p.startswith(".") for p in path.relative_to(folder).parts)
+    ]
+
+
+def holds_rows(path: Path) -> bool:
+    """Whether this is a JSONL file with at least one row, whole or damaged."""
+    return path.suffix == ".jsonl" and any(map(_is_row, path.read_bytes().splitlines()))
+
+
+def _is_row(line: bytes) -> bool:
+    if line and _begins_a_row(line):
+        return True
+    try:
+        document = json.loads(line)
+    except ValueError:
+        return False
+    return isinstance(document, dict) and document.keys() >= {"settings", "seed"}
+
+
+def torn_line(path: Path) -> int:
+    """The number of the last line if an interrupted write left it incomplete, else 0."""
+    *whole, last = path.read_bytes().split(b"\n")
+    if not last or not _begins_a_row(last):
+        return 0
+    try:
+        json.loads(last)
+    except ValueError:
+        return len(whole) + 1
+    return 0
+
+
 def read_file(path: Path) -> Iterator[Result]:
-    """The rows of one file."""
-    held = path.read_bytes()
-    lines = held.splitlines()
-    for number, line in enumerate(lines, 1):
+    """The rows of one file. ConfigError: a line is not a row."""
+    torn = torn_line(path)
+    for number, line in enumerate(path.read_bytes().splitlines(), 1):
+        if number == torn:
+            return
+        place = f"{path}, line {number}"
         try:
-            row = _parsed(json.loads(line))
-        except (ValueError, KeyError, TypeError, AttributeError):
-            if number == len(lines) and not held.endswith(b"\n"):
-                return
-            raise ConfigError(
-                f"{path.name}, line {number}: not a result row",
-                hint="use rows written by `hive simulate measure` or --rows",
-            ) from None
-        yield row
+            row = _parsed(json.loads(line, parse_constant=_refuse_constant))
+        except DAMAGE:
+            raise ConfigError(f"{place}: not a result row", hint=DAMAGE_HINT) from None
+        yield replace(row, place=place)
+
+
+def _refuse_constant(name: str) -> float:
+    raise ValueError(f"{name} is not a finite number")
 
 
 def keep_run(path: Path, experiment: str, settings: Settings, report: Mapping[str, Any]) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, Self
 
 Curve = list[list[float]]
@@ -26,8 +26,8 @@ T_95: Final = (
     *(2.201, 2.179, 2.160, 2.145, 2.131, 2.120, 2.110, 2.101, 2.093, 2.086),
     *(2.080, 2.074, 2.069, 2.064, 2.060, 2.056, 2.052, 2.048, 2.045, 2.042),
 )
-"""Two-sided 95 % points of Student's t, by degrees of freedom from 1; beyond 30 the normal's."""
-_NORMAL_95: Final = 1.960
+"""Two-sided 95 % points of Student's t, for 1 to 30 degrees of freedom."""
+_NORMAL_95: Final = 1.959964
 
 
 class Quantiles:
@@ -115,11 +115,23 @@ class Interval:
         """Whether both may be of one value."""
         return self.low <= other.high and other.low <= self.high
 
+    def within(self, least: float, most: float = math.inf) -> Interval:
+        """The interval cut off at the limits of what the figure can be."""
+        return replace(self, low=max(least, self.low), high=min(most, self.high))
+
     def text(self) -> str:
         """For people: the mean, and the interval where there is one."""
         if not self.is_known:
             return f"{number(self.mean)} (1 seed)"
         return f"{number(self.mean)} [{number(self.low)}, {number(self.high)}]"
+
+
+def t_95(freedom: int) -> float:
+    """The two-sided 95 % point of Student's t: the table, then its Cornish-Fisher expansion."""
+    if freedom <= len(T_95):
+        return T_95[freedom - 1]
+    z = _NORMAL_95
+    return z + (z**3 + z) / (4 * freedom) + (5 * z**5 + 16 * z**3 + 3 * z) / (96 * freedom**2)
 
 
 def interval(values: Sequence[float]) -> Interval:
@@ -129,8 +141,7 @@ def interval(values: Sequence[float]) -> Interval:
     if count < 2:
         return Interval(mean, mean, mean, count)
     variance = math.fsum((value - mean) ** 2 for value in values) / (count - 1)
-    factor = T_95[count - 2] if count - 2 < len(T_95) else _NORMAL_95
-    half = factor * math.sqrt(variance / count)
+    half = t_95(count - 1) * math.sqrt(variance / count)
     return Interval(mean, mean - half, mean + half, count)
 
 

@@ -1,22 +1,11 @@
-"""Reads scenario files (TOML), reporting errors by line.
-
-[world]       nodes, organisations, geography, always-on loss
-[phases]      seconds: everybody joins, faults are injected, and how long healing may take
-[users]       what users do
-[faults]      class of faults -> how likely a seed draws it (0 to 1); `all` for every other
-[liars]       how many nodes lie, and how
-[residency]   prefix of namespaces -> the regions that may hold what lies below it
-
-The top-level keys are `about`, `exercises` (guarantees that must be checked) and `occurs` (faults
-and situations that must be seen).
-"""
+"""Reads scenario files (TOML), reporting errors by line. `template` explains every key."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 import tomllib
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final
@@ -42,7 +31,14 @@ SCENARIOS: Final = Path(__file__).parents[1] / "scenarios"
 NODE_COUNT_MAX: Final = 1_000
 NETWORKS: Final = ("lan", "internet")
 UNDRAWN: Final = ("lying disk",)
-"""What `all` leaves out: no promise survives it, so a scenario must ask for it by name."""
+"""Faults that `all` excludes, because the guarantees do not cover them."""
+OCCURRENCES: Final = (
+    *SITUATIONS,
+    *GOVERNANCE_SITUATIONS,
+    *DURABILITY_SITUATIONS,
+    *AGENT_SITUATIONS,
+)
+"""The names that `occurs` accepts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,6 +173,8 @@ _SECTIONS: Final[dict[str, type]] = {
     "agents": AgentSettings,
 }
 _OTHERS: Final = ("about", "exercises", "occurs", "faults", "residency")
+_SWITCHES: Final = {"governance": "voters", "durability": "writes", "liars": "count"}
+"""Tables whose other keys have no effect while this one is 0."""
 _KINDS: Final = {
     int: "an integer",
     float: "a number",
@@ -186,6 +184,7 @@ _KINDS: Final = {
 _USERS: Final = {
     f"{name}s": f"{name}_count" for name in ("write", "forget", "recall", "revoke", "question")
 }
+_USER_KEYS: Final = {field_name: key for key, field_name in _USERS.items()}
 
 
 def names() -> list[str]:
@@ -199,9 +198,8 @@ def load(name: str) -> Scenario:
     try:
         text = path.read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError):
-        raise ConfigError(
-            f"unknown scenario {name}", hint=f"a TOML file, or one of: {', '.join(names())}"
-        ) from None
+        hint = "pass a TOML file (see `hive simulate template`), or one of: " + ", ".join(names())
+        raise ConfigError(f"unknown scenario {name}", hint=hint) from None
     return parse(text, path.stem, path.parent)
 
 
@@ -221,12 +219,7 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     parts = {section: _made(file, cls, data, section) for section, cls in _SECTIONS.items()}
     about, faults = data.get("about", ""), _chances(file, data)
     exercises = _names(file, data, "exercises", PROMISES)
-    occurs = _names(
-        file,
-        data,
-        "occurs",
-        (*SITUATIONS, *GOVERNANCE_SITUATIONS, *DURABILITY_SITUATIONS, *AGENT_SITUATIONS),
-    )
+    occurs = _names(file, data, "occurs", OCCURRENCES)
     residency = _bounds(file, data, parts["world"].regions)
     if parts["governance"].voters > parts["world"].nodes:
         raise file.wrong("voters must not exceed the number of nodes", "governance", "voters")
@@ -347,8 +340,7 @@ def _made(file: _File, cls: type, data: Mapping[str, Any], section: str) -> Any:
         return cls(**given)
     except ConfigError as error:
         said = str(error)
-        said_as = {held: key for key, held in _USERS.items()}
-        wrong = next((key for key in given if said.startswith(said_as.get(key, key))), "")
+        wrong = next((key for key in given if said.startswith(_USER_KEYS.get(key, key))), "")
         raise file.wrong(said, section, names.get(wrong, wrong), hint=error.hint) from None
 
 
@@ -368,18 +360,33 @@ def _fitting(file: _File, section: str, key: str, value: Any, wanted: type) -> A
 def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
     """The scenario with single values replaced: `loss`, `world.nodes` or `faults.crash`.
 
-    A matrix is a file of the folder in which hive runs, or is named whole.
+    A relative matrix path starts at the current directory. ConfigError: an unknown or repeated
+    key, or an invalid value.
     """
-    data = to_plain(scenario)
+    data = to_plain(scenario) | tables_of(scenario)
+    seen: dict[tuple[str, str], str] = {}
     for key, value in settings.items():
-        section, leaf = _place_of(key)
-        held = data.setdefault(section, {})
-        held[leaf] = _value(value)
+        section, leaf = place = _place_of(key)
+        if seen.setdefault(place, key) != key:
+            raise ConfigError(f"{seen[place]} and {key} are the same setting", hint="give it once")
+        data[section][leaf] = _value(value)
     changed = of_plain(data, scenario.name, Path())
     if changed.matrix_text or not scenario.matrix_text:
         return changed
     matrix_of_round_trips(scenario.matrix_text, changed.world.clusters, b"")
     return replace(changed, matrix_text=scenario.matrix_text)
+
+
+def require_effect(keys: Iterable[str], scenarios: Collection[Scenario]) -> None:
+    """Raises `ConfigError` if a key's table is disabled in every one of `scenarios`."""
+    for key in keys:
+        section, leaf = _place_of(key)
+        switch = _SWITCHES.get(section, leaf)
+        if leaf != switch and not any(tables_of(each)[section][switch] for each in scenarios):
+            raise ConfigError(
+                f"{section}.{leaf} has no effect while {section}.{switch} is 0",
+                hint=f"add --set {section}.{switch}=N",
+            )
 
 
 def digest_of(scenario: Scenario) -> str:
@@ -389,15 +396,19 @@ def digest_of(scenario: Scenario) -> str:
 
 
 def _place_of(key: str) -> tuple[str, str]:
+    """The table of a setting, and its key as `tables_of` spells it."""
     section, _, leaf = key.rpartition(".")
-    if section:
+    leaf = _USER_KEYS.get(leaf, leaf)
+    if section in (*_SECTIONS, "faults", "residency"):
         return section, leaf
-    for name, cls in _SECTIONS.items():
-        if leaf in {each.name for each in fields(cls)} or (name == "users" and leaf in _USERS):
-            return name, leaf
-    if leaf in DRAWS or leaf == "all":
-        return "faults", leaf
-    raise ConfigError(f"unknown setting {key}", hint="use the form section.key")
+    if not section:
+        for name, values in tables_of(Scenario(name="")).items():
+            if leaf in values:
+                return name, leaf
+        if leaf in DRAWS or leaf == "all":
+            return "faults", leaf
+    hint = "use the form table.key; `hive simulate template` lists the keys"
+    raise ConfigError(f"unknown setting {key}", hint=hint)
 
 
 def _value(text: str) -> Any:
@@ -407,22 +418,36 @@ def _value(text: str) -> Any:
         return text
 
 
-def to_plain(scenario: Scenario) -> dict[str, Any]:
-    """The scenario for JSON; the matrix stays a name, its text travels beside."""
-    data: dict[str, Any] = {
+def tables_of(scenario: Scenario) -> dict[str, dict[str, Any]]:
+    """Every table that has fixed keys, with all of them, spelled as in a scenario file."""
+    return {
+        section: {_USER_KEYS.get(name, name): value for name, value in values.items()}
+        for section, values in _fields_of(scenario).items()
+    }
+
+
+def _fields_of(scenario: Scenario) -> dict[str, dict[str, Any]]:
+    """Field values by table. The matrix file's name is blank, because its text is stored."""
+    data = {
         section: {
             each.name: _listed(getattr(getattr(scenario, section), each.name))
             for each in fields(cls)
         }
         for section, cls in _SECTIONS.items()
     }
+    data["world"]["matrix"] = ""
+    return data
+
+
+def to_plain(scenario: Scenario) -> dict[str, Any]:
+    """The scenario for JSON, without its matrix and without disabled tables."""
+    data: dict[str, Any] = _fields_of(scenario)
     if not scenario.governance.voters:
         del data["governance"]  # keeps the fingerprints of recorded results
     if not scenario.durability.writes:
         del data["durability"]
     if scenario.agents == AgentSettings():
         del data["agents"]
-    data["world"]["matrix"] = ""
     data["faults"] = dict(scenario.faults)
     data["about"] = scenario.about
     data["exercises"] = list(scenario.exercises)

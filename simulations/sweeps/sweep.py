@@ -23,7 +23,8 @@ from ..runs.pool import Died, Pool
 from ..runs.provenance import build, origin
 from ..runs.rows import drop_torn_line
 from ..runs.statistics import percentile
-from .scenario import Scenario, digest_of, load, with_settings
+from .by_setting import SettingSummary
+from .scenario import Scenario, digest_of, load, require_effect, with_settings
 from .trial import Case, case_of, run, standing
 
 Settings = tuple[tuple[str, str], ...]
@@ -93,18 +94,20 @@ class SweepConfig:
 
 
 def tasks_of(name: str, config: SweepConfig) -> list[Task]:
-    """Every task of a sweep. ConfigError: a scenario or setting that is none."""
+    """Every task of a sweep. ConfigError: an invalid scenario, or a setting without effect."""
     scenario = load(name)
     keys = [key for key, _ in config.grid]
-    found = []
+    found, cells = [], []
     for values in itertools.product(*(values for _, values in config.grid)):
         settings = tuple(zip(keys, values, strict=True))
         cell = with_settings(scenario, dict(settings)) if settings else scenario
-        world = sha256((digest_of(cell) + build()).encode()).hexdigest()[:16]
+        cells.append(cell)
+        world = sha256((digest_of(cell) + _text_of(settings) + build()).encode()).hexdigest()[:16]
         for seed in range(config.first, config.end):
             found.append(Task(cell, settings, seed, 0, name, world))
             if config.twice_every and (seed - config.first) % config.twice_every == 0:
                 found.append(Task(cell, settings, seed, 1, name, world))
+    require_effect(keys, cells)
     return found
 
 
@@ -126,11 +129,17 @@ class Summary:
     faults: dict[str, int] = field(default_factory=dict)
     findings: list[Row] = field(default_factory=list)
     converged_us: list[int] = field(default_factory=list)
+    by_setting: dict[Settings, SettingSummary] = field(default_factory=dict)
     _digests: dict[tuple[str, str, int], str] = field(default_factory=dict)
 
+    def of_setting(self, settings: Settings) -> SettingSummary:
+        """The summary of one combination, which is created on first use."""
+        return self.by_setting.setdefault(settings, SettingSummary(dict(settings)))
+
     def add(self, row: Row) -> None:
-        """Takes a row; one that broke a promise, or whose worker died, is a finding."""
+        """Counts a row. It is a finding if it violated a guarantee or its worker died."""
         self.row_count += 1
+        self.of_setting(tuple(row["settings"].items())).add(row)
         if "died" in row:
             self.findings.append(row)
             return
@@ -163,7 +172,7 @@ class Summary:
             self.findings.append({**row, "violations": [broken]})
 
     def unexercised(self, scenario: Scenario) -> list[str]:
-        """What the scenario means to exercise and did not."""
+        """The entries of the scenario's `exercises` and `occurs` that no run reached."""
         missed = [promise for promise in scenario.exercises if not self.checked[promise]]
         seen = {**self.faults, **self.sometimes}
         return missed + [situation for situation in scenario.occurs if not seen.get(situation)]
@@ -173,6 +182,7 @@ class Summary:
         return {
             "rows": self.row_count,
             "findings": self.findings,
+            "by_setting": [each.to_plain() for each in self.by_setting.values()],
             "promises": {name: standing(name, self.checked[name]) for name in PROMISES},
             "faults": dict(sorted(self.faults.items())),
             "fault_classes": len(self.faults),
@@ -194,6 +204,8 @@ class Sweep:
         self.summary = Summary()
         self._rows = rows
         self._tasks = {task.key: task for task in tasks}
+        for task in tasks:  # in the grid's order, whichever run finishes first
+            self.summary.of_setting(task.settings)
         done = {} if rows is None else self._read(rows)
         for row in done.values():
             self.summary.add(row)
@@ -260,7 +272,7 @@ def _results(tasks: Iterable[Task], pool: Engine) -> Iterator[Row]:
 
 
 def _death(task: Task, died: Died[Task]) -> Row:
-    return {**task.named, "died": died.exit_code}
+    return {**task.named, "died": died.exit_code, "cause": died.reason}
 
 
 def replay_line(source: str, seed: int, settings: Mapping[str, str]) -> str:

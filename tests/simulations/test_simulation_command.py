@@ -14,13 +14,21 @@ import pytest
 from cli.simulation.reports import grid_of
 from hive.errors import ConfigError, StateError
 from simulations.invariants.guarantees import Violation
+from simulations.sweeps.by_setting import SettingSummary
 from simulations.sweeps.scenario import parse
 from simulations.sweeps.shrinking import Shrinker
 from simulations.sweeps.sweep import Summary, Sweep, SweepConfig, tasks_of, work
 from simulations.sweeps.trial import Case, Outcome, case_of, run
-from tests.simulations.tiny_world import TINY, simulate
+from tests.simulations.tiny_world import TINY, Here, simulate
 
 ROOT = Path(__file__).resolve().parents[2]
+ONE_RUN = ("--seeds", "0:1", "--workers", 1, "--twice-every", 0)
+
+
+@pytest.fixture
+def in_process(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Sweeps start no worker processes."""
+    monkeypatch.setattr("simulations.sweeps.sweep.engine_of", lambda *_: Here())
 
 
 def test_run_says_how_each_promise_stands_and_writes_the_case_it_can_replay(
@@ -75,18 +83,96 @@ def test_a_sweep_sums_up_goes_on_and_runs_some_seeds_twice(tiny: Path, tmp_path:
         Sweep([], rows)
 
 
-def test_a_sweep_that_never_saw_what_its_scenario_is_for_fails_and_names_it(tmp_path: Path) -> None:
-    path = tmp_path / "purpose.toml"
-    path.write_text('occurs = ["crash", "fork found"]\n' + TINY)
-    done = simulate("sweep", path, "--seeds", "0:1", "--workers", 1, "--json")
-    assert done.exit_code == 1
-    assert json.loads(done.stdout)["never_exercised"] == ["fork found"]
-    path.write_text('exercises = ["P1", "P5"]\n' + TINY)
-    one = simulate("run", path)
-    assert one.exit_code == 1
-    assert "P5: required by this scenario but never seen" in one.stdout
-    path.write_text('occurs = ["crash", "restarted"]\n' + TINY)
-    assert simulate("sweep", path, "--seeds", "0:1", "--workers", 1).exit_code == 0
+@pytest.mark.usefixtures("in_process")
+@pytest.mark.parametrize("command", ["run", "sweep"])
+def test_missing_coverage_is_named_and_fails_only_when_required(command: str, tiny: Path) -> None:
+    line = (command, tiny, *(ONE_RUN if command == "sweep" else ()))
+    tiny.write_text('exercises = ["P1", "P5"]\noccurs = ["crash", "fork found"]\n' + TINY)
+    lenient, strict = simulate(*line), simulate(*line, "--require-coverage", "--json")
+    assert (lenient.exit_code, strict.exit_code) == (0, 1)
+    assert "never exercised (not a failure; try more seeds):\n  P5" in lenient.stdout
+    missed = ["P5", "fork found"] if command == "sweep" else ["P5"]
+    assert json.loads(strict.stdout)["never_exercised"] == missed
+    tiny.write_text('exercises = ["P1"]\noccurs = ["crash", "restarted"]\n' + TINY)
+    assert simulate(*line, "--require-coverage").exit_code == 0
+
+
+def test_every_sweep_in_ci_requires_coverage() -> None:
+    lines = (ROOT / ".ci" / "run").read_text().splitlines()
+    sweeps = [line for line in lines if "hive simulate sweep" in line]
+    assert sweeps
+    assert [line for line in sweeps if "--require-coverage" not in line] == []
+
+
+@pytest.mark.usefixtures("in_process")
+def test_a_sweep_prints_a_line_for_each_setting_also_when_resumed(tiny: Path) -> None:
+    line = ("sweep", tiny, "--seeds", "0:2", "--set", "writes=3,1", "--rows", "r", "--workers", 1)
+    lines = [each.split() for each in simulate(*line).stdout.splitlines()]
+    head = next(at for at, words in enumerate(lines) if words[:3] == ["writes", "seeds", "failed"])
+    assert [words[:3] for words in lines[head + 1 : head + 3]] == [["3", "2", "0"], ["1", "2", "0"]]
+    Path("r").write_text("".join(reversed(Path("r").read_text().splitlines(keepends=True))))
+    resumed = json.loads(simulate(*line, "--json").stdout)["by_setting"]
+    assert [(each["settings"], each["seeds"]) for each in resumed] == [
+        ({"writes": "3"}, 2),
+        ({"writes": "1"}, 2),
+    ]
+
+
+def test_a_setting_counts_each_failed_seed_once_and_no_repeat_in_its_figures() -> None:
+    good = {"digest": "a", "violations": [], "cpu_s": 1, "virtual_us": 2e6, "converged_us": 3e6}
+    group = SettingSummary({})
+    for row in (
+        {**good, "seed": 0, "traffic": {"eu>us": 600}},
+        {**good, "seed": 0, "turn": 1, "cpu_s": 50, "converged_us": 9e6},
+        {**good, "seed": 1, "violations": ["P9"], "converged_us": None},
+        {**good, "seed": 1, "violations": ["P9"], "turn": 1},
+        {**good, "seed": 2, "converged_us": 1e6},
+        {**good, "seed": 2, "turn": 1, "digest": "b"},
+        {"seed": 3, "died": -9},
+    ):
+        group.add(row)
+    assert group.cells() == ["4", "3", "1", "3", "0.1", "1"]
+    assert SettingSummary({}).cells() == ["0", "0", "–", "–", "–", "–"]
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("run laptop --set loss=0 --set loss=0.1", "loss can be set only once"),
+        ("measure engine --set seconds=1 --set seconds=2", "seconds can be set only once"),
+        ("run laptop --set writes=1 --set users.write_count=2", "are the same setting"),
+        ("sweep laptop --set loss=0,0", "repeats a value"),
+        ("run laptop --set about.text=1", "unknown setting about.text"),
+        ("run laptop --set operations=2 --case c", "no effect while governance.voters is 0"),
+        ("sweep laptop --set kinds=[]", "no effect while liars.count is 0"),
+        (
+            "sweep laptop --engine dask --scheduler tcp://127.0.0.1:1 --workers 3",
+            "--workers has no",
+        ),
+        ("measure scaling --workers 2", "--workers has no effect"),
+        ("kernel membership --cell 20 --slow-every 21", "--slow-every has no effect"),
+    ],
+)
+def test_a_flag_without_effect_is_refused(line: str, said: str, tiny: Path) -> None:
+    done = simulate(*line.split())
+    assert done.exit_code == 2, done.output
+    assert said in done.stderr
+    assert list(Path().iterdir()) == [tiny]
+
+
+def test_a_cell_larger_than_the_fleet_is_reported_if_it_was_typed() -> None:
+    line = ("fleet", "--peers", 2, "--seconds", 1, "--workers", 1)
+    assert "acts as --cell 2" in simulate(*line, "--cell", 9).stderr
+    assert "--cell" not in simulate(*line).stderr
+
+
+def test_a_sweep_can_enable_a_table_and_keeps_the_values_in_it(tiny: Path) -> None:
+    tiny.write_text(TINY + "[governance]\nvoter_changes = 2\n")
+    grid = (("voters", ("0", "1")), ("operations", ("3", "4")))
+    tasks = tasks_of(str(tiny), SweepConfig(first=0, end=1, grid=grid, twice_every=0))
+    assert len({task.key for task in tasks}) == 4
+    last = tasks[-1].scenario.governance
+    assert (last.voters, last.operations, last.voter_changes) == (1, 4, 2)
 
 
 def test_a_grid_runs_every_combination() -> None:

@@ -19,7 +19,7 @@ from simulations.experiments.catalogue import EXPERIMENTS, Running, tasks_of, wo
 from simulations.experiments.studies import detection
 from simulations.report import theory
 from simulations.report.compare import compare
-from simulations.report.document import SECTIONS, report_of
+from simulations.report.document import SECTIONS, report, report_of
 from simulations.report.plots import (
     DASHED,
     DOTS,
@@ -35,7 +35,14 @@ from simulations.report.plots import (
 from simulations.report.scaling import scaling
 from simulations.runs.provenance import build
 from simulations.runs.rows import Results, read, seeds
-from simulations.runs.statistics import SHARES, Quantiles, interval, intervals_of_curves, number
+from simulations.runs.statistics import (
+    SHARES,
+    Quantiles,
+    interval,
+    intervals_of_curves,
+    number,
+    t_95,
+)
 from simulations.sweeps.scenario import load, with_settings
 from simulations.sweeps.timeline import Timeline
 from simulations.sweeps.trial import case_of, run
@@ -88,6 +95,13 @@ def test_an_interval_is_students_and_one_seed_has_none() -> None:
     assert not interval([1.0, 1.01]).overlaps(interval([2.0, 2.01]))
     assert not interval([1.0]).is_known
     assert interval([1.0]).text() == "1 (1 seed)"
+
+
+def test_the_t_factor_matches_published_values_beyond_the_table() -> None:
+    for freedom, published in ((30, 2.042), (31, 2.040), (40, 2.021), (120, 1.980), (1000, 1.962)):
+        assert t_95(freedom) == pytest.approx(published, abs=0.0006)
+    found = interval([0.0, 2.0] * 16)
+    assert found.high - found.mean == pytest.approx(2.040 / math.sqrt(31), rel=0.001)
 
 
 def test_curves_are_averaged_where_all_seeds_have_a_point() -> None:
@@ -241,10 +255,10 @@ def test_promises_are_checked_never_exercised_or_not_built_and_findings_are_repl
         {"scenario": "correctness", "settings": {"loss": "0"}, "seed": 7, "turn": 0, "died": -9},
     )
     text = report_of(read(folder)).markdown
-    assert "| P1 | only verified data is stored | checked 12 times | 0 |" in text
+    assert "| P1 | only verified data is stored | 12 | 0 |" in text
     assert "| P10 | history is immutable | never exercised | 0 |" in text
     assert "| P5 | forks are proven everywhere | never exercised | 0 |" in text
-    assert "| P14 | same seed, same history | checked 1 times | 0 |" in text
+    assert "| P14 | same seed, same history | 1 | 0 |" in text
     assert "`hive simulate run correctness --seed 2`" in text
     assert "| worker died |  | `hive simulate run correctness --seed 7 --set loss=0` |" in text
     html = report_of(read(folder)).html
@@ -257,7 +271,7 @@ def test_a_report_compares_the_two_histories_of_a_seed_and_counts_no_run_without
 ) -> None:
     rows = (sweep_row(1), sweep_row(1, turn=1, digest="another"), sweep_row(2, turn=1))
     text = report_of(read(write(tmp_path, *rows))).markdown
-    assert "| P14 | same seed, same history | checked 1 times | 1 |" in text
+    assert "| P14 | same seed, same history | 1 | 1 |" in text
     assert "| P14 | histories differ: " in text
 
 
@@ -290,14 +304,15 @@ def test_a_row_of_a_mutant_says_what_it_broke(tmp_path: Path) -> None:
 
 def test_a_report_names_machine_versions_commit_seeds_and_intervals(tmp_path: Path) -> None:
     rows = [row("scaling", n, {"p99 ms": 20.0 + n, "cpu_s": 1}, nodes=100) for n in range(3)]
-    kernel = row("kernel", 0, {"peak_bytes": 30.0}, machine="membership", peers=100_000)
+    kernel = row("kernel", 0, {"peak_bytes": 30e6}, machine="membership", peers=100_000)
     made = report_of(read(write(tmp_path, *rows, kernel)))
     assert "machine: two cores; versions: CPython 3.11; commit: abc" in made.markdown
     assert "21 [18.5, 23.5]" in made.markdown
-    assert "30 (1 seed)" in made.markdown
+    assert "| – | – | 30 | – |" in made.markdown
     assert "seeds 0–2" in made.markdown
-    for forbidden in ("<script", "http-equiv", "src=", "href=", "@import", "url("):
+    for forbidden in ("<script", "http-equiv", "src=", "@import", "url("):
         assert forbidden not in made.html
+    assert made.html.count("href=") == made.html.count('href="#')
 
 
 @pytest.mark.slow  # compiles a kernel
@@ -317,7 +332,7 @@ def test_fleets_and_kernels_write_rows_that_the_plot_of_scaling_shows(tmp_path: 
         "full peers, real code",
         "membership, compiled kernel",
     ]
-    memory = section.plots[2]
+    (memory,) = (plot for plot in section.plots if "Peak memory" in plot)
     assert "full peers, real code" in memory
     assert "membership, compiled kernel" in memory
 
@@ -425,7 +440,7 @@ SMALL: dict[str, dict[str, list[str]]] = {
     "detection": {"members": ["16"], "kills": ["1"]},
     "false-positives": {
         "members": ["16"],
-        "loss": ["0.1"],
+        "loss": ["0.4"],
         "slow": ["0.2"],
         "health": ["on"],
         "seconds": ["5"],
@@ -495,6 +510,6 @@ def test_what_another_build_measured_is_measured_anew(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("folder", sorted(path for path in RESULTS.iterdir() if path.is_dir()))
 def test_a_committed_report_is_what_its_rows_say(folder: Path) -> None:
-    made = report_of(read(folder))
+    made = report(folder)
     assert (folder / "report.md").read_text(encoding="utf-8") == made.markdown
     assert (folder / "report.html").read_text(encoding="utf-8") == made.html

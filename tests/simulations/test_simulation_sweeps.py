@@ -5,6 +5,7 @@ again. Method: small sweeps, files of rows that were torn or belong to others, a
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from collections.abc import Iterator
 from dataclasses import replace
@@ -21,7 +22,7 @@ from simulations.sweeps.scenario import load, with_settings
 from simulations.sweeps.shrinking import Shrinker
 from simulations.sweeps.sweep import Sweep, SweepConfig, Task, tasks_of, work
 from simulations.sweeps.trial import Case, Outcome, Trial, case_of, parse_case, run
-from tests.simulations.tiny_world import TINY, simulate
+from tests.simulations.tiny_world import TINY, Here, simulate
 
 
 def waiting(source: Path, rows: Path, end: int = 3) -> Sweep:
@@ -132,6 +133,9 @@ def test_a_seed_that_fails_says_what_runs_it_again_and_shrinks_itself(
     words = shlex.split(line)
     assert words[:4] == ["hive", "simulate", "run", "a world.toml"]
     assert simulate(*words[2:], "--shrink", 0).exit_code == 1
+    text = simulate(command, tiny, *seeds, "--shrink", 0).stdout
+    assert re.search(r"(?m)^P8 +\d+ +1 +an acknowledged write survives$", text)
+    assert re.search(r"(?m)^P8 violated.*node-0:? it$", text)
     smallest = parse_case(Path(told["smallest"]["case"]).read_text())
     assert [fault.name for fault in smallest.faults] == ["crash"]
     assert simulate(*shlex.split(told["smallest"]["replay"])[2:]).exit_code == 1
@@ -169,20 +173,10 @@ def test_findings_are_told_in_the_order_of_seeds_whoever_was_first(
     arguments = ("sweep", tiny, "--seeds", "0:12", "--twice-every", 0)
     told = json.loads(simulate(*arguments, "--json").stdout)
     assert [row["seed"] for row in told["findings"]] == list(range(12))
-    assert "and 2 more (use --json to list them)" in simulate(*arguments).stdout
-
-
-class Here:
-    """Runs tasks in this process, where the promise is broken."""
-
-    def __enter__(self) -> Here:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        """Nothing to end."""
-
-    def run(self, tasks: Any) -> Iterator[Any]:
-        return ((task, work(task)) for task in tasks)
+    text = simulate(*arguments).stdout
+    assert "12 of 12 runs failed" in text
+    assert "worker died: exit code -9" in text
+    assert "and 2 more (use --json to list them)" in text
 
 
 def test_an_interrupt_keeps_the_smallest_case_so_far(tiny: Path) -> None:

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Any
+
 from click.testing import CliRunner, Result
 
 from cli.main import main
+from simulations.sweeps.sweep import work
 
 TINY = """
 [world]
@@ -20,6 +24,19 @@ writes = 4
 [faults]
 "crash" = 1
 """
+
+
+class Here:
+    """A sweep engine that runs its tasks in this process."""
+
+    def __enter__(self) -> Here:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """There is nothing to stop."""
+
+    def run(self, tasks: Any) -> Iterator[Any]:
+        return ((task, work(task)) for task in tasks)
 
 
 def simulate(*arguments: object) -> Result:

@@ -1,0 +1,145 @@
+"""Writes a scenario as commented TOML that lists every key.
+
+Keys and values come from the parser's own tables; only the comments are written here.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import textwrap
+from collections.abc import Iterable
+from typing import Any, Final
+
+from ..faults.byzantine import ASKED_FOR, LIES
+from ..faults.swarm import DRAWS
+from ..governance.policies import RACE_PHASE_S_MIN, RACES
+from ..invariants.guarantees import PROMISES
+from .scenario import NODE_COUNT_MAX, OCCURRENCES, UNDRAWN, Scenario, tables_of
+
+WIDTH: Final = 100
+
+STARTER: Final = Scenario(
+    name="template",
+    about="Five nodes of two organisations, with crashes and partitions.",
+    exercises=("P1", "P8", "P9"),
+    occurs=("crash", "partition"),
+    faults=(("partition", 0.5), ("crash", 0.5)),
+)
+"""The defaults, with two faults."""
+
+
+def _listed(names: Iterable[str]) -> str:
+    return ", ".join(json.dumps(name) for name in names)
+
+
+COMMENTS: Final[dict[str, str]] = {
+    "about": "A one-line description.",
+    "exercises": "Guarantees that this scenario should check. With --require-coverage, a run or "
+    "sweep fails if one is never checked.\n"
+    + "\n".join(f"  {name:4} {text}" for name, text in PROMISES.items()),
+    "occurs": "Faults and situations that a sweep should see; --require-coverage applies here too. "
+    "Any name under [faults], or: " + _listed(name for name in OCCURRENCES if name not in DRAWS),
+    "world": "The nodes and the network between them.",
+    "world.nodes": f"Number of nodes, at most {NODE_COUNT_MAX:,}. Runs are slow above 60.",
+    "world.orgs": "Organisations, assigned to nodes in turn. Each one's first node is its issuer.",
+    "world.regions": "One to three region names.",
+    "world.clusters": "Clusters in total; at least one per region.",
+    "world.zones": "Zones per cluster.",
+    "world.cells": "Cells per cluster.",
+    "world.network": 'Timing preset: "internet" or "lan".',
+    "world.loss": "Fraction of packets lost throughout the run, even after the faults end.",
+    "world.matrix": "A file of round-trip times in ms between sites, relative to this file. If "
+    "empty, the times are generated.",
+    "phases": "Durations in virtual seconds.",
+    "phases.warm_s": "The nodes join, without faults.",
+    "phases.inject_s": "Faults are injected while users work.",
+    "phases.converge_s": "The time limit for the replicas to converge after the faults end.",
+    "users": "User operations, as totals for the run.",
+    "users.writes": "Write commands.",
+    "users.batch_count_max": "Most memories in one write.",
+    "users.forgets": "Commands that forget one of the agent's own memories.",
+    "users.recalls": "Local recalls.",
+    "users.revokes": "Agents that their issuer revokes.",
+    "users.questions": "Federation-wide recalls, which check P12.",
+    "faults": "The probability, from 0 to 1, that a seed includes each fault. Uncomment a line to "
+    "set it.",
+    "faults.all": f"Applies to every fault that is not set below, except {_listed(UNDRAWN)}, which "
+    "the guarantees do not cover.",
+    "liars": "Byzantine nodes.",
+    "liars.count": "Number of Byzantine nodes. Issuers are always honest.",
+    "liars.kinds": "Attacks, of which each Byzantine node draws up to three. Empty means: "
+    f"{_listed(lie for lie in LIES if lie not in ASKED_FOR)}. These run only if listed: "
+    f"{_listed(ASKED_FOR)}.",
+    "residency": "Namespace prefixes, each with the regions that may hold it.",
+    "governance": "The governance log.",
+    "governance.voters": "Number of voting nodes. 0 disables the log and the rest of this table.",
+    "governance.faults": "Byzantine voters that the log tolerates; voters must exceed 3 * faults.",
+    "governance.liars": "Voters that are Byzantine.",
+    "governance.lies": "Attacks, of which each Byzantine voter draws one.",
+    "governance.operations": "Increments of a replicated counter, which check G1.",
+    "governance.voter_changes": "Changes to the set of voters.",
+    "governance.backdated_writes": "Writes with a timestamp in the past, which check P10.",
+    "governance.races": "Faults that hit a writer during a policy change, which check P6. Each "
+    f"seed draws one. Needs inject_s of at least {RACE_PHASE_S_MIN}. Any of: {_listed(RACES)}.",
+    "governance.aggregates": "Private aggregate queries, which check P16. Needs operations = 0 and "
+    "no races.",
+    "durability": "Writes that wait for storage receipts. After the last one, as many disks are "
+    "destroyed as its class tolerates.",
+    "durability.writes": "Number of such writes. 0 disables this table.",
+    "durability.classes": "Durability classes, of which each write draws one.",
+    "agents": "Agents in addition to the one that every node has.",
+    "agents.population": "Agents that each enrol, write one memory and renew.",
+    "agents.sharing": "How many of them write to the commons instead of a private namespace.",
+    "agents.revoked": "How many of them are revoked after writing.",
+    "agents.region_lost_s": "Seconds for which one region is down, at most inject_s.",
+}
+"""By key, table or `table.key`."""
+
+_INTRODUCTION: Final = """\
+A hive simulation scenario. Every key is optional.
+  One seed:    hive simulate run FILE --seed 7
+  Many seeds:  hive simulate sweep FILE --seeds 0:20 --set loss=0,0.05"""
+
+
+def template(scenario: Scenario = STARTER) -> str:
+    """TOML that parses back to `scenario`, which must not use a matrix file."""
+    lines = _comment(_INTRODUCTION)
+    for key in ("about", "exercises", "occurs"):
+        lines += ["", *_comment(COMMENTS[key]), _assignment(key, getattr(scenario, key))]
+    tables = tables_of(scenario)
+    for table, values in tables.items():
+        lines += _heading(table)
+        for key, value in values.items():
+            lines += [*_comment(COMMENTS[f"{table}.{key}"]), _assignment(key, value)]
+    chances = dict(scenario.faults)
+    lines += [*_heading("faults"), *_comment(COMMENTS["faults.all"])]
+    for name in ("all", *DRAWS):
+        is_set = name in chances
+        lines.append(_assignment(name, chances[name]) if is_set else f"# {_assignment(name, 0.5)}")
+    lines += _heading("residency")
+    bounds = [_assignment(prefix, regions) for prefix, regions in scenario.residency]
+    lines += bounds or [f"# {_assignment('commons/local', scenario.world.regions[:1])}"]
+    return "\n".join(lines) + "\n"
+
+
+def _heading(table: str) -> list[str]:
+    return ["", *_comment(COMMENTS[table]), f"[{table}]"]
+
+
+def _comment(text: str) -> list[str]:
+    # A no-break space keeps each quoted name on one line.
+    text = re.sub(r'"[^"]*"', lambda name: name[0].replace(" ", "\xa0"), text)
+    return [
+        f"# {line}".replace("\xa0", " ")
+        for paragraph in text.splitlines()
+        for line in textwrap.wrap(paragraph, WIDTH - 2, break_on_hyphens=False)
+    ]
+
+
+def _assignment(key: str, value: Any) -> str:
+    name = key if re.fullmatch(r"[\w-]+", key, re.ASCII) else json.dumps(key)
+    line = f"{name} = {json.dumps(value, ensure_ascii=False)}"
+    if len(line) <= WIDTH or isinstance(value, str):
+        return line
+    return "\n".join([f"{name} = [", *(f"    {json.dumps(each)}," for each in value), "]"])
