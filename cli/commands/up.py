@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from hive.node.node import Node
 
 PID_FILE, LOG_FILE = "node.pid", "node.log"
+_RUNNING_HINT = "a node is probably running already: see `hive status`, or stop it with `hive down`"
 
 
 @command("up", example="hive up --detach")
@@ -63,6 +64,7 @@ def run(
     from hive.node.node import up as node_up
     from hive.server.control import serve
     from hive.server.dashboard import server as dashboard
+    from hive.store.lock import StoreInUse
 
     home = Home(session.home)
     settings = home.settings(bootstrap=bootstrap or None, http=http)
@@ -111,6 +113,8 @@ def run(
         trio.run(partial(node_up, home, settings, passphrase, control=servers, ready=ready))
     except (BaseExceptionGroup, HiveError) as raised:
         error = _innermost(raised)
+        if isinstance(error, StoreInUse) and home.socket.exists():
+            error = StoreInUse(str(error), hint=_RUNNING_HINT)
         if ready_fd is not None and not is_told and isinstance(error, HiveError):
             _tell(ready_fd, _failed(error))
         raise error from None

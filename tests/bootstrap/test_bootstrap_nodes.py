@@ -215,7 +215,9 @@ def test_an_advertised_name_is_followed_and_survives_a_dns_outage(world, monkeyp
     assert world.ask("acme", "invite two")["addresses"] == ["hive.test:9000", "127.0.0.2:9000"]
     hosts[0], node = "127.0.0.3", world.nodes["acme"]
     eventually(lambda: node.address == node.tls_address == ("127.0.0.3", 9000), "it moves")
+    assert "does not resolve" not in world.type("acme", "doctor").stdout
     hosts.clear()
     lookups.clear()
     eventually(lambda: len(lookups) > 1, "it asks again")
     assert node.address == ("127.0.0.3", 9000)
+    assert "hive.test:9000: no such name" in world.type("acme", "doctor").stdout

@@ -86,6 +86,8 @@ class AdvertisedAddresses:
         host, self._port = parse_advertised(settings.advertise) if settings.advertise else ("", 0)
         self._host, self._name = (host, "") if is_numeric(host) else ("", host)
         self._resolve_at_s = -math.inf
+        self.lookup_error = ""
+        """Why the last lookup of the advertised name failed; empty if it did not."""
         self.bound: tuple[Bound, ...] = ()
         self.announced: tuple[Address, ...] = ()
 
@@ -121,6 +123,7 @@ class AdvertisedAddresses:
         if not listen.is_loopback and self._name != "localhost":
             # /etc/hosts often maps a machine's own name to 127.0.1.1.
             hosts = [host for host in hosts if not ip_address(host).is_loopback]
+        self.lookup_error = "" if hosts else reason
         if not hosts:
             self._log.write("warning", "name_unresolved", name=self._name, reason=reason)
         elif self._host not in hosts:

@@ -18,8 +18,9 @@ ADDRESSES_SHOWN_MAX: Final = 4
 
 
 def findings(node: Node) -> list[View]:
-    """Every finding about others, in no order."""
-    return [*_alone(node), *_apart(node), *_crowded(node), *_exposed(node), *_small_buffer(node)]
+    """All findings about the network, in no particular order."""
+    checks = _alone, _unresolved, _apart, _crowded, _exposed, _small_buffer
+    return [finding for check in checks for finding in check(node)]
 
 
 def _alone(node: Node) -> list[View]:
@@ -60,6 +61,21 @@ def _knows_others(node: Node) -> bool:
     core, now = node.peer.core, clocks.read()
     nodes = [core.live_chain(each.id, now) for each in core.trust.records_of(NodeRecord)]
     return any(chain is not None and chain.identity != core.own.inception for chain in nodes)
+
+
+def _unresolved(node: Node) -> list[View]:
+    if not (reason := node.whereabouts.lookup_error):
+        return []
+    return [
+        {
+            "code": "name_unresolved",
+            "step": 0,
+            "severity": "warning",
+            "cause": "The advertised name does not resolve, so peers may be told a wrong address.",
+            "remedy": "Correct the DNS record, or change `advertise` in config.toml and restart.",
+            "detail": f"{node.settings.advertise}: {reason}",
+        }
+    ]
 
 
 def _apart(node: Node) -> list[View]:
