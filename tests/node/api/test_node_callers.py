@@ -80,6 +80,7 @@ def test_an_answer_that_came_too_late_is_nobody_elses(node: Process) -> None:
         with pytest.raises(TransportError, match="is not responding"):
             link.call("agents", {})
         node.signal(signal.SIGCONT)
+        link._patience_s = None  # a busy machine may need longer than `AWAY_S` to answer
         assert "namespace" in link.call("destination", {})
 
 

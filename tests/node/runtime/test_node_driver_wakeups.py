@@ -47,7 +47,7 @@ def test_the_end_of_a_burst_is_sent_without_a_further_event(driver, monkeypatch)
     monkeypatch.setattr(Peer, "handle", lambda *_: burst.pop() if burst else [])
     monkeypatch.setattr(Peer, "deadline", 2**62)
     sent, (sender, receiver) = [], trio.open_memory_channel(100)
-    driver.links = SimpleNamespace(send=lambda _, body: sender.send_nowait(body))
+    driver.links = SimpleNamespace(send=lambda _, body, origin_of: sender.send_nowait(body))
 
     async def main():
         with trio.fail_after(60):
