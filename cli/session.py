@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from hive import system
 from hive.custody import pins
 from hive.custody.folder import UNLOCK_FILE, is_keyring
 from hive.errors import ConfigError, StateError, TransportError
@@ -148,7 +149,7 @@ class Session:
 
         A running node needs none: it has its keys open.
         """
-        if descriptor is None and (keys / UNLOCK_FILE).exists():
+        if descriptor is None and system.exists(keys / UNLOCK_FILE):
             return None
         given = self.given_passphrase(descriptor)
         if given or not is_keyring(keys) or not _is_person():

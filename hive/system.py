@@ -1,4 +1,4 @@
-"""System calls that differ between Linux and macOS."""
+"""System calls that differ between Linux and macOS, or between Python versions."""
 
 from __future__ import annotations
 
@@ -7,9 +7,19 @@ import fcntl
 import os
 import resource
 import sys
+from pathlib import Path
 from typing import Final
 
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
+
+
+def exists(path: Path) -> bool:
+    """Raises `PermissionError` where `Path.exists` returns False from Python 3.14 on."""
+    try:
+        path.stat()
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    return True
 
 
 def fsync(descriptor: int) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from hive import system
 from hive.importers.marks import marks_file
 
 from ..command import command
@@ -23,7 +24,8 @@ def backup(session: Session, directory: Path) -> None:
     keys: use `hive keys backup` for those.
     """
     marks = marks_file(session.home)
-    imported = marks.read_bytes() if marks.exists() else b""  # before the store, which has them all
+    # Read first, so that the store's copy has every memory that the marks name.
+    imported = marks.read_bytes() if system.exists(marks) else b""
     done = session.call("backup", path=str(directory.absolute()))
     shutil.copyfile(session.home / "config.toml", directory / "config.toml")
     (directory / marks.name).write_bytes(imported)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from hive import system
+
 MARK: Final = "keyring.mark"
 SUFFIX: Final = ".key"
 UNLOCK_FILE: Final = "keyring.unlock"
@@ -17,4 +19,4 @@ def key_files(directory: Path) -> list[Path]:
 
 def is_keyring(directory: Path) -> bool:
     """Whether keys were sealed here; the mark may be lost, for any key can replace it."""
-    return (directory / MARK).exists() or bool(key_files(directory))
+    return system.exists(directory / MARK) or bool(key_files(directory))

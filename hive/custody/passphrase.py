@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from hive import system
 from hive.custody.folder import UNLOCK_FILE
 from hive.custody.keyfile import read_private, write_private
 from hive.custody.signer import CorruptKeyFile, Entropy
@@ -83,7 +84,7 @@ def _from_credential(path: Path) -> Passphrase | None:
 def make_unlock_file(directory: Path, entropy: Entropy) -> Passphrase:
     """Draws a random passphrase and keeps it beside the keys; an existing one is read."""
     path = directory / UNLOCK_FILE
-    if not path.exists():
+    if not system.exists(path):
         write_private(path, entropy(_UNLOCK_BYTES).hex().encode() + b"\n")
     found = from_unlock_file(directory)
     assert found is not None
@@ -93,7 +94,7 @@ def make_unlock_file(directory: Path, entropy: Entropy) -> Passphrase:
 def from_unlock_file(directory: Path) -> Passphrase | None:
     """The random passphrase beside the keys; None where there is no such file."""
     path = directory / UNLOCK_FILE
-    if not path.exists():
+    if not system.exists(path):
         return None
     try:
         secret = bytes.fromhex(read_private(path).decode("ascii").strip())

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
+from hive import system
 from hive.custody import outside
 from hive.errors import ConfigError
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
@@ -316,7 +317,7 @@ def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
 
 def absent(path: Path) -> ConfigError:
     """The error of a folder without settings: no node was made there, or it lost them."""
-    if (path.parent / "store").exists():
+    if system.exists(path.parent / "store"):
         hint = (
             "restore it from a backup, or create an empty file and hive will report the required "
             "settings"

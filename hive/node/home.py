@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from hive import system
 from hive.custody.device import require_ready
 from hive.custody.file import FileKeyring, StoredKey, create_keyring, require_keyring
 from hive.custody.folder import is_keyring
@@ -107,7 +108,7 @@ class Home:
     @property
     def exists(self) -> bool:
         """Whether a node was made here."""
-        return self.config_file.exists()
+        return system.exists(self.config_file)
 
     def settings(self, **flags: object) -> NodeConfig:
         """The settings in force; raises `ConfigError`."""

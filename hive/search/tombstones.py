@@ -65,7 +65,7 @@ def _record(row_id: int) -> bytes:
 
 
 def _read(path: Path) -> list[int]:
-    content = path.read_bytes() if path.exists() else b""
+    content = path.read_bytes() if system.exists(path) else b""
     rows: list[int] = []
     for start in range(0, len(content), RECORD_BYTES):
         record = content[start : start + RECORD_BYTES]
