@@ -19,7 +19,7 @@ from hive.api.operation import DECLARED, Operation
 from hive.api.service import Api
 from hive.client.remote import Remote
 from hive.custody.signer import CustodyUnavailable
-from hive.errors import HiveError, NotPermitted, Refused, ResourceError, StoreError
+from hive.errors import HiveError, NotPermitted, Refused, StoreError
 from hive.node.home import Home, initialise
 from hive.node.logs import Log
 from hive.node.node import running
@@ -60,7 +60,11 @@ def test_a_defect_in_a_verb_is_told_and_logged_and_the_node_goes_on(
 
 @pytest.mark.parametrize(
     ("raised", "heard"),
-    [(CustodyUnavailable, ResourceError), (StoreFull, StoreError), (NotPermitted, NotPermitted)],
+    [
+        (CustodyUnavailable, CustodyUnavailable),
+        (StoreFull, StoreError),
+        (NotPermitted, NotPermitted),
+    ],
 )
 def test_a_client_hears_whose_fault_it_is(raised: type[HiveError], heard: type[HiveError]) -> None:
     plain = to_plain(raised("it did not serve", hint="wait"))
