@@ -259,10 +259,10 @@ class _Tape:
                 self._keep(self.messages, (effect.kind, effect.payload))
             return perform(effect)
 
-        def sent(receiver: PeerId, payload: bytes) -> None:
+        def sent(receiver: PeerId, payload: bytes, *rest: Any) -> None:
             if len(payload) <= FRAME_BYTES_MAX:
                 self._keep(self.frames, payload)
-            send(receiver, payload)
+            send(receiver, payload, *rest)
 
         def handled(*arguments: Any) -> Any:
             effects = handle(*arguments)

@@ -112,7 +112,7 @@ FULL: Final = {
 }
 QUICK: Final = {
     "lookup_peers": 30,
-    "lookups": 10,
+    "lookups": 80,
     "street_peers": 20,
     "datagram_rounds": 1,
     "members": 16,

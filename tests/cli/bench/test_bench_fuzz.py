@@ -33,6 +33,16 @@ def test_damage_is_the_same_for_the_same_seed_and_reaches_every_depth() -> None:
     assert len({one.raw(good, b"other") for _ in range(300)}) > 100
 
 
+NOT_SENT_ALONE = {
+    "statement",
+    "org-requests",
+    "aggregate-query",
+    "aggregate-voucher",
+    "aggregate-charge",
+}
+"""Records that are only signed, or travel inside another message."""
+
+
 def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
     known = {
         each.LABEL: each
@@ -47,7 +57,7 @@ def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
     labelled = [each for each in made if isinstance(each[0], str)]
     for each in labelled:
         known[each[0]].BODY_SHAPE.check(each)
-    assert set(known) - {each[0] for each in labelled} == {"statement"}, "which is only signed"
+    assert set(known) - {each[0] for each in labelled} == NOT_SENT_ALONE
 
 
 def test_a_fuzzed_node_answers_raises_nothing_and_stays_in_its_bounds() -> None:

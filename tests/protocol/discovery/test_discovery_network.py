@@ -64,7 +64,7 @@ def test_lookup_finds_the_true_k_set_in_time(
 ) -> None:
     world, people = crowd
     world.loss_percent, world.introduction_trips = loss, 0
-    p50, p99, recall, exact = measure(world, people, 100)
+    p50, p99, recall, exact = measure(world, people, 200)  # of 100, the p99 is the maximum
     print(
         f"\nlookup N=300 loss {loss} %: p50 {p50:.0f} ms p99 {p99:.0f} ms "
         f"recall {recall:.4f} exact {exact:.3f}"

@@ -65,9 +65,12 @@ def wanting(*prefixes: str) -> PeerConfig:
 
 
 def crowd(
-    reader_config: PeerConfig, *, has_headers: bool = False, count: int = 9
+    reader_config: PeerConfig, *, has_headers: bool = False, count: int = 10
 ) -> tuple[World, Node, Node, Signed[AgentRecord]]:
-    """A holder, a reader that is not its neighbour, and many between them that hold nothing."""
+    """A holder, a reader that is not its neighbour, and many between them that hold nothing.
+
+    Neighbours are drawn from the seed. If a protocol change pairs the two, change `count`.
+    """
     federation = found("acme", "bell", threshold=1)
     world = World(federation)
     agent = federation.orgs["acme"].agent("ann")
