@@ -51,6 +51,12 @@ class Namespace(_Checked):
         return value
 
 
+class Name(Namespace):
+    """The name of a federation, organisation, node or agent, which has the same syntax."""
+
+    name = "name"
+
+
 class DeltaIdPrefix(_Checked):
     """The first hexadecimal digits of an id, at least six."""
 
@@ -165,6 +171,7 @@ class NamedPath(click.Path):
 
 CELL: Final = Cell()
 NAMESPACE: Final = Namespace()
+NAME: Final = Name()
 DELTA_ID: Final = DeltaIdPrefix()
 MOMENT: Final = Moment()
 ALLOW: Final = Allow()

@@ -71,7 +71,8 @@ def _options(context: click.Context, *, common: bool) -> str:
     rows: list[tuple[str, ...]] = [
         (f"`{record[0]}`", record[1])
         for option in context.command.get_params(context)
-        if any(name in COMMON_OPTIONS for name in option.opts) == common
+        if isinstance(option, click.Option)
+        and any(name in COMMON_OPTIONS for name in option.opts) == common
         and (record := option.get_help_record(context))
     ]
     return _table(("Option", "Meaning"), rows) if rows else ""
@@ -80,7 +81,10 @@ def _options(context: click.Context, *, common: bool) -> str:
 def _section(context: click.Context) -> Iterator[str]:
     command, path = context.command, context.command_path
     yield f"{'#' * len(path.split())} {path}"
-    yield f"`{' '.join([path, *command.collect_usage_pieces(context)])}`"
+    usage = " ".join([path, *command.collect_usage_pieces(context)])
+    if isinstance(command, click.Group) and command.invoke_without_command:
+        usage = usage.replace(" COMMAND ", " [COMMAND] ")  # click 8.2 omits the brackets
+    yield f"`{usage}`"
     for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
         # click marks a preformatted paragraph with a backspace character.
         yield f"```text{paragraph[1:]}\n```" if paragraph.startswith("\b") else paragraph

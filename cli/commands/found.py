@@ -8,7 +8,7 @@ import click
 
 from ..command import command, group
 from ..custody import CUSTODY
-from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
+from ..inputs import NAME, NAMESPACE, NEW_FILE, OLD_FILE
 from ..session import Session
 
 FOUNDER = click.option(
@@ -66,7 +66,7 @@ def found() -> None:
     example="hive found card --org acme --namespace acme --dir acme-founder -o acme.card",
     has_home=False,
 )
-@click.option("--org", type=NAMESPACE, required=True, help="The organisation's name.")
+@click.option("--org", type=NAME, required=True, help="The organisation's name.")
 @click.option(
     "-n",
     "--namespace",
@@ -157,7 +157,7 @@ def card(
     has_home=False,
 )
 @click.argument("cards", type=OLD_FILE, nargs=-1, required=True)
-@click.option("--name", type=NAMESPACE, required=True, help="The federation's name.")
+@click.option("--name", type=NAME, required=True, help="The federation's name.")
 @click.option(
     "--threshold",
     type=click.IntRange(1, 16),
@@ -233,7 +233,7 @@ def succeed(
 @click.argument("cards", type=OLD_FILE, nargs=-1, required=True)
 @click.option(
     "--without",
-    type=NAMESPACE,
+    type=NAME,
     multiple=True,
     help="Remove this holder's root key and stop accepting its freshness statements (repeatable).",
 )

@@ -9,21 +9,17 @@ import click
 from ..command import command
 from ..custody import CUSTODY
 from ..flags import refuse_flags, typed_flags
-from ..inputs import CELL, NAMESPACE, OLD_FILE, SEED
+from ..inputs import CELL, NAME, NAMESPACE, OLD_FILE, SEED
 from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
 from ..session import Session
 
 
 @command("init", example="hive init --org home --agent me")
+@click.option("--name", type=NAME, default="laptop", show_default=True, help="The node's name.")
 @click.option(
-    "--name", type=NAMESPACE, default="laptop", show_default=True, help="The node's name."
+    "--org", default="home", type=NAME, show_default=True, help="The organisation's name."
 )
-@click.option(
-    "--org", default="home", type=NAMESPACE, show_default=True, help="The organisation's name."
-)
-@click.option(
-    "--agent", type=NAMESPACE, default="me", show_default=True, help="The first agent's name."
-)
+@click.option("--agent", type=NAME, default="me", show_default=True, help="The first agent's name.")
 @click.option(
     "-n",
     "--namespace",

@@ -15,7 +15,7 @@ from hive.errors import ConfigError, MalformedFrame
 from ..command import HiveCommand, command
 from ..custody import CUSTODY
 from ..flags import refuse_flags, typed_flags
-from ..inputs import CELL, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
+from ..inputs import CELL, INVITE_BYTES_MAX, NAME, read_file_bounded
 from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
 from ..output import unbroken
 from ..session import Session
@@ -54,12 +54,10 @@ class _JoinCommand(HiveCommand):
     cls=_JoinCommand,
 )
 @click.argument("invite")
-@click.option(
-    "--name", type=NAMESPACE, help="The node's name.  [default: from the invite, or ORG-1]"
-)
+@click.option("--name", type=NAME, help="The node's name.  [default: from the invite, or ORG-1]")
 @click.option(
     "--agent",
-    type=NAMESPACE,
+    type=NAME,
     help="The first agent's name.  [default: me for an organisation, NODE-agent for a writer]",
 )
 @click.option("--region", help="The node's region.  [default: from the invite, or local]")

@@ -9,7 +9,7 @@ import click
 from ..command import command, group
 from ..custody import CUSTODY, call_with_custody
 from ..flags import refuse_flags
-from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
+from ..inputs import NAME, NEW_FILE, OLD_FILE
 from ..org_requests import COMMANDS, FOUNDER_PASSPHRASE
 from ..session import Session
 from .found import FEDERATION, FOUNDER, OUTPUT, sign_of
@@ -34,7 +34,7 @@ def org() -> None:
 @click.option(
     "--renew",
     "renewed",
-    type=NAMESPACE,
+    type=NAME,
     multiple=True,
     help="Renew this organisation and its issuers instead (repeatable).",
 )
