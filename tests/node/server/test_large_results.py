@@ -3,6 +3,7 @@
 import base64
 import json
 from collections import Counter
+from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
@@ -35,7 +36,7 @@ def work(ids, monkeypatch):
     def counted(function, amount=lambda result: 1):
         def wrapper(*arguments):
             result = function(*arguments)
-            if trio.lowlevel.in_trio_task():
+            with suppress(RuntimeError):  # not on the event loop
                 task = trio.lowlevel.current_task()
                 done[function.__name__, task, task._schedule_points] += amount(result)
             return result
