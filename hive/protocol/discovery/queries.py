@@ -270,12 +270,7 @@ class Queries:
             effects = self._introduce(peer, untrusted_address, now) if named == peer else None
             if effects is not None:
                 return effects
-        return self._ask_network(self._named.pop(peer), now)
-
-    def _ask_network(self, wish: Wish, now: Now) -> list[DiscoveryEffect]:
-        """A full read for a peer that was not found directly. Under congestion the direct attempt
-        probably just timed out, so the search ends, and is repeated when gossip names the peer."""
-        return self._spared(wish) if self._rpc.is_congested else self.begin(wish, now)
+        return self.begin(self._named.pop(peer), now)
 
     def _thoroughness(self, wish: Wish) -> Thoroughness | None:
         if not wish.is_for_record:
@@ -307,7 +302,7 @@ class Queries:
                 errand.lookup.failed(peer)
                 effects += self._advance(number, now)
         sought = self._named.pop(peer, None)
-        return effects if sought is None else [*effects, *self._ask_network(sought, now)]
+        return effects if sought is None else [*effects, *self.begin(sought, now)]
 
     def _spared(self, wish: Wish) -> list[DiscoveryEffect]:
         self.finished_count += 1

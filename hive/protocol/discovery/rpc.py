@@ -16,15 +16,10 @@ five times for each question.
 Who looks at a timeout late was busy, and the answer may lie unread: it waits as long once more
 before it repeats itself. Requests are idempotent, so a duplicate at the other side is harmless. An
 exchange fails after `tries_max` transmissions; what a failure means is the caller's business.
-
-The network counts as *congested* while the median of the latest round trips exceeds `hedge_us` and
-is several times the shortest one seen. Every request then starts with the longest timeout, because
-estimates from before the overload would only cause retransmissions that add to it.
 """
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
@@ -40,11 +35,6 @@ from hive.wire.randomness import Stream
 REQUEST_BITS: Final = 64
 TRY_BITS: Final = 3
 """Of these the last, for the number of the try: up to eight."""
-
-RECENT_COUNT: Final = 9
-"""Round trips that decide whether the network is congested."""
-CONGESTED_MULTIPLE: Final = 4
-"""Of the shortest round trip, so that a link that is always slow does not count as congested."""
 
 Purpose = TypeVar("Purpose")
 
@@ -75,19 +65,11 @@ class Rpc(Generic[Purpose]):
         self._estimates: dict[PeerId, tuple[int, int]] = {}
         self._everybody: tuple[int, int] | None = None
         """The same over all peers."""
-        self._recent_us: deque[int] = deque(maxlen=RECENT_COUNT)
-        self._shortest_us = config.rto_max_us
         self._silent: BoundedMap[PeerId, int] = BoundedMap(config.estimates_max)
         """How long the last request waited for peers that did not answer it."""
 
     def __len__(self) -> int:
         return len(self._exchanges)
-
-    @property
-    def is_congested(self) -> bool:
-        """Whether most of the latest answers were unusually slow."""
-        slow_us = max(self._config.hedge_us, CONGESTED_MULTIPLE * self._shortest_us)
-        return 2 * sum(each > slow_us for each in self._recent_us) > RECENT_COUNT
 
     @property
     def deadline(self) -> int | None:
@@ -170,8 +152,6 @@ class Rpc(Generic[Purpose]):
 
     def timeout_us(self, peer: PeerId) -> int:
         """The retransmission timeout of a fresh request: RFC 6298 section 2, clamped."""
-        if self.is_congested:
-            return self._config.rto_max_us
         silent_us = self._silent.get(peer)
         if silent_us is not None:
             return silent_us
@@ -184,8 +164,6 @@ class Rpc(Generic[Purpose]):
     def _sample(self, peer: PeerId, sample_us: int) -> None:
         self._estimates[peer] = _smoothed(self._estimates.pop(peer, None), sample_us)
         self._everybody = _smoothed(self._everybody, sample_us)
-        self._recent_us.append(sample_us)
-        self._shortest_us = min(self._shortest_us, sample_us)
         if len(self._estimates) > self._config.estimates_max:
             del self._estimates[next(iter(self._estimates))]
 

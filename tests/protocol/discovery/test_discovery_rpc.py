@@ -157,21 +157,3 @@ def test_who_answers_after_the_last_try_is_waited_for_the_next_time() -> None:
     assert rpc.answered(PEER, decode_message_untrusted(asked.payload).request, 15_000_000)
     assert try_count <= 4
     assert rpc.timeout_us(PEER) == CONFIG.rto_max_us
-
-
-@pytest.mark.parametrize(
-    ("round_trips_ms", "is_congested"),
-    [
-        ([10] + [900] * 5, True),
-        ([10] + [900] * 9 + [10] * 5, False),  # it has passed
-        ([10, 10, 9_000] * 6, False),  # a minority answers late
-        ([900] * 20, False),  # a link that is always slow
-    ],
-)
-def test_congestion_needs_mostly_slow_answers_on_a_faster_link(round_trips_ms, is_congested):
-    rpc = Rpc(CONFIG, Stream(b"s", "rpc"))
-    for took_ms in round_trips_ms:
-        request = decode_message_untrusted(rpc.ask(PEER, Ping, "why", 0).payload).request
-        rpc.answered(PEER, request, took_ms * 1_000)
-    assert rpc.is_congested == is_congested
-    assert (rpc.timeout_us(OTHER) == CONFIG.rto_max_us) == is_congested

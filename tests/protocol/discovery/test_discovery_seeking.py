@@ -120,17 +120,3 @@ def test_who_failed_is_not_named_though_the_composer_has_the_contact(scene: Scen
     assert isinstance(found, Found)
     assert found.pointers
     assert sought.contact.pointer not in found.pointers
-
-
-def test_a_failed_search_starts_no_full_read_under_congestion(scene, monkeypatch):
-    def ignore_finds(resident, event):
-        is_find = isinstance(decode_message_untrusted(event.untrusted_payload), Find)
-        return [] if resident is scene.teller and is_find else None
-
-    scene.answer = ignore_finds
-    with monkeypatch.context() as patch:
-        patch.setattr("hive.protocol.discovery.rpc.Rpc.is_congested", True)
-        found, _ = scene.seek()
-    assert not found.records
-    found, _ = scene.seek()
-    assert [each.record for each in found.records] == [peer_record(scene.sought)]
