@@ -57,6 +57,10 @@ throughput, and delays own writes by some 10 µs each."""
 VERIFYING_CHECKS_MAX: Final = 1_024
 """Signatures at the verifiers before further frames wait. Ingress is first in, first out, so a
 backlog must stay in the inbox, where organisations take turns."""
+WAITED_US_PER_SLICE: Final = 8_000
+SLICE_COUNT_MAX: Final = 16
+"""The peer gets one more such slice for each 8 ms that other tasks took, unless a local caller is
+active. Otherwise a busy event loop starves it, and its queue outgrows every timeout."""
 YIELD_TICKS: Final = 3
 """Turns of the others then: the disk's word is heard in one, the answer goes out in the next."""
 
@@ -201,29 +205,35 @@ class Driver:
             self.post(Ticked())
             task_status.started()
             del task_status  # it would keep the starter's nursery
+            slice_count = 1
             try:
                 while self._defect is None:
-                    await self._turn()
+                    slice_count = await self._turn(slice_count)
                 raise self._defect
             finally:
                 self._nursery = None
 
-    async def _turn(self) -> None:
-        now = self._work()
+    async def _turn(self, slice_count: int) -> int:
+        """Works for so many slices, then yields or sleeps. Returns the next turn's count."""
+        now = self._work(slice_count)
         self._let_in()
         self._tick_due(now)
         now = clocks.read()
-        if self.inbox.has_next(with_streams=self._takes_frames(now)):
-            for _ in range(YIELD_TICKS):
-                await trio.lowlevel.checkpoint()
-        else:
+        if not self.inbox.has_next(with_streams=self._takes_frames(now)):
             await self._alarm.sleep(self._due_us(now), now.monotonic_us)
+            return 1
+        for _ in range(YIELD_TICKS):
+            await trio.lowlevel.checkpoint()
+        resumed_us = clocks.read().monotonic_us
+        if self._precedence.is_claimed(resumed_us):
+            return 1
+        return min(1 + (resumed_us - now.monotonic_us) // WAITED_US_PER_SLICE, SLICE_COUNT_MAX)
 
-    def _work(self) -> Now:
+    def _work(self, slice_count: int = 1) -> Now:
         """Hands the peer what waits, for so many events or so long; gives the time after that."""
         now = clocks.read()
-        until_us = now.monotonic_us + YIELD_AFTER_US
-        for _ in range(YIELD_EVERY):
+        until_us = now.monotonic_us + slice_count * YIELD_AFTER_US
+        for _ in range(slice_count * YIELD_EVERY):
             event = self.inbox.take(with_streams=self._takes_frames(now)) if self.inbox else None
             if event is None:
                 break

@@ -19,10 +19,18 @@ from cli.bench.fixtures.in_process_peer import InProcessPeer
 from cli.bench.peers import realm_of
 from hive.errors import HiveError
 from hive.node import clocks
-from hive.node.runtime.driver import QUEUE_BYTES_MAX, QUEUE_COUNT_MAX, YIELD_EVERY
+from hive.node.runtime.driver import QUEUE_BYTES_MAX, QUEUE_COUNT_MAX, SLICE_COUNT_MAX, YIELD_EVERY
 from hive.node.runtime.scheduling import BETWEEN_US, BETWEEN_US_MAX, PAUSE_US_MAX, Scheduler
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.events import Asked, Effect, Event, FrameReceived, Stored
+from hive.protocol.events import (
+    MEMBERSHIP,
+    Asked,
+    DatagramOpened,
+    Effect,
+    Event,
+    FrameReceived,
+    Stored,
+)
 from hive.protocol.machine import Ticked, Token
 from hive.protocol.peer import Peer
 from hive.protocol.ports import Write
@@ -64,6 +72,41 @@ def test_a_command_waits_for_a_bounded_time_of_frames_however_many_wait(
                 await trio.lowlevel.checkpoint()
             taken = [before - after for before, after in pairwise(left)]
             assert max(taken) <= 2
+            nursery.cancel_scope.cancel()
+        resident.carrier.close()
+
+    trio.run(main)
+
+
+@pytest.mark.parametrize(("has_caller", "most"), [(False, SLICE_COUNT_MAX * 2), (True, 2)])
+def test_a_busy_event_loop_lengthens_the_peers_turn_unless_a_caller_waits(
+    monkeypatch, has_caller, most
+):
+    realm = realm_of(1)
+    resident = InProcessPeer(realm, 0, "peer-0", issues=True)
+    driver, clock = resident.driver, HeldClock()
+    monkeypatch.setattr(clocks, "read", clock.read)
+    monkeypatch.setattr(driver.store, "submit", lambda writes, done: None)
+
+    def take_a_millisecond(peer, event, now):
+        clock.move(MILLISECOND_US)
+        return []
+
+    async def main():
+        async with trio.open_nursery() as nursery:
+            await nursery.start(driver.run)
+            if has_caller:
+                nursery.start_soon(driver.ask, AdmitRecords(realm.records[:3]))
+            await trio.testing.wait_all_tasks_blocked()
+            monkeypatch.setattr(Peer, "handle", take_a_millisecond)
+            for _ in range(100):
+                driver.post(DatagramOpened(PeerId(bytes(20)), MEMBERSHIP, b"junk"))
+            left = []
+            while len(driver.inbox):
+                left.append(len(driver.inbox))
+                clock.move(100 * MILLISECOND_US)  # what the other tasks take
+                await trio.lowlevel.checkpoint()
+            assert max(before - after for before, after in pairwise(left)) == most
             nursery.cancel_scope.cancel()
         resident.carrier.close()
 
