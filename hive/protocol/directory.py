@@ -30,6 +30,7 @@ from hive.protocol.discovery.events import (
     RecordFound,
     RecordRequested,
     RefreshRequested,
+    SearchCancelled,
 )
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.records import PeerRecord
@@ -122,6 +123,10 @@ class Directory:
     def locate(self, peer: PeerId, now: Now) -> Effects:
         """The record of a peer says where it is."""
         return self.tell(RecordRequested(self._core.tokens.fresh(), peer), now)
+
+    def located(self, peer: PeerId, now: Now) -> Effects:
+        """A handshake with the peer succeeded, so its record is no longer needed."""
+        return self.tell(SearchCancelled(peer), now) if self.discovery.is_reading(peer) else []
 
     def tell(self, event: DiscoveryEvent, now: Now) -> Effects:
         """An event for Kademlia; what it wants introduced goes to introductions."""

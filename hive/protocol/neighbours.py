@@ -184,7 +184,7 @@ class Neighbours:
         if self.greetings.is_due(now):
             sought = [*self.greetings.next(now), *self._seek_mute(now)]
             sought += self._everywhere(lambda each: each.enter_again(now))
-            if not sought:
+            if not sought and not self.introductions.incomplete:
                 self.greetings.rest(now)
             effects += sought
         return effects
@@ -232,6 +232,7 @@ class Neighbours:
         """A contact whose peer record is verified."""
         contact = self.introductions.contact_of(known)
         effects = self._tell_discovery(ContactVerified(contact), now)
+        effects += self._everywhere(lambda each: each.located(known.peer, now))
         effects += self.introductions.stream_wanted(known, now)
         return effects + self._everywhere(lambda each: each.enter(known.peer, now))
 

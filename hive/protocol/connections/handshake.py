@@ -228,11 +228,23 @@ class Handshakes:
         """Whether nobody lives whom this node reached."""
         return not any(each.is_reached and not each.is_dead for _, each in self.known.items())
 
+    @property
+    def incomplete(self) -> list[KnownPeer]:
+        """Contacts that were reached and whose peer record has not arrived."""
+        return [each for _, each in self.known.items() if each.is_reached and not each.record]
+
     def mute(self, now: Now) -> PeerId | None:
-        """Who was reached and has not said where it listens: perhaps through somebody on the path
-        who let no more than the first contact pass. The same one ever less often."""
-        mute = (each for _, each in self.known.items() if each.is_reached and not each.record)
-        return next((each.peer for each in mute if each.is_missed_at_home(self._config, now)), None)
+        """A contact whose peer record is overdue, with backoff per contact.
+
+        A relay on the path may have let only the handshake pass. A record that is merely still in
+        flight, as many are during a join, does not count.
+        """
+        overdue_at = now.monotonic_us - self._config.redial_interval_us
+        for each in self.incomplete:
+            is_overdue = each.missed_at is not None and each.missed_at <= overdue_at
+            if is_overdue and each.is_missed_at_home(self._config, now):
+                return each.peer
+        return None
 
     @property
     def _standing(self) -> tuple[int, int]:

@@ -85,6 +85,13 @@ class PeerSought:
 
 
 @dataclass(frozen=True, slots=True)
+class SearchCancelled:
+    """End the reads of this peer's record; each is answered by an empty `RecordFound`."""
+
+    peer: PeerId
+
+
+@dataclass(frozen=True, slots=True)
 class PublishRequested:
     """Keep this own record (`[body, signature]`) published; answered by `Published`."""
 
@@ -118,6 +125,7 @@ DiscoveryEvent: TypeAlias = (
     | LookupRequested
     | RecordRequested
     | PeerSought
+    | SearchCancelled
     | PublishRequested
     | WithdrawRequested
     | RefreshRequested

@@ -47,6 +47,7 @@ from hive.protocol.discovery.events import (
     PublishRequested,
     RecordRequested,
     RefreshRequested,
+    SearchCancelled,
     WithdrawRequested,
 )
 from hive.protocol.discovery.messages import REQUESTS, Answer, Ping, Pong, decode_message_untrusted
@@ -123,6 +124,10 @@ class Discovery:
         """Whether the join lookup is running; until it ends the network's size is unknown."""
         return self._errands.is_joining
 
+    def is_reading(self, key: bytes) -> bool:
+        """Whether a read of the key is running or waiting."""
+        return self._errands.is_reading(key)
+
     def handle(self, event: DiscoveryEvent, now: Now) -> list[DiscoveryEffect]:
         """Takes one event and gives the effects in their order."""
         self._start_timers(now)
@@ -161,6 +166,7 @@ class Discovery:
         command: LookupRequested
         | RecordRequested
         | PeerSought
+        | SearchCancelled
         | PublishRequested
         | WithdrawRequested
         | RefreshRequested,
@@ -176,6 +182,8 @@ class Discovery:
             case PeerSought():
                 wish = Wish(command.peer, command.token, is_read=True)
                 return self._errands.seek(wish, command.told_by, now)
+            case SearchCancelled():
+                return self._errands.cancel_reads(command.peer, now)
             case PublishRequested():
                 return self._publish(command, now)
             case WithdrawRequested():

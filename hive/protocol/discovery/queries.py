@@ -4,7 +4,7 @@ A query runs its lookup, then verifies signatures (a read) or stores (a publicat
 when nothing is outstanding or time is up. Queries share handshakes.
 
 To locate a peer, the contact that named it is asked before a full read, which costs about 100
-requests.
+requests. The read is cancelled once the peer has completed a handshake.
 
 Reads and publications wait for the join lookup. They ask every peer in a region whose size is
 estimated from the routing table, and with only a bootstrap contact in it that is the whole network.
@@ -129,6 +129,10 @@ class Wish:
     def is_for_record(self) -> bool:
         """Whether liars gain by misleading it: then it takes disjoint paths."""
         return self.is_read or self.opened is not None
+
+    def reads(self, key: bytes) -> bool:
+        """Whether it is a read of this key."""
+        return self.is_read and self.target == key
 
     def in_vain(self) -> list[DiscoveryEffect]:
         """Its answer where nothing could be done."""
@@ -271,6 +275,22 @@ class Queries:
             if effects is not None:
                 return effects
         return self.begin(self._named.pop(peer), now)
+
+    def is_reading(self, key: bytes) -> bool:
+        """Whether a read of the key is running or waiting."""
+        running = (errand.wish for errand in self._errands.values())
+        return any(wish.reads(key) for wish in (*running, *self._waiting))
+
+    def cancel_reads(self, key: bytes, now: Now) -> list[DiscoveryEffect]:
+        """Ends every read of the key without a result."""
+        effects: list[DiscoveryEffect] = []
+        for wish in [wish for wish in self._waiting if wish.reads(key)]:
+            self._waiting.remove(wish)
+            effects += self._spared(wish)
+        for number, errand in list(self._errands.items()):
+            if errand.wish.reads(key):
+                effects += [*errand.wish.in_vain(), *self._end(number, now)]
+        return effects
 
     def _thoroughness(self, wish: Wish) -> Thoroughness | None:
         if not wish.is_for_record:

@@ -8,8 +8,15 @@ from dataclasses import dataclass
 import pytest
 from discovery_world import Resident, World, make_contact, peer_record
 
+from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import pointer_to
-from hive.protocol.discovery.events import ContactSuspected, PeerSought, RecordFound
+from hive.protocol.discovery.events import (
+    ContactSuspected,
+    PeerSought,
+    RecordFound,
+    RecordRequested,
+    SearchCancelled,
+)
 from hive.protocol.discovery.messages import Find, Found, decode_message_untrusted, encode_message
 from hive.protocol.machine import Received, Send, Token
 
@@ -95,6 +102,19 @@ def test_names_that_come_twice_are_sought_once(scene: Scene) -> None:
     )
     assert [type(effect) for effect in first] == [Send]
     assert again == [RecordFound(Token(1002), ())]
+
+
+def test_cancelling_a_search_answers_its_running_and_waiting_reads_and_no_others(scene):
+    machine, peer, now = scene.newcomer.machine, scene.sought.peer, scene.world.clock()
+    tokens = [Token(1_000 + number) for number in range(DiscoveryConfig().lookups_max + 2)]
+    for token in tokens:
+        machine.handle(RecordRequested(token, peer), now)
+    machine.handle(RecordRequested(Token(2_000), scene.teller.peer), now)
+    effects = machine.handle(SearchCancelled(peer), now)
+    assert sorted(each.token for each in effects if isinstance(each, RecordFound)) == tokens
+    assert not machine.is_reading(peer)
+    assert any(isinstance(each, Send) for each in effects), "the other read takes a free place"
+    assert machine.is_reading(scene.teller.peer)
 
 
 def test_a_peer_is_named_also_where_only_the_composer_has_the_contact(scene: Scene) -> None:

@@ -81,3 +81,42 @@ def test_a_joining_node_opens_no_streams_to_its_dht_contacts():
     per_join = world.grow(4, NO_RINGS)
     assert per_join[ev.Dial] >= 20
     assert per_join[ev.OpenStream] <= 6
+
+
+class Delayed(Counted):
+    """Holds back one node's peer record."""
+
+    delayed, delay_us = None, 0
+
+    def _put(self, delay_us, peer, event):
+        is_record = isinstance(event, ev.DatagramOpened) and event.kind == ev.INTRODUCTION
+        is_delayed = is_record and event.sender == self.delayed
+        super()._put(self.delay_us if is_delayed else delay_us, peer, event)
+
+
+@pytest.mark.parametrize(("delay_s", "is_sought"), [(3, False), (60, True)])
+def test_a_peer_record_is_looked_up_only_when_it_is_overdue(monkeypatch, delay_s, is_sought):
+    world = Delayed()
+    world.grow(2, SMALL)
+    seed, world.delayed = world.nodes
+    world.delay_us = delay_s * 1_000_000
+    newcomer = world.add("acme", "newcomer", config=SMALL, cell="rhine/newcomer")
+    sought = []
+    directory = newcomer.peer.neighbours.directory
+    monkeypatch.setattr(directory, "locate", lambda peer, now: sought.append(peer) or [])
+    world.join_all(world.nodes[seed], newcomer)
+    world.run(20)
+    assert sought == ([world.delayed] if is_sought else [])
+
+
+def test_the_search_for_a_peer_ends_when_the_peer_answers():
+    world = Counted()
+    world.grow(32, SMALL)
+    node = list(world.nodes.values())[-1]
+    strangers = [each for each in world.nodes.values() if each is not node]
+    other = next(e for e in strangers if e.peer.core.own.peer not in node.peer.introductions.known)
+    peer, discovery = other.peer.core.own.peer, node.peer.discovery
+    world._perform(node, node.peer.neighbours.directory.locate(peer, world.now(node)))
+    assert discovery.is_reading(peer)
+    world.run_until(lambda: node.peer.introductions.contact(peer), 1)
+    assert not discovery.is_reading(peer)
