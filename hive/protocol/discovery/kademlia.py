@@ -180,7 +180,7 @@ class Discovery:
                 key = _checked_key(command.key)
                 return self._errands.begin(Wish(key, command.token, is_read=True), now)
             case PeerSought():
-                wish = Wish(command.peer, command.token, is_read=True)
+                wish = Wish(command.peer, command.token, is_read=True, told_by=command.told_by)
                 return self._errands.seek(wish, command.told_by, now)
             case SearchCancelled():
                 return self._errands.cancel_reads(command.peer, now)

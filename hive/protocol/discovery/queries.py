@@ -4,7 +4,8 @@ A query runs its lookup, then verifies signatures (a read) or stores (a publicat
 when nothing is outstanding or time is up. Queries share handshakes.
 
 To locate a peer, the contact that named it is asked before a full read, which costs about 100
-requests. The read is cancelled once the peer has completed a handshake.
+requests. The read is cancelled once the peer has completed a handshake. Few such reads run at once
+for one contact's names: when many handshakes time out together, the cause is usually overload.
 
 Reads and publications wait for the join lookup. They ask every peer in a region whose size is
 estimated from the routing table, and with only a bootstrap contact in it that is the whole network.
@@ -12,10 +13,11 @@ estimated from the routing table, and with only a bootstrap contact in it that i
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from hive.errors import MalformedFrame
 from hive.protocol.discovery.config import DiscoveryConfig
@@ -54,6 +56,9 @@ from hive.protocol.discovery.table import Table
 from hive.protocol.machine import Token
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
+
+SEARCHES_PER_SOURCE_MAX: Final = 2
+"""Reads running at once for peers that one contact named."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +129,8 @@ class Wish:
     is_read: bool = False
     opened: Opened | None = None
     is_join: bool = False
+    told_by: PeerId | None = None
+    """For a search, the contact that named the peer."""
 
     @property
     def is_for_record(self) -> bool:
@@ -251,7 +258,22 @@ class Queries:
     def _may_start(self, wish: Wish) -> bool:
         if len(self._errands) >= self._config.lookups_max:
             return False
+        if wish.told_by in self._busy_sources():
+            return False
         return not (wish.is_for_record and self.is_joining)
+
+    def _busy_sources(self) -> list[PeerId]:
+        """The contacts for whose names no further read may start."""
+        counts = Counter(errand.wish.told_by for errand in self._errands.values())
+        return [peer for peer, count in counts.items() if peer and count >= SEARCHES_PER_SOURCE_MAX]
+
+    def _next_waiting(self) -> Wish | None:
+        """Takes the oldest wish whose source is not busy, if it may start."""
+        busy = self._busy_sources()
+        for index, wish in enumerate(self._waiting):
+            if wish.told_by not in busy:
+                return self._waiting.pop(index) if self._may_start(wish) else None
+        return None
 
     def seek(self, wish: Wish, told_by: PeerId, now: Now) -> list[DiscoveryEffect]:
         """Looks for a peer: first by asking who named it."""
@@ -566,6 +588,6 @@ class Queries:
         del self._errands[number]
         self.finished_count += 1
         effects: list[DiscoveryEffect] = []
-        while self._waiting and self._may_start(self._waiting[0]):
-            effects += self.begin(self._waiting.pop(0), now)
+        while self._waiting and (wish := self._next_waiting()) is not None:
+            effects += self.begin(wish, now)
         return effects

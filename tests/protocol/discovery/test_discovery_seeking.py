@@ -117,6 +117,26 @@ def test_cancelling_a_search_answers_its_running_and_waiting_reads_and_no_others
     assert machine.is_reading(scene.teller.peer)
 
 
+def test_one_contacts_names_are_read_two_at_a_time_and_delay_no_other_read(scene):
+    world, newcomer = scene.world, scene.newcomer
+    queries, running = newcomer.machine._errands, []
+
+    def watch(resident, event):
+        running.append([errand.wish.told_by for errand in queries._errands.values()])
+
+    world.liar = watch
+    tokens = [Token(1_000 + number) for number in range(8)]
+    for token in tokens:
+        world.tell(newcomer, PeerSought(token, make_contact(token).peer, scene.teller.peer))
+    world.run(until_us=world.now_us + 500_000)
+    found, _ = world._command(newcomer, lambda token: RecordRequested(token, scene.sought.peer))
+    assert found.records
+    assert not all(token in world.finished for token in tokens)
+    world.run(until_us=world.now_us + 60_000_000)
+    assert all(token in world.finished for token in tokens)
+    assert max(sources.count(scene.teller.peer) for sources in running) == 2
+
+
 def test_a_peer_is_named_also_where_only_the_composer_has_the_contact(scene: Scene) -> None:
     kept, stranger = scene.teller, make_contact(777)
     kept.machine.also_name(lambda peer: stranger if peer == stranger.peer else None)
