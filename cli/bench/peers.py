@@ -62,6 +62,8 @@ LOOKUP_COUNT: Final = 0
 """Lookups in the DHT that a peer may have under way."""
 WAITING_A_LOOKUP: Final = 32
 """Lookups that wait for a place, for each that a peer may have under way."""
+SHARED_DIALS_MAX: Final = 16
+"""Dials in progress in the whole process, which does the work of both ends."""
 JOIN_S: Final = 1_800
 STABLE_S: Final = 5.0
 POLL_S: Final = 1.0
@@ -320,8 +322,9 @@ async def residents(
     who joined no more, as in a node that has started.
     """
     trust = TrustState(realm.federation, config.trust)
+    dials = trio.CapacityLimiter(SHARED_DIALS_MAX)
     peers = [
-        InProcessPeer(realm, number, name, config, issues=number == 0, trust=trust)
+        InProcessPeer(realm, number, name, config, issues=number == 0, trust=trust, dials=dials)
         for number, name in enumerate(realm.nodes)
     ]
     _tell_groups(peers)

@@ -30,6 +30,10 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId, peer_id
 
 OUTBOX_FRAMES_MAX: Final = 512
+DIALS_MAX: Final = 64
+"""Dials in progress. TLS handshakes share the CPU, so too many would all miss their deadlines."""
+DIAL_WAIT_S: Final = 5
+"""How long a further dial waits for its turn before it fails."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -219,7 +223,10 @@ _REST: Final = b""
 
 
 class Links:
-    """Every link; `post` takes the peer's events, `desk` serves anonymous streams."""
+    """Every link; `post` takes the peer's events, `desk` serves anonymous streams.
+
+    Peers that run in one process should share one `dials` limiter.
+    """
 
     def __init__(
         self,
@@ -228,7 +235,9 @@ class Links:
         has_room: Callable[[PeerId], Awaitable[None]],
         desk: Callable[[FrameStream, bytes], Awaitable[bool]],
         config: LinkConfig = LinkConfig(),
+        dials: trio.CapacityLimiter | None = None,
     ) -> None:
+        self._dials = dials or trio.CapacityLimiter(DIALS_MAX)
         self._carrier = carrier
         self._post = post
         self._has_room = has_room
@@ -267,18 +276,33 @@ class Links:
 
     def open(self, wanted: ev.OpenStream) -> None:
         """Dials in the background; says `StreamClosed` where nobody answers rightly."""
-        link = self._links.get(wanted.peer)
-        is_open = link is not None and link.stream is not None
-        if self._nursery is None or is_open or wanted.peer in self._dialling:
+        if self._nursery is None or self._is_open(wanted.peer) or wanted.peer in self._dialling:
             return
         self._dialling[wanted.peer] = None
         self._nursery.start_soon(self._dial, wanted)
 
+    def _is_open(self, peer: PeerId) -> bool:
+        link = self._links.get(peer)
+        return link is not None and link.stream is not None
+
+    async def _connect(self, wanted: ev.OpenStream) -> FrameStream | None:
+        """Dials when its turn comes. None if the peer connected meanwhile."""
+        with trio.fail_after(DIAL_WAIT_S):
+            await self._dials.acquire()
+        try:
+            if self._is_open(wanted.peer):
+                return None
+            return await self._carrier.dial((wanted.host, wanted.tls_port), wanted.node)
+        finally:
+            self._dials.release()
+
     async def _dial(self, wanted: ev.OpenStream) -> None:
         try:
-            stream = await self._carrier.dial((wanted.host, wanted.tls_port), wanted.node)
-        except HiveError:
+            stream = await self._connect(wanted)
+        except (HiveError, trio.TooSlowError):
             self.drops["dial"] += 1
+            stream = None
+        if stream is None:
             self._given_up(wanted.peer)
             return
         try:

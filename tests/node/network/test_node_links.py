@@ -11,7 +11,13 @@ import trio.lowlevel
 import trio.testing
 from node_world import run, until
 
-from hive.node.network.links import OUTBOX_FRAMES_MAX, LinkConfig, Links, free_port_like
+from hive.node.network.links import (
+    DIAL_WAIT_S,
+    OUTBOX_FRAMES_MAX,
+    LinkConfig,
+    Links,
+    free_port_like,
+)
 from hive.protocol import events as ev
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.loopback import LoopbackNetwork, LoopbackStreams
@@ -35,7 +41,7 @@ def test_a_port_on_which_somebody_listens_is_not_taken_for_streams() -> None:
 class End:
     """One node's links, and what they tell its peer."""
 
-    def __init__(self, network: LoopbackNetwork, name: bytes) -> None:
+    def __init__(self, network: LoopbackNetwork, name: bytes, dials=None) -> None:
         node, org = Inception(name * 32), Inception(b"o" * 32)
         self.peer, self.node, self.host = peer_id(node, org), node, name.decode()
         self.own = own = StreamPeer(node, org, RecordId(name * 32))
@@ -43,7 +49,7 @@ class End:
         self.others: dict[PeerId, End] = {}
         """Whom it reaches by datagram, for a stream to be asked for."""
         self.carrier = LoopbackStreams(network, StreamConfig(), (self.host, 1), own)
-        self.links = Links(self.carrier, self._post, self._has_room, self._at_desk, CONFIG)
+        self.links = Links(self.carrier, self._post, self._has_room, self._at_desk, CONFIG, dials)
 
     def _post(self, event: ev.Event) -> None:
         """Keeps it; a missing stream is seen to as `neighbours` would."""
@@ -306,3 +312,33 @@ def test_a_relayed_flood_neither_fills_nor_blocks_the_outbox() -> None:
             nursery.cancel_scope.cancel()
 
     trio.run(main)
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "news", "dial_count"),
+    [
+        ("a slot is freed", [ev.StreamOpened], 1),
+        ("the peer connects", [ev.StreamOpened], 0),
+        ("nothing happens", [ev.StreamClosed], 0),
+    ],
+)
+def test_a_dial_waits_for_a_slot(monkeypatch, meanwhile, news, dial_count):
+    async def main():
+        network, dials, dialled = LoopbackNetwork(), trio.CapacityLimiter(1), []
+        here, there = End(network, b"a", dials), End(network, b"b")
+        dial = here.carrier.dial
+        monkeypatch.setattr(here.carrier, "dial", lambda *to: dialled.append(to) or dial(*to))
+        async with trio.open_nursery() as nursery:
+            for end in (here, there):
+                await nursery.start(end.links.run, [(end.host, 1)])
+            async with dials:
+                here.dial(there)
+                if meanwhile == "the peer connects":
+                    there.dial(here)
+                await trio.sleep(DIAL_WAIT_S + 1 if meanwhile == "nothing happens" else 1)
+                assert not dialled
+            await trio.sleep(1)
+            assert (here.news, len(dialled), dials.borrowed_tokens) == (news, dial_count, 0)
+            nursery.cancel_scope.cancel()
+
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
