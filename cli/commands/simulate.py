@@ -23,6 +23,7 @@ from ..simulation.kernels import kernel
 from ..simulation.options import (
     at_most,
     cell_option,
+    expect_case,
     expect_rows,
     module,
     rows_option,
@@ -89,6 +90,7 @@ def run(
     parser.require_effect(single, [chosen])
     case = trials.case_of(chosen, seed)
     if case_file is not None:
+        expect_case(case_file)
         case_file.write_text(case.to_json(), encoding="utf-8")
     line = module("sweeps.sweep").replay_line(scenario, seed, single)
     _judge(
@@ -127,6 +129,7 @@ def replay(session: Session, case_file: Path) -> None:
 def shrink(session: Session, case_file: Path, to_file: Path | None, seconds: int) -> None:
     """Reduce a failing case to the smallest one that violates the same guarantee."""
     target = to_file or case_file.with_suffix(".small.json")
+    expect_case(target)
     smallest = shrink_to(target, _read(case_file), seconds)
     session.emit(smallest, text_of(smallest))
     if not smallest["is_whole"]:
@@ -212,6 +215,7 @@ def sweep(
         sweeps.replay_line(row["source"], row["seed"], row["settings"]) for row in summary.findings
     ]
     data = {**summary.to_plain(), "is_whole": is_whole, "replay": lines, "never_exercised": missed}
+    data["require_coverage"] = require_coverage
     broken = running.broken_case() if is_whole else None
     data["smallest"] = None if broken is None else shrink_finding(broken, shrink_s)
     text = [*_sweep_text(summary, data), *_missed_text(missed, require_coverage)]
@@ -400,6 +404,7 @@ def _judge(
     missed = [name for name in exercises if not outcome.checked[name]]
     standing = {name: trials.standing(name, outcome.checked[name]) for name in promises.PROMISES}
     data = {**outcome.to_plain(), "promises": standing, "never_exercised": missed}
+    data["require_coverage"] = require_coverage
     text = _guarantees_text(outcome.checked, (each.promise for each in outcome.violations))
     text += ["", f"{outcome.event_count} events, {outcome.virtual_us / 1e6:.0f} virtual seconds, "]
     text[-1] += f"{outcome.cpu_s:.2f} CPU s; faults: {', '.join(outcome.faults) or 'none'}"

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
 import click
+
+from hive.errors import ConfigError
 
 from ..flags import typed_flags
 from ..session import Session
@@ -25,6 +28,19 @@ def expect_rows(path: Path | None) -> None:
     """Checks before a long run that its row can be appended. ConfigError: not a file of rows."""
     if path is not None:
         module("runs.rows").drop_torn_line(path)
+
+
+def expect_case(path: Path) -> None:
+    """Checks that writing a case replaces at most another case. ConfigError: it would not."""
+    content = path.read_bytes() if path.is_file() else b""
+    if not content.strip():
+        return
+    try:
+        held = json.loads(content)
+    except ValueError:
+        held = None
+    if not isinstance(held, dict) or not held.keys() >= {"version", "scenario", "faults"}:
+        raise ConfigError(f"{path} exists and is not a case file", hint="choose another name")
 
 
 def at_most(session: Session, flag: str, value: int, limit_flag: str, limit: int) -> int:

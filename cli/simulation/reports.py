@@ -39,9 +39,11 @@ def grid_of(
     for setting in settings:
         key, _, values = setting.partition("=")
         listed = tuple(_BETWEEN_VALUES.split(values))
-        if not key or not all(listed) or (is_single and len(listed) > 1):
+        is_list = is_single and len(listed) > 1
+        if not key or not all(listed) or is_list:
+            hint = "; `hive simulate sweep` takes lists of values" if is_list else ""
             raise click.BadParameter(
-                f"{setting!r} is not in the form KEY=VALUE", param_hint="--set"
+                f"{setting!r} is not in the form KEY=VALUE{hint}", param_hint="--set"
             )
         if key in grid:
             hint = "" if is_single else f"; list its values as {key}=A,B"

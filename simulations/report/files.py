@@ -107,7 +107,7 @@ def _run(documents: Sequence[Document]) -> tuple[str, str]:
         f"Scenario {run['scenario']}, seed {run['seed']}: {counted(checked, 'guarantee')} checked "
         f"in {run['virtual_us'] / 1e6:,.0f} virtual seconds."
     )
-    return result, violations_text(run["violations"])
+    return _with_coverage(run, result, [violations_text(run["violations"])])
 
 
 def _sweep(documents: Sequence[Document]) -> tuple[str, str]:
@@ -120,8 +120,18 @@ def _sweep(documents: Sequence[Document]) -> tuple[str, str]:
         )
     if not sweep["is_whole"]:
         result += " Interrupted."
-    failed = len(sweep["findings"])
-    return result, counted(failed, "failed run") if failed else ""
+    failures = [counted(len(sweep["findings"]), "failed run")] if sweep["findings"] else []
+    return _with_coverage(sweep, result, failures)
+
+
+def _with_coverage(saved: Document, result: str, failures: Sequence[str]) -> tuple[str, str]:
+    """Adds what was never exercised, which is a failure only under `--require-coverage`."""
+    if missed := ", ".join(saved.get("never_exercised", ())):
+        if saved.get("require_coverage"):
+            failures = [*failures, f"never exercised {missed}"]
+        else:
+            result += f" Never exercised: {missed}."
+    return result, "; ".join(filter(None, failures))
 
 
 def _fleet(documents: Sequence[Document]) -> tuple[str, str]:

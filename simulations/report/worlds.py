@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ..invariants.guarantees import PROMISES
-from ..runs.rows import SWEEP, Result, Results
+from ..runs.rows import EARLIER, SWEEP, Result, Results
 from ..runs.statistics import number
 from ..sweeps.by_setting import COLUMNS, SettingSummary
 from ..sweeps.sweep import replay_line
@@ -238,6 +238,8 @@ def _replay(row: Result) -> str:
     if row.experiment != SWEEP:
         given = "".join(f" --set {key}={value}" for key, value in row.settings.items())
         return f"`{MEASURE} {row.experiment}{given} --seeds {row.seed}:{row.seed + 1} --to DIR`"
+    if EARLIER in row.settings:
+        return "needs the earlier scenario file and build"
     settings = {key: value for key, value in row.settings.items() if key != "scenario"}
     source = row.plain.get("source") or row.settings["scenario"]
     return f"`{replay_line(source, row.seed, settings)}`"

@@ -21,6 +21,8 @@ from .provenance import UNKNOWN, origin
 from .statistics import Curve, Interval, interval
 
 SWEEP: Final = "sweep"
+EARLIER: Final = "earlier version"
+"""The pseudo-setting of sweep rows whose scenario or build has changed since."""
 Settings = dict[str, Any]
 
 DAMAGE: Final = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError)
@@ -124,11 +126,18 @@ def read(folder: Path) -> Results:
 
 
 def rows_below(folder: Path) -> Results:
-    """Every row below a folder, if any. A later row replaces an earlier one of the same run."""
+    """Every row below a folder, if any. A later row replaces an earlier one of the same run.
+
+    Sweep rows of an earlier version of a scenario or build are kept, as a group of their own.
+    """
+    found = [row for path in filter(holds_rows, files_of(folder)) for row in read_file(path)]
+    latest = {row.label: row.plain.get("world") for row in found if row.experiment == SWEEP}
     rows: dict[tuple[str, str, int, bool], Result] = {}
-    for path in filter(holds_rows, files_of(folder)):
-        for row in read_file(path):
-            rows[(*row.key, row.is_repeat)] = row
+    for each in found:
+        row, world = each, each.plain.get("world")
+        if each.experiment == SWEEP and world != latest[each.label]:
+            row = replace(each, settings={**each.settings, EARLIER: str(world or "unknown")[:8]})
+        rows[(*row.key, row.is_repeat)] = row
     return Results(list(rows.values()))
 
 
@@ -213,7 +222,7 @@ def keep_row(path: Path, row: Mapping[str, Any]) -> None:
 
 
 def drop_torn_line(path: Path) -> None:
-    """Takes away a last line that has no end: whoever appends would make one wrong line of two.
+    """Prepares a file for appending: removes an incomplete last row, or ends a whole one's line.
 
     ConfigError: the file holds something else, and is left as it is.
     """
@@ -224,8 +233,13 @@ def drop_torn_line(path: Path) -> None:
             line = 1 + held.count(b"\n", 0, at)
             hint = "use an existing results file or a new file"
             raise ConfigError(f"{path}, line {line}: not a result row", hint=hint)
-    if whole_bytes < len(held):
+    if whole_bytes == len(held):
+        return
+    if torn_line(path):
         os.truncate(path, whole_bytes)
+    else:
+        with path.open("ab") as file:
+            file.write(b"\n")
 
 
 def _begins_a_row(text: bytes) -> bool:

@@ -196,7 +196,7 @@ def load(name: str) -> Scenario:
     """A scenario by name or path. ConfigError: no such file, or a wrong line in it."""
     path = SCENARIOS / f"{name}.toml" if name in names() else Path(name)
     try:
-        text = path.read_text(encoding="utf-8")
+        text = path.read_text(encoding="utf-8-sig")
     except (OSError, UnicodeDecodeError):
         hint = "pass a TOML file (see `hive simulate template`), or one of: " + ", ".join(names())
         raise ConfigError(f"unknown scenario {name}", hint=hint) from None
@@ -315,7 +315,7 @@ def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
     if not matrix:
         return scenario
     try:
-        table = (folder / matrix).read_text(encoding="utf-8")
+        table = (folder / matrix).read_text(encoding="utf-8-sig")
     except (OSError, UnicodeDecodeError):
         hint = f"put it in {folder} or use an absolute path"
         raise file.wrong(f"no matrix file {matrix}", "world", "matrix", hint=hint) from None

@@ -273,3 +273,42 @@ def test_one_seed_is_one_history_in_two_processes_and_under_two_hash_seeds(tiny:
         for salt in ("0", "1")
     }
     assert len(digests) == 1
+
+
+def test_a_case_replaces_only_another_case(tiny, tmp_path):
+    scenario, case = tiny.read_bytes(), tmp_path / "case.json"
+    for _ in range(2):
+        assert simulate("run", tiny, "--case", case).exit_code == 0
+    for arguments in (("run", tiny, "--case", tiny), ("shrink", case, "--to", tiny)):
+        refused = simulate(*arguments)
+        assert refused.exit_code == 2
+        assert "not a case file" in refused.output
+    assert tiny.read_bytes() == scenario
+
+
+def test_a_scenario_may_start_with_a_byte_order_mark(tiny):
+    tiny.write_text(tiny.read_text(), encoding="utf-8-sig")
+    assert simulate("run", tiny).exit_code == 0
+
+
+def test_a_whole_last_row_without_a_newline_is_kept(tiny, tmp_path, in_process):
+    rows = tmp_path / "rows.jsonl"
+    simulate("sweep", tiny, *ONE_RUN, "--rows", rows)
+    first = rows.read_bytes()
+    rows.write_bytes(first.rstrip())
+    assert simulate("sweep", tiny, *ONE_RUN, "--set", "loss=0", "--rows", rows).exit_code == 0
+    assert rows.read_bytes().startswith(first)
+    assert len(rows.read_bytes().splitlines()) == 2
+
+
+def test_the_report_keeps_failures_from_before_a_scenario_was_edited(tiny, tmp_path, in_process):
+    rows = tmp_path / "results" / "rows.jsonl"
+    simulate("sweep", tiny, *ONE_RUN, "--rows", rows)
+    violation = {"promise": "P9", "at_us": 1, "node": "", "text": "replicas differ"}
+    rows.write_text(json.dumps({**json.loads(rows.read_text()), "violations": [violation]}) + "\n")
+    tiny.write_text(tiny.read_text().replace("writes = 4", "writes = 2"))
+    simulate("sweep", tiny, *ONE_RUN, "--rows", rows)
+    simulate("report", rows.parent)
+    text = (rows.parent / "report.md").read_text()
+    assert "1 of 2 runs failed, over 2 settings" in text
+    assert "earlier version" in text

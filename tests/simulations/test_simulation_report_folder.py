@@ -165,3 +165,12 @@ def test_the_sweep_section_has_a_line_for_each_setting() -> None:
 
 def test_every_described_mutant_exists() -> None:
     assert set(worlds.MUTANT_DESCRIPTIONS) <= {mutant.name for mutant in MUTANTS}
+
+
+@pytest.mark.parametrize("is_required", [False, True])
+def test_missed_coverage_is_reported_and_fails_only_if_it_was_required(tiny, is_required):
+    run = json.loads(simulate("run", tiny, "--json", *["--require-coverage"] * is_required).stdout)
+    Path("run.json").write_text(json.dumps({**run, "never_exercised": ["P5"]}))
+    made = report(Path())
+    assert made.failures == (("run.json: never exercised P5",) if is_required else ())
+    assert "P5" in made.markdown
