@@ -23,7 +23,6 @@ from hive.protocol.aggregates.messages import (
     Voucher,
 )
 from hive.protocol.commands import Author
-from hive.protocol.machine import Ticked
 from hive.wire.schema import label_of_untrusted
 from tests.policy.policy_world import Governed
 from tests.protocol.peer.peer_federation import key
@@ -42,11 +41,6 @@ class Private(Governed):
         self.computed = []
         super().__init__()
         self.budgets, self.org = self.eu.peer.aggregates.budgets, self.bell.peer.core.own.org
-
-    def _deliver(self, node, event):
-        """Drops superseded timers. Each would arm another, which makes long runs quadratic."""
-        if not isinstance(event, Ticked) or (node.ticked_at or 0) <= self.now_us:
-            super()._deliver(node, event)
 
     def _perform_one(self, node, effect):
         if isinstance(effect, Compute):

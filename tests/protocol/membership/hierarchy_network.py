@@ -87,7 +87,7 @@ class HierarchyNetwork:
         end = self.now + duration
         while self._heap and self._heap[0][0] <= end:
             self.now, _, name, what = heapq.heappop(self._heap)
-            if what[0] == "tick":
+            if what[0] == "tick" and self.now >= (self.nodes[name].tick_at or 0):
                 self.nodes[name].tick_at = None
             self._feed(name, *what)
         self.now = end

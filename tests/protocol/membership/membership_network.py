@@ -219,7 +219,7 @@ class Network:
         end = self.now + duration_us
         while self._heap and self._heap[0][0] <= end:
             self.now, _, name, event = heapq.heappop(self._heap)
-            if isinstance(event, Ticked):
+            if isinstance(event, Ticked) and self.now >= (self.nodes[name].tick_at or 0):
                 self.nodes[name].tick_at = None
             self.feed(name, event)
         self.now = end

@@ -184,7 +184,8 @@ class World:
         return self.now_us - began_us
 
     def _deliver(self, node: Node, event: ev.Event) -> None:
-        if isinstance(event, Ticked):
+        # A superseded tick must not arm another timer, or timers multiply without end.
+        if isinstance(event, Ticked) and self.now_us >= (node.ticked_at or 0):
             node.ticked_at = None
         self._perform(node, node.peer.handle(event, self.now(node)))
         self._arm(node)
