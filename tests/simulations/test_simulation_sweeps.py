@@ -40,10 +40,10 @@ def write_rows(source: Path, rows: Path, end: int = 3) -> list[str]:
 def test_a_torn_line_is_taken_away_and_never_written_on(tiny: Path) -> None:
     rows = Path("rows")
     lines = write_rows(tiny, rows)
-    for torn in (lines[2][:40], lines[2]):
+    for torn, left in ((lines[2][:40], [2]), (lines[2], [])):
         rows.write_text("\n".join(lines[:2]) + "\n" + torn)
         running = waiting(tiny, rows)
-        assert [task.seed for task in running.waiting] == [2]
+        assert [task.seed for task in running.waiting] == left
         running.run(Pool(work, 1))
         assert waiting(tiny, rows).waiting == []
 
