@@ -40,5 +40,8 @@ EXTENSIONS: Final = 5
 AGGREGATES: Final = 6
 """The first version with private aggregates and with upgrades of the governance log."""
 
-OWN: Final = Versions(4, 6)
+RECOVERY: Final = 7
+"""The first version whose nodes help each other to recover from an operator's mistake."""
+
+OWN: Final = Versions(4, 7)
 """The versions that this code speaks."""
