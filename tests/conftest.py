@@ -7,6 +7,7 @@ checking it: then read the diff.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -57,19 +58,28 @@ def script(request: pytest.FixtureRequest) -> Script:
 
 
 @pytest.fixture(scope="session")
-def release(tmp_path_factory):
-    """Release 13ec74d as a `Build`. It needs git history, so mark the test as slow."""
-    if not releases.has_history():
-        pytest.skip(f"commit {releases.COMMIT} is not in this copy's git history")
-    return releases.check_out(tmp_path_factory.mktemp("release"))
+def build_of(tmp_path_factory):
+    """Returns the `Build` of a commit. It needs git history, so mark the test as slow."""
+
+    @cache
+    def build(commit):
+        if not releases.has_history(commit):
+            pytest.skip(f"commit {commit} is not in this copy's git history")
+        return releases.check_out(tmp_path_factory.mktemp(commit), commit)
+
+    return build
 
 
-@pytest.fixture(scope="session")
-def previous_release(tmp_path_factory):
-    """Release dfe5b32, the first with the governance log, as a `Build`."""
-    if not releases.has_history():
-        pytest.skip("this copy has no git history")
-    return releases.check_out(tmp_path_factory.mktemp("previous"), releases.PROTOCOL_5_COMMIT)
+@pytest.fixture
+def release(build_of, request):
+    """The oldest release as a `Build`. Parametrize it indirectly with a commit for another."""
+    return build_of(getattr(request, "param", releases.PROTOCOL_4))
+
+
+@pytest.fixture
+def previous_release(build_of):
+    """The first commit with the governance log, as a `Build`."""
+    return build_of(releases.PROTOCOL_5)
 
 
 @pytest.fixture

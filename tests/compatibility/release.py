@@ -1,4 +1,4 @@
-"""Runs release 13ec74d, taken from git history, beside the working tree."""
+"""Runs a release, taken from git history, beside the working tree."""
 
 import json
 import os
@@ -8,12 +8,14 @@ import sys
 import time
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 
 from cli.loopback import free_addresses
 
-COMMIT = "13ec74d"
-PROTOCOL_5_COMMIT = "dfe5b32"
+PROTOCOL_4, PROTOCOL_5, PROTOCOL_6 = "13ec74d", "dfe5b32", "dcc2cc0"
+RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6}
+"""The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]
 FIXTURES = Path(__file__).parent / "fixtures"
 
@@ -44,17 +46,23 @@ class Build:
 CURRENT = Build()
 
 
-def recorded(name):
-    """What `make_fixtures.py` recorded from the release."""
-    return json.loads((FIXTURES / f"{name}.json").read_bytes())
+def since(commit):
+    """This release and the later ones."""
+    return list(RELEASES)[list(RELEASES).index(commit) :]
 
 
-def has_history():
-    command = ["git", "cat-file", "-e", COMMIT]
+@cache
+def recorded(commit, name):
+    """What `make_fixtures.py` recorded from a release."""
+    return json.loads((FIXTURES / commit / f"{name}.json").read_bytes())
+
+
+def has_history(commit):
+    command = ["git", "cat-file", "-e", commit]
     return (ROOT / ".git").exists() and subprocess.run(command, cwd=ROOT).returncode == 0
 
 
-def check_out(folder, commit=COMMIT):
+def check_out(folder, commit):
     """Unpacks the release into `folder`, laid out as it is when installed."""
     parts = ["hive", "cli", "simulations", "examples"]
     archive = subprocess.check_output(["git", "archive", commit, *parts], cwd=ROOT)
@@ -73,6 +81,14 @@ class Federation:
     folder: Path
     addresses: dict[str, str]
     running: dict[str, Build] = field(default_factory=dict)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        with ExitStack() as stack:
+            for name in self.running:
+                stack.callback(self.stop, name)
 
     def home(self, name):
         return self.folder / name
@@ -114,13 +130,8 @@ def federation(build, folder, orgs=("acme", "bell")):
         ]
     for line in lines:
         build.hive(line, cwd=folder)
-    made = Federation(folder, addresses)
-    try:
+    with Federation(folder, addresses) as made:
         yield made
-    finally:
-        with ExitStack() as stack:
-            for name in made.running:
-                stack.callback(made.stop, name)
 
 
 def eventually(condition, seconds=90):

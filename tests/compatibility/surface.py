@@ -1,6 +1,6 @@
 """Describes the public surface of whichever hive is importable, as JSON on stdout.
 
-Usage: surface.py commands | names | signatures | missing
+Usage: surface.py commands | names | signatures | api | missing
 """
 
 import ast
@@ -14,8 +14,14 @@ import click
 
 import hive
 
-# The modules that the release's README and examples import, relative to `hive`.
+# The modules that any release's README and examples import, relative to `hive`.
 DOCUMENTED = (
+    "client.async_client",
+    "client.graph",
+    "custody.device",
+    "federation.cards",
+    "federation.ceremony",
+    "node.first_node",
     "client.client",
     "custody.file",
     "custody.passphrase",
@@ -80,7 +86,7 @@ def signatures():
     """The parameters of the functions and methods of the documented modules."""
     functions, public = {}, names()
     for module in (f"hive.{each}" for each in DOCUMENTED):
-        for name in public[module]:
+        for name in public.get(module, ()):
             value = functions[f"{module}:{name}"] = getattr(import_module(module), name)
             for method, function in vars(value).items() if inspect.isclass(value) else ():
                 if method == "__init__" or method[0] != "_":
@@ -93,6 +99,40 @@ def signatures():
         for name, function in functions.items()
         if inspect.isfunction(function)
     }
+
+
+def api():
+    """The arguments and results of each HTTP route, MCP tool and operation, as sets of facts."""
+    found = {}
+
+    def add(name, takes, returns):
+        found[name] = {"takes": sorted(_facts(takes)), "returns": sorted(_facts(returns))}
+
+    for path, methods in import_module("hive.server.http.openapi").document()["paths"].items():
+        for method, route in methods.items():
+            query = {each["name"]: each["schema"] for each in route.get("parameters", ())}
+            add(f"{method.upper()} {path}", {"properties": query}, {})
+    for name, each in import_module("hive.api.registry").operations().items():
+        add(f"operation {name}", each.request_schema, each.result_schema)
+    tools = import_module("hive.server.mcp.tools")
+    for name, tool in tools.tools("full").items():
+        add(f"tool {name}", tool.definition.input_schema, tool.definition.output_schema)
+    for name in tools.tools("core"):
+        add(f"core tool {name}", {}, {})
+    return found
+
+
+def _facts(schema, path=""):
+    """Such as `.tags[]:string`, `.reach=local`, and `.text!` if it is required."""
+    kinds = schema.get("type", [])
+    found = {f"{path}:{kind}" for kind in ([kinds] if isinstance(kinds, str) else kinds)}
+    found |= {f"{path}={value}" for value in schema.get("enum", ())}
+    found |= {f"{path}.{name}!" for name in schema.get("required", ())}
+    for name, field in schema.get("properties", {}).items():
+        found |= {f"{path}.{name}", *_facts(field, f"{path}.{name}")}
+    for option in (*schema.get("anyOf", ()), *schema.get("oneOf", ())):
+        found |= _facts(option, path)
+    return found | (_facts(schema["items"], f"{path}[]") if "items" in schema else set())
 
 
 def missing():
@@ -109,5 +149,5 @@ def missing():
 
 
 if __name__ == "__main__":
-    actions = {action.__name__: action for action in (commands, names, signatures, missing)}
+    actions = {action.__name__: action for action in (commands, names, signatures, api, missing)}
     print(json.dumps(actions[sys.argv[1]]()))

@@ -1,37 +1,16 @@
-"""Files made by the release open whole.
+"""Files made by each release open whole."""
 
-Their records expire, so the wall clock is set back to the day on which they were made.
-"""
-
-import time
 from pathlib import Path
 
 import pytest
 
-from hive.node.home import Home
-from tests.compatibility.release import recorded
+from hive import connect
+from tests.compatibility.release import PROTOCOL_6, since
+from tests.postgres.postgres_world import is_in_files, sql
 
-EXPECTED = recorded("expected")
+pytestmark = pytest.mark.usefixtures("set_age")
+governed = pytest.mark.parametrize("commit", since(PROTOCOL_6))
 PROSE = {"time_attested_by"}
-
-
-@pytest.fixture(autouse=True)
-def set_age(files, monkeypatch):
-    real = time.time_ns  # noqa: TID251 (the clock that is shifted)
-
-    def set_days(days):
-        offset = int((EXPECTED["made_at"] + 1 + days * 86_400) * 1e9) - real()
-        monkeypatch.setattr(time, "time_ns", lambda: real() + offset)
-
-    set_days(0)
-    return set_days
-
-
-@pytest.fixture
-def in_place(monkeypatch):
-    """Makes the unpacked homes count as the originals; hive detects a copy by its inode."""
-    places = {home: bytes.fromhex(EXPECTED[home]["place"]) for home in ("acme", "laptop")}
-    monkeypatch.setattr(Home, "place", lambda home, data=None: places[home.path.name])
 
 
 def assert_includes(actual, expected, path=""):
@@ -61,43 +40,43 @@ def assert_whole_and_writable(hive, home, expected):
 
 
 @pytest.mark.parametrize("home", ["acme", "laptop"])
-def test_home_opens_whole_and_keeps_its_identity(hive, in_place, home):
+def test_home_opens_whole_and_keeps_its_identity(hive, in_place, expected, home):
     status = hive(f"status --home {home}")
-    assert_includes(status, EXPECTED[home]["status"])
-    assert status["node"]["peer"] == EXPECTED[home]["peer"]
-    assert_whole_and_writable(hive, home, EXPECTED[home])
+    assert_includes(status, expected[home]["status"])
+    assert status["node"]["peer"] == expected[home]["peer"]
+    assert_whole_and_writable(hive, home, expected[home])
 
 
-def test_laptop_home_opens_after_all_its_records_expired(hive, in_place, set_age):
+def test_laptop_home_opens_after_all_its_records_expired(hive, in_place, expected, set_age):
     set_age(1_000)
-    assert_whole_and_writable(hive, "laptop", EXPECTED["laptop"])
+    assert_whole_and_writable(hive, "laptop", expected["laptop"])
 
 
 def test_forgotten_memory_stays_forgotten(hive, in_place):
     assert not any("4711" in hit["text"] for hit in hive("recall 'door code' --home acme")["hits"])
 
 
-def test_file_imported_by_the_release_is_not_imported_again(hive, in_place):
+def test_file_imported_by_the_release_is_not_imported_again(hive, in_place, expected):
     hive("import pumps.md --home laptop")
-    assert_includes(hive("log --home laptop"), EXPECTED["laptop"]["log"])
+    assert_includes(hive("log --home laptop"), expected["laptop"]["log"])
 
 
-def test_backup_and_key_backup_restore_a_home(hive):
+def test_backup_and_key_backup_restore_a_home(hive, expected):
     hive("restore acme.backup --home restored")
     line = "keys recover acme.keys --home restored --backup-passphrase-fd"
-    assert_includes(hive(line), EXPECTED[line])
-    assert_whole_and_writable(hive, "restored", EXPECTED["acme"])
+    assert_includes(hive(line), expected[line])
+    assert_whole_and_writable(hive, "restored", expected["acme"])
 
 
-def test_bundle_verifies(hive):
+def test_bundle_verifies(hive, expected):
     line = "verify commons.bundle --federation federation.root"
-    assert_includes(hive(line), EXPECTED[line])
+    assert_includes(hive(line), expected[line])
     assert hive(f"{line} --revocation dora.revocation")["is_valid"]
 
 
-def test_federation_file_and_founder_keys_make_a_new_node(hive):
+def test_federation_file_and_founder_keys_make_a_new_node(hive, expected):
     made = hive("init --home bell --name bell-1 --founder bell-founder --federation with-dora.root")
-    assert made["federation"] == EXPECTED["acme"]["status"]["federation"]["id"]
+    assert made["federation"] == expected["acme"]["status"]["federation"]["id"]
     assert hive("status --home bell")["node"]["org"] == "bell"
 
 
@@ -105,3 +84,50 @@ def test_ceremony_begun_by_the_release_can_be_finished(hive):
     hive("found sign founding.proposal --yes --dir bell-founder -o new.sig")
     hive("found combine founding.proposal acme.sig new.sig -o new.root")
     assert Path("new.root").read_bytes() == Path("federation.root").read_bytes()
+
+
+@governed
+def test_governance_policies_graph_and_tokens_survive(hive, in_place, expected):
+    assert_includes(hive("status --home ruled"), expected["ruled"]["status"])
+    assert_includes(hive("log --home ruled"), expected["ruled"]["log"])
+    for line, output in expected["reads"].items():
+        assert_includes(hive(f"{line} --home ruled"), output, line)
+    hive("governance verify governance.log")
+    hive("governance verify --home ruled")
+    assert hive("recall cough --agent doctor --home ruled")["hits"]
+    assert "cough" not in str(hive("recall cough --agent legal --home ruled")["hits"])
+    assert hive("remember otter --namespace org/spare --agent legal --home ruled")["id"]
+    Path("new.toml").write_text('namespace = "org/new"')
+    assert hive("policy propose new.toml --approve --home ruled")["state"] == "active"
+    with connect("ruled", token=expected["token"]) as client:
+        assert client.recall("valve")["hits"]
+
+
+@pytest.fixture
+def postgres_copy(files, postgres_url, monkeypatch):
+    sql(postgres_url, Path("postgres.sql").read_text())
+    monkeypatch.setenv("HIVE_POSTGRES_URL", postgres_url)
+    return postgres_url
+
+
+@pytest.mark.slow
+@governed
+def test_postgres_copy_is_continued(hive, in_place, expected, postgres_copy, postgres_server):
+    assert hive("postgres sync --home ruled")["copied_row"] >= expected["postgres"]["copied_row"]
+    (hit,) = hive("search 'valve sticks' --home ruled")["hits"]
+    assert is_in_files(postgres_server, postgres_copy, b"three sticks")
+    hive(f"forget {hit['id']} --home ruled")
+    hive("compact --home ruled")
+    assert not is_in_files(postgres_server, postgres_copy, b"three sticks")
+
+
+@pytest.mark.slow
+@governed
+def test_postgres_copy_rebuilds_a_lost_home(hive, expected, postgres_copy):
+    Path("rebuilt").mkdir()
+    Path("rebuilt/config.toml").write_bytes(Path("ruled/config.toml").read_bytes())
+    hive("keys recover ruled.keys --home rebuilt --backup-passphrase-fd")
+    assert hive("postgres restore --home rebuilt")["discarded"] == 0
+    texts = {entry["text"] for entry in hive("log --home rebuilt")["entries"]}
+    assert texts >= {entry["text"] for entry in expected["ruled"]["log"]["entries"]}
+    assert_includes(hive("policy history --home rebuilt"), expected["reads"]["policy history"])

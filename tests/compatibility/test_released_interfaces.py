@@ -1,4 +1,4 @@
-"""Commands, flags, JSON keys, Python names and example programs of the release still work."""
+"""Commands, JSON keys, routes, tools, Python names and examples of each release still work."""
 
 import inspect
 import json
@@ -7,15 +7,15 @@ import pkgutil
 import pytest
 
 from tests.compatibility import surface, walkthrough
-from tests.compatibility.release import CURRENT, recorded
+from tests.compatibility.release import CURRENT, PROTOCOL_4, PROTOCOL_6, RELEASES, recorded, since
 
 # Maps whose keys depend on what the network happened to do before the command ran.
 DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram_drops.")
 
 
-def test_commands_accept_the_released_flags_and_require_no_new_ones():
-    current = json.loads(CURRENT.python(surface.__file__, "commands"))
-    for name, old in recorded("commands").items():
+def test_commands_accept_the_released_flags_and_require_no_new_ones(commit):
+    current = surface.commands()
+    for name, old in recorded(commit, "commands").items():
         new = current[name]
         for kind in ("switches", "options", "repeatable"):
             assert set(old[kind]) <= set(new[kind]), name
@@ -25,28 +25,53 @@ def test_commands_accept_the_released_flags_and_require_no_new_ones():
         assert new["arguments_max"] >= old["arguments_max"], name
 
 
-def test_commands_print_the_released_json_keys(hive, tmp_path, monkeypatch):
+@pytest.mark.parametrize("first", walkthrough.SESSIONS)
+def test_commands_routes_and_tools_return_the_released_json_keys(first, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    outputs = walkthrough.run(hive)
     missing = [
-        f"hive {line}: {key}"
-        for line, keys in recorded("json_keys").items()
-        for key in sorted(set(keys) - walkthrough.keys(outputs[line]))
+        f"{commit}: {line}: {key}"
+        for line, output in walkthrough.run(walkthrough.SESSIONS[first]).items()
+        for commit in since(first)
+        for key in sorted(set(recorded(commit, "json_keys")[line]) - walkthrough.keys(output))
         if not key.startswith(DYNAMIC)
     ]
     assert not missing, "\n".join(missing)
 
 
+@pytest.mark.parametrize("commit", since(PROTOCOL_6))
+def test_routes_tools_and_operations_keep_their_arguments_and_results(commit):
+    current, broken = surface.api(), []
+    for name, old in recorded(commit, "api").items():
+        new = current[name]
+        # A nested field of a new argument may be required; any other must have been before.
+        old_paths = {"", *(fact.partition(":")[0] for fact in old["takes"])}
+        required = {
+            fact
+            for fact in new["takes"]
+            if fact.endswith("!") and fact.rpartition(".")[0] in old_paths
+        }
+        accepted = {fact for fact in old["takes"] if not fact.endswith("!")}
+        broken += [f"{name} now requires {fact}" for fact in required - set(old["takes"])]
+        broken += [f"{name} no longer takes {fact}" for fact in accepted - set(new["takes"])]
+        broken += [f"{name} no longer returns {x}" for x in {*old["returns"]} - {*new["returns"]}]
+    assert not broken, "\n".join(sorted(broken))
+
+
 def test_public_names_import_from_their_released_modules():
-    names = json.dumps(recorded("names"))
-    missing = json.loads(CURRENT.python(surface.__file__, "missing", stdin=names))
+    names = {}
+    for commit in RELEASES:
+        for module, members in recorded(commit, "names").items():
+            names[module] = sorted({*names.get(module, ()), *members})
+    missing = json.loads(CURRENT.python(surface.__file__, "missing", stdin=json.dumps(names)))
     assert not missing, "add these to hive/_moved.py:\n" + "\n".join(missing)
 
 
-@pytest.mark.parametrize("name", recorded("signatures"))
-def test_documented_function_accepts_its_released_arguments(name):
+@pytest.mark.parametrize(
+    ("commit", "name"), [(each, name) for each in RELEASES for name in recorded(each, "signatures")]
+)
+def test_documented_function_accepts_its_released_arguments(commit, name):
     signature = inspect.signature(pkgutil.resolve_name(name))
-    parameters = recorded("signatures")[name]
+    parameters = recorded(commit, "signatures")[name]
     old = [each for each in parameters if not each[1].startswith("VAR_")]
     bind = signature.bind if old == parameters else signature.bind_partial
     for given in (old, [each for each in old if each[2]]):  # all, then only the required ones
@@ -58,7 +83,17 @@ def test_documented_function_accepts_its_released_arguments(name):
 
 
 @pytest.mark.parametrize(
-    "name", ["agent_on_its_own", "narrow_rights", "two_organisations", "verify_bundle_offline"]
+    ("commit", "name"),
+    [
+        (PROTOCOL_4, "agent_on_its_own"),
+        (PROTOCOL_4, "narrow_rights"),
+        (PROTOCOL_4, "two_organisations"),
+        (PROTOCOL_4, "verify_bundle_offline"),
+        *(
+            pytest.param(PROTOCOL_6, name, marks=pytest.mark.slow)
+            for name in ("knowledge_graph", "private_statistics", "share_over_mcp")
+        ),
+    ],
 )
 def test_released_example_runs_unchanged(files, name):
     assert CURRENT.python(files / "examples" / f"{name}.py")

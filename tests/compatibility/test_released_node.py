@@ -2,12 +2,16 @@
 
 import pytest
 
-from tests.compatibility.release import CURRENT, eventually
+from cli.bench.fixtures.homes import found_homes
+from hive import connect
+from tests.cli.shell import done
+from tests.compatibility.release import CURRENT, PROTOCOL_6, RELEASES, Federation, eventually, since
 
 pytestmark = pytest.mark.slow
 
 
-def test_rolling_upgrade_replicates_both_ways(release, released_federation):
+@pytest.mark.parametrize(("release", "protocol"), RELEASES.items(), indirect=["release"])
+def test_rolling_upgrade_replicates_both_ways(release, protocol, released_federation):
     nodes = released_federation
 
     def remember(node, text):
@@ -42,6 +46,7 @@ def test_rolling_upgrade_replicates_both_ways(release, released_federation):
     expect("ferry one", "ferry two", "ferry three")
 
     wait_until_connected()
+    assert [each["version"] for each in nodes.hive("bell", "peers")["peers"]] == [protocol]
     remember("acme", "ferry four")
     remember("bell", "ferry five")
     nodes.hive("acme", f"forget {apart}")
@@ -58,3 +63,28 @@ def test_rolling_upgrade_replicates_both_ways(release, released_federation):
         nodes.hive(node, f"invite {node}-2 -o {node}.invite")
         joined = joiner.hive(f"join {node}.invite --home {node}-2", cwd=nodes.folder)
         assert joined["org"] == node
+
+
+@pytest.mark.parametrize("release", since(PROTOCOL_6), indirect=True)
+def test_a_released_node_votes_signs_receipts_and_answers_queries(release, tmp_path, monkeypatch):
+    def call(org, operation, **arguments):
+        with connect(org, opens_store=False) as client:
+            return client.call(operation, **arguments)
+
+    monkeypatch.chdir(tmp_path)
+    found_homes(tmp_path, ("acme", "bell"))
+    with Federation(tmp_path, {}) as nodes:
+        nodes.start("acme")
+        nodes.start("bell", release)
+        eventually(lambda: call("acme", "status")["peers"]["connected"])
+        done("governance enable --voter acme --voter bell --dir acme-founder --home acme")
+        eventually(lambda: call("bell", "governance_status")["nodes"] == 2)
+        for org, other in (("acme", "bell"), ("bell", "acme")):
+            source = f'namespace = "{org}/open"\nreaders = ["{other}"]'
+            assert call(org, "policy_propose", source=source, approve=True)["state"] == "active"
+            call(org, "remember", text=f"the otter of {org}", namespace=f"{org}/open")
+            call(org, "remember", text="held twice", namespace="commons", durability="quorum:2")
+            query = {"text": "otter", "reach": "federation", "prefix": org}
+            eventually(lambda asker=other, query=query: call(asker, "recall", **query)["hits"])
+        # The release's command line and client, against the current node.
+        assert release.hive("recall otter --home acme")["hits"]

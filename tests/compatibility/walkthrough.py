@@ -1,16 +1,26 @@
-"""A shell session that both versions run, so that their JSON output can be compared."""
+"""Sessions that a release and the working tree both run, so that their JSON can be compared.
 
+Each release adds a session for what it introduced, and also runs those of earlier releases.
+"""
+
+import json
+import os
 import re
+import shlex
+from importlib import import_module
 from pathlib import Path
 
+import httpx2
+from click.testing import CliRunner
+
 from cli.loopback import free_addresses
-from tests.compatibility.release import eventually
+from tests.compatibility.release import PROTOCOL_4, PROTOCOL_6, eventually
 
 PASSPHRASE = "correct horse battery staple"
 
 # {id} is the id of the latest memory, {a} and {b} are addresses. A line that ends in
 # --backup-passphrase-fd gets a descriptor from the runner.
-SESSION = """
+FEDERATION = """
 found card --org acme --namespace acme --namespace commons --dir acme-founder -o acme.card
 found card --org bell --namespace bell --namespace commons --dir bell-founder -o bell.card
 found propose --name world --threshold 2 acme.card bell.card -o founding.proposal
@@ -77,20 +87,188 @@ recall pump --home laptop
 completion bash
 """
 
+# `NAME = LINE` keeps the id in the output as {NAME}. GET and POST lines go to the HTTP API, and
+# TOOL lines to MCP, with the latest token; their arguments are written as NAME=VALUE.
+GOVERNED = """
+init --home ruled --org org --region eu-west --listen {a} --assertion hipaa_compliant=true
+up --home ruled --detach --http {b}
+governance enable --home ruled
+agent issue legal --home ruled --allow org=remember,recall,forget_own
+agent issue privacy --home ruled --allow org=recall
+agent issue security --home ruled --allow org=recall
+agent issue doctor --home ruled --allow org=remember,recall --assertion hipaa_compliant=true
+policy check health.toml
+policy test health.toml
+policy diff health.toml --home ruled
+policy propose health.toml --approve --home ruled
+proposal = policy propose records.toml --home ruled
+policy pending --home ruled
+policy approve {proposal} --home ruled
+policy propose spare.toml --home ruled --wait 5 --approve
+policy show org/health --home ruled
+policy history --home ruled
+policy explain org/health --agent doctor --home ruled
+remember 'Patient nine has a cough' --home ruled --agent doctor --namespace org/health
+remember 'Audit of pump two' --home ruled --agent legal --namespace org/records
+remember 'The gate code is 4711' --home ruled
+forget {id} --home ruled
+remember 'Pump one leaks' --home ruled --title Leak --kind fact --priority 7 --tag pumps
+update {id} 'Pump one was sealed' --home ruled --confidence 0.5
+wait {id} --home ruled
+get {id} --home ruled
+history {id} --home ruled
+list --home ruled
+search pump --home ruled
+recall pump --home ruled --reach federation
+namespaces --home ruled
+changes --from-start --home ruled
+kg entity Acme --alias 'Acme Ltd' --home ruled
+kg link Alice works_at Acme --valid-from 2024-03-01 --parent {id} --home ruled
+kg link Alice works_at Bell --valid-from 2024-06-01 --home ruled
+kg link Acme based_in Rotterdam --home ruled
+kg link ACME owns Pumps --home ruled
+kg merge ACME Acme --home ruled
+kg contradictions --home ruled
+kg invalidate Alice works_at Bell --valid-until 2025-01-01 --home ruled
+kg export -o graph.jsonl --home ruled
+kg import graph.jsonl --dry-run --home ruled
+lineage {id} --home ruled
+budget --home ruled
+capabilities --home ruled --agent doctor
+token = token create --home ruled --label spare
+token revoke {token} --home ruled
+token create --home ruled --label kept
+GET /healthz
+GET /readyz
+POST /v1/remember text='Valve three sticks'
+POST /v1/recall text=valve
+POST /v1/list
+POST /v1/get id={id}
+POST /v1/get id=ffffffffffff
+POST /v1/kg_query entity=Alice
+TOOL memory_store content='Valve four is new'
+TOOL memory_recall context=valve
+TOOL memory_search query=valve
+TOOL memory_list
+TOOL memory_get id={id}
+TOOL memory_update id={id} content='Pump one is dry'
+TOOL memory_capabilities
+TOOL memory_kg_query entity=Alice
+governance probe --home ruled
+governance status --home ruled
+governance log --home ruled
+governance log -o governance.log --home ruled
+governance verify --home ruled
+keys list --home ruled
+status --home ruled
+mcp config cursor --home ruled
+down --home ruled
+forget --tag nothing --dry-run --home ruled
+export -o memories.jsonl --home ruled
+purge --dry-run --home ruled
+resume-writes --dry-run --home ruled
+keys backup ruled.keys --home ruled --backup-passphrase-fd
+"""
+SESSIONS = {PROTOCOL_4: FEDERATION, PROTOCOL_6: GOVERNED}
 
-def run(hive):
-    """Runs the session in the current folder through `hive(line)`; returns each line's output."""
-    Path("pumps.md").write_text("# Pumps\n\nPump two hums.\n\n## Spares\n\nSeals are in store B.\n")
+# Reads of the home `ruled` whose values, not only keys, must survive an upgrade.
+GOVERNED_READS = """
+policy show org/health
+policy show org/records
+policy history
+policy explain org/health --agent legal
+policy explain org/health --agent doctor
+kg query Alice --depth 2 --include-invalidated
+kg paths Alice Rotterdam
+kg timeline Alice
+kg resolve 'Acme Ltd'
+token list
+""".strip().splitlines()
+
+INPUTS = {
+    "pumps.md": "# Pumps\n\nPump two hums.\n\n## Spares\n\nSeals are in store B.\n",
+    "health.toml": """
+namespace = "org/health"
+regions = ["eu-*"]
+rules = '''
+@id("hipaa")
+forbid (principal, action == Hive::Action::"recall", resource)
+unless { principal.assertions.contains("hipaa_compliant=true") };
+'''
+tests = [{ action = "recall", expect = "deny" }]
+""",
+    "records.toml": """
+namespace = "org/records"
+retention_days = 2557
+[approval]
+approvers = ["org/legal", "org/privacy", "org/security"]
+threshold = 2
+actions = ["forget"]
+""",
+    # This rule can never match. A log that already holds one must keep loading.
+    "spare.toml": """
+namespace = "org/spare"
+rules = '@id("dead") forbid (principal == Hive::Agent::"legal", action, resource);'
+aggregates = [{ org = "org", rho = 1.0, unit = "memory" }]
+""",
+}
+
+
+def hive(line):
+    """Runs `hive LINE --json` in this process and returns the parsed output."""
+    if line.endswith("--backup-passphrase-fd"):
+        reading, writing = os.pipe()
+        os.write(writing, PASSPHRASE.encode())
+        os.close(writing)
+        line += f" {reading}"
+    runner = CliRunner(env={"HIVE_PASSPHRASE_FD": None})
+    main = import_module("hive.cli.main").main
+    result = runner.invoke(main, [*shlex.split(line), "--json"], catch_exceptions=False)
+    assert result.exit_code == 0, f"hive {line}\n{result.output}"
+    return json.loads(result.stdout)
+
+
+def request(line, address, token):
+    """Sends a GET, POST or TOOL line, and returns the body under its status code."""
+    method, path, *pairs = shlex.split(line)
+    body = dict(pair.split("=", 1) for pair in pairs)
+    if method == "TOOL":
+        call = {"name": path, "arguments": body}
+        body = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": call}
+        method, path = "POST", "/mcp"
+    response = httpx2.request(
+        method,
+        f"http://{address}{path}",
+        json=body if method == "POST" else None,
+        headers={"Authorization": f"Bearer {token}", "Accept": "application/json"},
+        timeout=60,
+        trust_env=False,
+    )
+    return {str(response.status_code): response.json()}
+
+
+def run(session):
+    """Runs a session in the current folder; returns each line's output."""
+    for name, text in INPUTS.items():
+        Path(name).write_text(text)
     values = dict(zip("ab", free_addresses(2), strict=True))
     outputs, running = {}, []
     try:
-        for line in SESSION.strip().splitlines():
+        for line in session.strip().splitlines():
+            name, _, command = line.format(**values).rpartition(" = ")
             if line.startswith("peers"):
                 eventually(lambda: hive("status --home acme")["peers"]["connected"])
-            outputs[line] = hive(line.format(**values))
+            if line.startswith(("GET", "POST", "TOOL")):
+                outputs[line] = request(command, values["b"], values["secret"])
+            else:
+                outputs[line] = hive(command)
+            if name:
+                values[name] = outputs[line]["id"]
             match line.split():
-                case ["remember", *_]:
+                case ["remember" | "update", *_]:
                     values["id"] = outputs[line]["id"]
+                case ["token", "create", *_]:
+                    values["secret"] = outputs[line]["token"]
                 case ["up", "--home", home, *_]:
                     running.append(home)
                 case ["down", "--home", home]:
