@@ -88,7 +88,10 @@ def _show_status(session: Session, id: str) -> None:
     with session.explained("Waiting for holders to answer..."):
         found = session.call("forget_status", id=id)
     holders = [*found["confirmed"], *found["unconfirmed"]]
-    rows = [(quoted(each["name"]), quoted(each["org_name"]), _outcome(each)) for each in holders]
+    rows = [
+        (quoted(each.get("label", each["name"])), quoted(each["org_name"]), _outcome(each))
+        for each in holders
+    ]
     rows += [
         ("?", quoted(org), "not confirmed: none of its nodes is known here")
         for org in found["orgs_without_known_nodes"]

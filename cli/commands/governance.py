@@ -187,7 +187,7 @@ def _voters(found: Mapping[str, Any]) -> str:
     columns = ("name", "org", "region", "role")
     rows = [
         (each["peer"][:12], *(each[name] for name in columns), "yes" if each["connected"] else "no")
-        for each in found["voters"]
+        for each in ({**one, "name": one.get("label", one["name"])} for one in found["voters"])
     ]
     return table([("id", *columns, "connected"), *rows])
 

@@ -23,14 +23,15 @@ def peers(session: Session, is_tree: bool) -> None:
     """List known peers with their state and location.
 
     In the tree, one star marks a cell's super-peers and two stars mark those that represent the
-    cluster.
+    cluster. Nodes of one organisation that share a name are labelled NAME#ID.
     """
     if is_tree:
         found = session.call("peer_tree")
         session.emit(found, "\n".join(_tree(found)))
         return
     found = session.call("peers")
-    rows = [tuple(_cell(peer.get(column, "")) for column in _COLUMNS) for peer in found["peers"]]
+    labelled = [{**peer, "name": peer.get("label", peer["name"])} for peer in found["peers"]]
+    rows = [tuple(_cell(peer.get(column, "")) for column in _COLUMNS) for peer in labelled]
     session.emit(found, table([_COLUMNS, *rows]) if rows else "")
     if not rows and not session.is_json:
         session.say("No peers are known. Check that the node is running, then run `hive doctor`.")
@@ -68,4 +69,5 @@ def _member(member: dict[str, Any], speakers: list[str], health_score: int) -> s
         marks = ["this node", "healthy" if health_score == 0 else f"health score {health_score}"]
     elif member["stream"]:
         marks.append("stream")
-    return f"      {'*' * stars:2} {_name(member['name'])}{org}: {', '.join(marks)}"
+    name = _name(member.get("label") or member["name"])
+    return f"      {'*' * stars:2} {name}{org}: {', '.join(marks)}"

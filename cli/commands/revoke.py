@@ -25,7 +25,13 @@ from ..session import Session
 @click.option(
     "--yes", is_flag=True, help="Do not ask for confirmation, even if this home depends on NAME."
 )
-def revoke(session: Session, name: str, reason: str, yes: bool) -> None:
+@click.option(
+    "--keep",
+    multiple=True,
+    metavar="LABEL",
+    help="A copy of the node that stays valid, such as its restored replacement. Repeatable.",
+)
+def revoke(session: Session, name: str, reason: str, yes: bool, keep: tuple[str, ...]) -> None:
     """Revoke an agent or node of this organisation.
 
     NAME is a name or a hexadecimal inception id. Entries it signed that this node already holds
@@ -33,18 +39,26 @@ def revoke(session: Session, name: str, reason: str, yes: bool) -> None:
     start a new generation on a node that holds both its keys and the issuer key. If this home
     depends on NAME, the command lists what will stop working and asks for confirmation. It warns
     if NAME writes on other nodes, because writes that have not arrived here are discarded.
+
+    Revoking a node also revokes every identity that enrolled from a copy of its disk, except the
+    node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.
     """
+    kept = {"keep": list(keep)} if keep else {}  # an older node does not know the argument
     with session.client() as client:
         if not yes:
-            found = client.call("revoke", name=name, reason=reason, dry_run=True)
+            found = client.call("revoke", name=name, reason=reason, dry_run=True, **kept)
             _require_meant(session, found, is_for_ever=reason == "retired")
-        done = client.call("revoke", name=name, reason=reason)
+        done = client.call("revoke", name=name, reason=reason, **kept)
     session.emit(done, outline(done))
 
 
 def _require_meant(session: Session, found: Mapping[str, Any], *, is_for_ever: bool) -> None:
     """Asks a person about what this home loses, if anything."""
     question = f"Revoke the {found['kind']} {found['name']}?"
+    if copies := found.get("copies"):
+        session.say(
+            f"These copies of it are revoked too, unless --keep names them: {', '.join(copies)}"
+        )
     for each in found.get("warnings", ()):  # an older node sends none
         session.say(f"warning: {each}")
     if not found["stops_here"]:

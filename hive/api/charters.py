@@ -8,6 +8,7 @@ from typing import Final
 from hive.errors import ConfigError, StateError
 from hive.federation.governance_files import CharterFile, roots_of
 from hive.node import clocks, signing
+from hive.node.labels import full_label
 from hive.node.node import Node
 from hive.protocol.consensus.charter import ENABLE, VOTERS, Charter, SignedCharter, check_voters
 from hive.protocol.consensus.entries import Voter
@@ -77,7 +78,8 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
     found = [
         each
         for each in nodes.values()
-        if name in (each.name, f"{orgs.get(each.org)}/{each.name}")
+        if name
+        in (each.name, f"{orgs.get(each.org)}/{each.name}", full_label(each.name, each.node))
         or any(id.hex().startswith(digits) for id in (each.node, each.peer))
     ]
     if not found:

@@ -41,6 +41,7 @@ from hive.node.identity.restore import await_rebirth, be_reborn
 from hive.node.identity.rotation import end_former_generations
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.client import ask_for_renewal
+from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.messages import RenewalLetter, RenewalReply
 from hive.node.issuer.server import IssuerServer
 from hive.node.issuer.service import IssuerService
@@ -146,6 +147,8 @@ class Node:
         self.driver = Driver(
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
+        self.copies = CopyWatch(core, self.desk, self.admit, log)
+        self.driver.record_admitted = self.copies.admitted
         self.devices = DeviceMonitor(self.signers, self.driver, log, self.renew_what_is_due)
         self.graph = GraphIndexer(home.graph, store, core.trust, log)
         self.postgres = self._make_postgres() if settings.postgres_url else None
@@ -415,6 +418,7 @@ class Node:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, self.driver.attend)
                     nursery.start_soon(datagrams.flush, carrier)
                 nursery.start_soon(self._keep_up)
+                nursery.start_soon(self.copies.run)
                 nursery.start_soon(sample_lag, self.driver)
                 nursery.start_soon(self._follow_address, links)
                 await self._bootstrap()

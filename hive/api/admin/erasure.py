@@ -14,6 +14,7 @@ from hive.api.schema import Range
 from hive.errors import StateError
 from hive.memory.delta import Header
 from hive.memory.log import Held, State
+from hive.node.labels import NodeLabels
 from hive.node.views import View
 from hive.policy.regions import admits
 from hive.protocol.consensus.members import Member
@@ -56,9 +57,12 @@ async def forget_status(
     async def ask(member: Member) -> None:
         async with limiter:
             answer = await _ask(call, member, held, wait_s)
-        rows[member.node.hex()] = _row(member, org_names.get(member.org, ""), answer)
+        row = _row(member, org_names.get(member.org, ""), answer)
+        rows[member.node.hex()] = row | {
+            "label": labels.label(member.org, member.name, member.node)
+        }
 
-    earlier = saved()
+    earlier, labels = saved(), NodeLabels(call.core.trust)
     async with trio.open_nursery() as nursery:
         for member in _holders(call, held.delta.header):
             if "receipt" not in earlier.get(member.node.hex(), {}):

@@ -16,6 +16,7 @@ from hive.api.schema import Range
 from hive.errors import ConfigError, QuorumNotMet, StateError
 from hive.federation.governance_files import CharterFile, LogHeader, encode_line, roots_of
 from hive.node import clocks, signing
+from hive.node.labels import NodeLabels
 from hive.protocol.consensus.application import Probe
 from hive.protocol.consensus.charter import RESET, SignedCharter, verify_charter
 from hive.protocol.consensus.entries import Certified, Voter
@@ -32,6 +33,7 @@ class VoterView(TypedDict):
     """A voter or learner."""
 
     name: str
+    label: str
     org: str
     region: str
     peer: str
@@ -151,6 +153,7 @@ def _voter_view(call: Call, voter: Voter) -> VoterView:
     configuration = log.ledger.voters.configuration
     view: VoterView = {
         "name": voter.name,
+        "label": NodeLabels(call.core.trust).label(voter.org, voter.name, voter.node),
         "org": org_names(call.node).get(voter.org, voter.org.hex()[:12]),
         "region": voter.region,
         "peer": peer.hex(),

@@ -21,6 +21,7 @@ from hive.node.issuer.seals import all_heads, heads_signed_by, seal_of
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.node import Node
 from hive.node.views import View
+from hive.trust.copies import Source, descends, keeping, kept_by, sources_of
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.keys import PublicKey
 from hive.trust.records import (
@@ -67,13 +68,15 @@ def _rests_on(node: Node, head: Head, inception: Inception) -> bool:
 # At once.
 
 
-async def revoke(node: Node, name: str, reason: str, *, is_dry_run: bool) -> View:
-    """Ends an agent or node of this organisation, named by name or inception."""
+async def revoke(
+    node: Node, name: str, reason: str, *, is_dry_run: bool, kept: Sequence[bytes] = ()
+) -> View:
+    """Ends one agent or node of this organisation. `kept` are copies of it that stay valid."""
     _require_reason(reason)
-    subject = _member(node, name)
+    subject = find_member(node, name)
     signer, held = signer_for(node, subject)
     seal = seal_of(node.store, _heads_of(node, subject))
-    revocation = _revocation(subject, signer.id, reason, seal)
+    revocation = _revocation(subject, signer.id, reason, [*seal, *keeping(kept)])
     shown = {
         **_shown(subject, revocation),
         "stops_here": _what_stops_here(node, subject) + _unseen(node),
@@ -163,7 +166,7 @@ def _shown(subject: Ended, revocation: RevocationRecord) -> View:
         "kind": subject.LABEL,
         "name": "" if isinstance(subject, IssuerRecord) else subject.name,
         "generation": subject.generation,
-        "sealed_chains": len(revocation.seal),
+        "sealed_chains": len(revocation.seal) - len(kept_by(revocation)),
     }
 
 
@@ -192,6 +195,7 @@ def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_noth
         subject = _previous(node, subject, reason)
     voice = _voice(node, subject, by)
     seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject))
+    seal += keeping(own_if_copy(node, subject, reason))
     revocation = _revocation(subject, voice.record, reason, seal)
     evidence = what_rests_under(node.peer.core.trust, [voice.record, _record_of(subject)])
     return {
@@ -233,14 +237,35 @@ def _previous(node: Node, current: Ended, reason: str) -> Ended:
     return found
 
 
-def _member(node: Node, name: str) -> AgentRecord | NodeRecord:
-    """The newest generation of whoever bears a name or inception in this organisation."""
-    trust, org = node.peer.core.trust, node.peer.core.own.org
+def own_if_copy(node: Node, subject: Ended, reason: str) -> list[bytes]:
+    """This node's inception if it is a copy of the subject: a restored node revokes its past."""
+    own = node.peer.core.trust.signed(node.peer.core.own.record)
+    if own is None or not isinstance(own.record, NodeRecord):
+        return []
+    source = Source(subject.inception, subject.generation)
+    return [own.record.inception] if descends(own.record, source, reason, ()) else []
+
+
+def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
+    """The newest generation of the member with this name, label or inception.
+
+    A name that a node shares only with its copies means the original, unless this node is one.
+    """
+    trust, own = node.peer.core.trust, node.peer.core.own
     found: dict[bytes, AgentRecord | NodeRecord] = {}
-    for signed in trust.named(name, clocks.read().wall_us // 1_000):
+    plain, _, digits = name.partition("#")
+    for signed in trust.named(plain, clocks.read().wall_us // 1_000):
         record, before = signed.record, found.get(signed.record.inception)
-        if record.org == org and (before is None or record.generation >= before.generation):
+        is_meant = record.org == own.org and record.inception.hex().startswith(digits)
+        if is_meant and (before is None or record.generation >= before.generation):
             found[record.inception] = record
+    if own.inception not in found:
+        found = {
+            inception: each
+            for inception, each in found.items()
+            if isinstance(each, AgentRecord)
+            or all(source.inception not in found for source in sources_of(each))
+        }
     hint = "see `hive agent list` and `hive peers` for names, or use a hexadecimal inception id"
     return cast("AgentRecord | NodeRecord", _only(list(found.values()), name, hint))
 
@@ -269,7 +294,7 @@ def _org_named(node: Node, name: str) -> OrgRecord:
 
 
 _FINDERS: Final[dict[str, Callable[[Node, str], Ended]]] = {
-    MEMBER: _member,
+    MEMBER: find_member,
     ISSUER: _issuer_named,
     ORG: _org_named,
 }

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 import trio
 
-from hive.api.admin import agents, identities, revocations
+from hive.api.admin import agents, copies, identities, revocations
 from hive.api.admin.keys import Custody, changing_keys
 from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import Call
@@ -166,9 +166,18 @@ async def rotate(call: Call, name: str, ssh_key: str = "", custody: Custody = ""
 
 
 @operation(destructive=True)
-async def revoke(call: Call, name: str, reason: str = "compromised", dry_run: bool = False) -> View:
-    """Revoke an identity's current key, or retire it. What it signed before stays valid."""
-    return await revocations.revoke(call.node, name, reason, is_dry_run=dry_run)
+async def revoke(
+    call: Call,
+    name: str,
+    reason: str = "compromised",
+    dry_run: bool = False,
+    keep: Annotated[Sequence[str], "Copies of the node that stay valid."] = (),
+) -> View:
+    """Revoke an identity's current key, or retire it. What it signed before stays valid.
+
+    Identities that enrolled from a copy of a node's disk are revoked with it.
+    """
+    return await copies.revoke(call.node, name, reason, keep, is_dry_run=dry_run)
 
 
 @operation(read_only=True)

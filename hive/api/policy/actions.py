@@ -17,6 +17,7 @@ from hive.api.policy.changes import Changes, changes
 from hive.api.schema import Range
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.node import clocks, views
+from hive.node.labels import NodeLabels
 from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, WriteRef, approver_of
 from hive.policy.model import ACTION_NAMES
 from hive.policy.table import overlaps
@@ -237,6 +238,7 @@ def view(call: Call, action: Action) -> ActionView:
     proposal, activation = action.proposal, call.node.peer.policy.activation
     check = activation.local_check(clocks.read())
     awaited = activation.awaited(action, check) if action.state == "prepared" else []
+    labels = NodeLabels(call.core.trust) if awaited else None
     is_replaced = any(
         each.epoch > action.epoch and each.activated_at_ms
         for each in call.core.policies.versions
@@ -271,5 +273,7 @@ def view(call: Call, action: Action) -> ActionView:
             }
             for each in action.votes
         ],
-        "waiting_for": sorted(each.name for each in awaited),
+        "waiting_for": sorted(
+            labels.label(each.org, each.name, each.node) for each in awaited if labels
+        ),
     }

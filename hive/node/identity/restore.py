@@ -22,6 +22,7 @@ from hive.node.identity.rotation import NOTHING_BEGUN, Rotating, member, signed_
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RenewalLetter, RenewalReply
 from hive.node.issuer.service import NO_INVITES
+from hive.node.labels import full_label
 from hive.node.orgs.ledger import NO_REQUESTS
 from hive.trust.envelope import parse_untrusted
 from hive.trust.rotation import next_generation
@@ -60,7 +61,14 @@ async def be_reborn(node: Copy, *, is_online: bool) -> bool:
     if reply.leaf:
         write_private(node.home.leaf, reply.leaf)
     node.store.apply([*settled_here(node.home), NO_INVITES, NO_REQUESTS, NOTHING_BEGUN])
-    node.log.write("warning", "new_identity", reason="the store is a copy or was restored")
+    own = node.peer.core.own
+    node.log.write(
+        "warning",
+        "new_identity",
+        reason="the store is a copy or was restored",
+        identity=full_label(own.name, getattr(made.record, "inception", b"")),
+        source=full_label(own.name, own.inception),
+    )
     return True
 
 

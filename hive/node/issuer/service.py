@@ -40,6 +40,7 @@ from hive.protocol.policy.vouching import ENFORCES_POLICIES, Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import Capability
 from hive.trust.checks import Rank
+from hive.trust.copies import backends_of_copy, source_revocation, without_sources
 from hive.trust.envelope import Signed
 from hive.trust.invite import (
     EnrolmentAnswer,
@@ -381,7 +382,7 @@ class IssuerService:
             now_ms = signing.now_ms()
             cell = cell_for(request.key.digest, region, self._own.cell, nodes, now_ms)
         zone = invite.zone or request.zone or ZONE
-        place = NodePlace(region, zone, cell, request.storage_backends)
+        place = NodePlace(region, zone, cell, without_sources(request.storage_backends))
         require_place(place)
         return place
 
@@ -487,6 +488,9 @@ class IssuerService:
             raise NotPermitted("the record belongs to another organisation")
         if self.trust.is_revoked(chain):
             raise NotPermitted("the record was revoked", hint=REVIVAL_HINT)
+        is_other_node = isinstance(old.record, NodeRecord) and chain.identity != self._own.inception
+        if is_other_node and source_revocation(self.trust, old.record):  # type: ignore[arg-type]
+            raise NotPermitted("the node is a copy of a revoked node", hint="ask for a new invite")
         if not verify(chain.key, "renewal", letter.subject(), letter.signature):
             raise NotPermitted("the request is not signed by the record's key")
         if not is_sound(letter.key):
@@ -539,7 +543,7 @@ class IssuerService:
                 issuer, held, old, datagram_key=key, not_before_ms=now_ms, backends=backends
             )
         if letter.kind == REBIRTH and isinstance(record, NodeRecord):
-            backends = self._tagged(record.storage_backends, now_ms)
+            backends = self._tagged(backends_of_copy(record), now_ms)
             return issue_node(
                 issuer,
                 held,

@@ -12,7 +12,16 @@ from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_is
 from hive.memory.delta import DELTA_BYTES_MAX, Kind
 from hive.memory.fork import ForkProof
 from hive.node import clocks
-from hive.node.monitoring import custody, erasure, holder_checks, network_checks, postgres, writes
+from hive.node.labels import NodeLabels
+from hive.node.monitoring import (
+    copies,
+    custody,
+    erasure,
+    holder_checks,
+    network_checks,
+    postgres,
+    writes,
+)
 from hive.node.monitoring.policy import policy_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
@@ -65,6 +74,7 @@ def status(node: Node, held: Digest) -> View:
     return {
         "node": {
             "name": core.own.name,
+            "label": NodeLabels(core.trust).label(core.own.org, core.own.name, core.own.inception),
             "peer": core.own.peer.hex(),
             "region": core.own.region,
             "zone": record.zone if isinstance(record, NodeRecord) else "",
@@ -168,12 +178,14 @@ def _org_name(core: Core) -> str:
 def peers(node: Node) -> list[View]:
     """Every contact with its state."""
     budgets, now_us = node.peer.core.budgets, clocks.read().monotonic_us
-    listed = []
+    listed, labels = [], NodeLabels(node.peer.core.trust)
     for peer, known in node.peer.introductions.known.items():
         listed.append(
             {
                 "peer": peer.hex(),
                 "name": known.chain.name,
+                "label": labels.of(known.chain),
+                "inception": known.chain.identity.hex(),
                 "org_name": known.chain.org_name,
                 "region": known.chain.region,
                 "state": state_of(node, peer),
@@ -233,6 +245,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *postgres.findings(node),
         *custody.findings(node),
         *holder_checks.findings(node.peer),
+        *copies.findings(node.peer.core),
         *_other_findings(node),
     ]
     findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))

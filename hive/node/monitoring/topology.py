@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hive.node.labels import NodeLabels
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol.membership.hierarchy import Hierarchy
@@ -13,6 +14,7 @@ from hive.wire.ids import PeerId
 def tree(node: Node) -> View:
     """Every cell known, by region and cluster; members by name, super-peers marked."""
     hierarchy = node.peer.hierarchy
+    labels = NodeLabels(node.peer.core.trust)
     regions: dict[str, dict[str, list[Place]]] = {}
     for place in hierarchy.places():
         regions.setdefault(place.region, {}).setdefault(place.cluster, []).append(place)
@@ -24,7 +26,8 @@ def tree(node: Node) -> View:
             {
                 "region": region,
                 "clusters": [
-                    _cluster(node, cluster, cells) for cluster, cells in sorted(clusters.items())
+                    _cluster(node, cluster, cells, labels)
+                    for cluster, cells in sorted(clusters.items())
                 ],
             }
             for region, clusters in sorted(regions.items())
@@ -32,7 +35,7 @@ def tree(node: Node) -> View:
     }
 
 
-def _cluster(node: Node, name: str, cells: list[Place]) -> View:
+def _cluster(node: Node, name: str, cells: list[Place], labels: NodeLabels) -> View:
     hierarchy = node.peer.hierarchy
     told = hierarchy.outlines.of(Level.REGION, cells[0])
     return {
@@ -40,11 +43,11 @@ def _cluster(node: Node, name: str, cells: list[Place]) -> View:
         "is_own": cells[0].shares_cluster(hierarchy.place),
         "live_count": None if told is None else told.outline.live_count,
         "speakers": [peer.hex() for peer in hierarchy.cluster_speakers(cells[0])],
-        "cells": [_cell(node, place) for place in cells],
+        "cells": [_cell(node, place, labels) for place in cells],
     }
 
 
-def _cell(node: Node, place: Place) -> View:
+def _cell(node: Node, place: Place, labels: NodeLabels) -> View:
     hierarchy = node.peer.hierarchy
     is_own, speakers = place == hierarchy.place, hierarchy.super_peers(place)
     told = hierarchy.outlines.of(Level.CLUSTER, place)
@@ -54,7 +57,8 @@ def _cell(node: Node, place: Place) -> View:
         "is_own": is_own,
         "live_count": live if told is None else told.outline.live_count,
         "members": [
-            _member(node, peer, peer in speakers) for peer in _members(node, hierarchy, place)
+            _member(node, peer, peer in speakers, labels)
+            for peer in _members(node, hierarchy, place)
         ],
     }
 
@@ -77,12 +81,14 @@ def _members(node: Node, hierarchy: Hierarchy, place: Place) -> list[PeerId]:
     return list(seen)
 
 
-def _member(node: Node, peer: PeerId, is_super_peer: bool) -> View:
+def _member(node: Node, peer: PeerId, is_super_peer: bool, labels: NodeLabels) -> View:
     core = node.peer.core
     known = node.peer.introductions.known.get(peer)
     is_own = peer == core.own.peer
+    chain = core.trust.chain_of(core.own.record) if is_own else known.chain if known else None
     return {
         "peer": peer.hex(),
+        "label": labels.of(chain) if chain else "",
         "name": core.own.name if is_own else known.chain.name if known else "",
         "org_name": known.chain.org_name if known else "",
         "is_own": is_own,

@@ -15,6 +15,7 @@ import trio
 from hive.memory.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
+from hive.node.labels import NodeLabels
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import refusals
@@ -139,11 +140,12 @@ def describe_holders(node: Node, namespace: str) -> str:
     """The other holders of a namespace, unreachable ones first."""
     core, placement = node.peer.core, node.peer.receipts.placement
     holders, names = placement.holders(namespace, clocks.read()), []
+    labels = NodeLabels(core.trust)
     for peer in sorted(
         holders.keys() - {core.own.peer}, key=lambda p: (placement.is_reachable(p), p)
     ):
         chain = core.trust.node_chain(Inception(holders[peer].node))
-        name = chain.name if chain else peer.hex()[:12]
+        name = labels.of(chain) if chain else peer.hex()[:12]
         names.append(name if placement.is_reachable(peer) else f"{name} [unreachable]")
     return f"holders besides node {core.own.name}: {_listed(names)}"
 

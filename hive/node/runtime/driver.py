@@ -94,6 +94,7 @@ class Driver:
         self.datagrams: Datagrams | None = None
         self.links: Links | None = None
         self.issuers_changed: Callable[[], None] = lambda: None
+        self.record_admitted: Callable[[str], None] = lambda label: None
         self.store_changed: Callable[[Sequence[int]], None] = lambda erased_rows: None
         self.evaluate: Callable[[ev.Evaluate], Awaitable[None]] = self._decline
         self._verifiers = Verifiers()
@@ -411,6 +412,8 @@ class Driver:
             ):
                 self.metrics.note(effect)
                 self.log.note(effect)
+                if isinstance(effect, ev.TrustNews) and effect.outcome == "admitted":
+                    self.record_admitted(effect.label)
             case _:
                 self._perform_on_network(effect)
 

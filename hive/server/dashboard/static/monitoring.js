@@ -52,7 +52,7 @@ export function peers(page) {
     const known = (await page.call("peers")).peers.sort((a, b) => a.name.localeCompare(b.name));
     const regions = [...new Set([node.region, ...known.map((peer) => peer.region).sort()])];
     const headings = ["Node", "Organisation", "Health", "Stream", "Reputation", "Address"];
-    const own = [node.name, node.org, badge("this node"), "", "", code(node.address)];
+    const own = [node.label, node.org, badge("this node"), "", "", code(node.address)];
     function regionCard(region) {
       const rows = known.filter((peer) => peer.region === region).map(peerRow);
       return card(region, table(headings, region === node.region ? [own, ...rows] : rows));
@@ -85,7 +85,7 @@ function writesNotice({ accepted_in: accepted, refused }, freshness) {
 function peerRow(peer) {
   const percent = Math.floor(peer.health_permille / 10);
   return [
-    peer.name,
+    peer.label,
     peer.org_name,
     [badge(peer.state, PEER_TONES[peer.state]), peer.is_shunned && badge("shunned", "bad")],
     peer.stream ? "connected" : muted("none"),

@@ -1,0 +1,104 @@
+"""Logs identities that enrol from a copy, and revokes those whose source is revoked.
+
+`hive revoke` ends the copies that its node knows. This covers the rest: a copy that enrolled at
+another issuer node, and a source that the keepers revoked in a ceremony.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+
+import trio
+
+from hive.errors import HiveError, StateError
+from hive.node import signing
+from hive.node.issuer.seals import heads_signed_by, seal_of
+from hive.node.issuer.service import IssuerService
+from hive.node.labels import full_label
+from hive.node.logs import Log
+from hive.protocol.core import Core
+from hive.trust.copies import copies_in, keeping, kept_by, source_revocation, sources_of
+from hive.trust.envelope import sign_record
+from hive.trust.records import NodeRecord, RevocationRecord
+from hive.trust.revocation import make_revocation
+from hive.wire.ids import Inception
+
+GATHER_S: Final = 1.0
+RETRY_S: Final = 30
+
+
+class CopyWatch:
+    """Runs on every node; only one with the issuer key revokes."""
+
+    def __init__(
+        self,
+        core: Core,
+        desk: IssuerService,
+        admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
+        log: Log,
+    ) -> None:
+        self._core, self._desk, self._admit, self._log = core, desk, admit, log
+        self._logged = {copy.inception for copy in copies_in(core.trust, core.own.org)}
+        self._changed = trio.Event()
+        self.lock = trio.Lock()
+        """Held while copies are revoked, so that none is revoked twice."""
+
+    def admitted(self, label: str) -> None:
+        """A new trust record of this kind is stored."""
+        if label in (NodeRecord.LABEL, RevocationRecord.LABEL):
+            self._changed.set()
+
+    async def run(self) -> None:
+        """Looks at the start, and after new node records and revocations."""
+        while True:
+            self._changed = trio.Event()
+            try:
+                async with self.lock:
+                    await self._look()
+            except HiveError as error:
+                self._log.write("error", "copy_not_revoked", reason=str(error), hint=error.hint)
+                await trio.sleep(RETRY_S)
+                continue
+            await self._changed.wait()
+            await trio.sleep(GATHER_S)
+
+    def log_new(self) -> list[NodeRecord]:
+        """Logs the copies that were not logged yet, and returns all that are not revoked."""
+        copies = copies_in(self._core.trust, self._core.own.org)
+        if new := [copy for copy in copies if copy.inception not in self._logged]:
+            self._log.write(
+                "warning",
+                "enrolled_from_copy",
+                identities=[full_label(each.name, each.inception) for each in new],
+                sources=[full_label(each.name, sources_of(each)[-1].inception) for each in new],
+                hint="run `hive doctor`",
+            )
+        self._logged = {copy.inception for copy in copies}
+        return copies
+
+    async def _look(self) -> None:
+        for copy in self.log_new():
+            cause = source_revocation(self._core.trust, copy)
+            if cause is not None and copy.inception != self._core.own.inception:
+                await self._revoke(copy, cause)
+
+    async def _revoke(self, copy: NodeRecord, cause: RevocationRecord) -> None:
+        if (issuer := self._desk.issuer()) is None:
+            return
+        core, (signer, key) = self._core, issuer
+        seal = seal_of(core.reader, heads_signed_by(core.reader, copy))
+        revocation = make_revocation(
+            federation=core.federation,
+            org=core.own.org,
+            signer_record=signer.id,
+            subject=Inception(copy.inception),
+            generation=copy.generation,
+            reason=cause.reason,
+            at_ms=signing.now_ms(),
+            seal=[*seal, *keeping(kept_by(cause))],
+        )
+        signed = await signing.run(sign_record, revocation, key)
+        if (outcomes := await self._admit([signed.to_bytes()])) != ("admitted",):
+            raise StateError(f"the revocation was refused: {outcomes}", hint="run `hive doctor`")
+        self._log.write("warning", "copy_revoked", identity=full_label(copy.name, copy.inception))

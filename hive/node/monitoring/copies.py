@@ -1,0 +1,42 @@
+"""Doctor findings about identities that enrolled from a copy of a node's disk."""
+
+from __future__ import annotations
+
+from hive.node.labels import full_label
+from hive.node.views import View
+from hive.protocol.core import Core
+from hive.trust.copies import copies_in, sources_of
+from hive.wire.clock import iso_time
+from hive.wire.ids import Inception
+
+
+def findings(core: Core) -> list[View]:
+    """One for each copy in this organisation, until it or its source is revoked."""
+    found = []
+    for copy in copies_in(core.trust, core.own.org):
+        inception = Inception(sources_of(copy)[-1].inception)
+        chain = core.trust.node_chain(inception)
+        if chain is not None and core.trust.is_revoked(chain):
+            continue
+        new, old = full_label(copy.name, copy.inception), full_label(copy.name, inception)
+        first = (
+            core.trust.stored.first_of_node(Inception(copy.inception))
+            if core.trust.stored
+            else None
+        )
+        since_ms = getattr(first.record if first else copy, "not_before_ms", 0)
+        is_own = copy.inception == core.own.inception
+        found.append(
+            {
+                "code": "enrolled_from_copy",
+                "step": 9,
+                "severity": "info" if is_own else "warning",
+                "cause": "A copied or restored home was given a node identity of its own.",
+                "remedy": f"On the issuer's node: if it replaces the original, run `hive revoke "
+                f"{old} --reason retired --keep {new}`. If you did not expect it, run `hive "
+                f"revoke {old}`, which ends both.",
+                "detail": f"{'this node, ' if is_own else ''}{new} enrolled from a copy of {old} "
+                f"at {iso_time(since_ms)}",
+            }
+        )
+    return found

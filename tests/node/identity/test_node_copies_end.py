@@ -1,0 +1,99 @@
+"""Revoking a node ends the identities that enrolled from copies of its disk."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+import trio
+from node_operator import ask, copied, findings, founded, joined, remember, shows, typed
+from node_processes import Process
+from node_world import address, eventually, living, run, until
+
+from hive.api.admin import revocations
+from hive.node.home import Home
+from hive.node.identity.records import FreshKeys, node_renewal, rebirth
+from hive.node.issuer.enrolment import join
+from hive.trust.copies import copies_in
+from hive.trust.envelope import parse_untrusted
+from hive.wire.ids import RecordId
+
+
+@pytest.mark.slow
+def test_copies_of_a_revoked_node_get_no_later_memories(
+    tmp_path: Path, start: Callable[..., Process]
+) -> None:
+    a = founded(tmp_path)
+    issuer = start(a)
+    b = joined(a, "b")
+    copy, late = copied(b, "copy"), copied(b, "late")
+    start(copy).stop()
+    grandchild = copied(copy, "grandchild")
+    start(copy), start(grandchild)
+    before = remember(a, "before the revocation")
+    for home in (copy, grandchild):
+        eventually(lambda home=home: shows(home, before, "before the"), "the copy replicates")
+    labels = [ask(home, "status")["node"]["label"] for home in (copy, grandchild)]
+    assert all(re.fullmatch("b#[0-9a-f]{8}", label) for label in labels)
+    for label in labels:
+        assert label in typed(a, "peers").stdout
+        assert label in typed(a, "peers", "--tree").stdout
+        assert label in typed(a, "doctor").stdout
+        eventually(lambda label=label: label in issuer.stderr, "the enrolment is logged")
+
+    assert ask(a, "revoke", "b", "--yes")["copies"] == labels
+    after = remember(a, "after the revocation")
+    refused = start(late)
+    assert ask(late, "status")["node"]["is_copy"]
+    assert "the record was revoked" in refused.stderr
+    eventually(lambda: not any(p["stream"] for p in ask(a, "peers")["peers"]), "streams close")
+    assert not any(shows(home, after, "after the") for home in (copy, grandchild, late))
+    assert "enrolled_from_copy" not in findings(a)
+
+
+def test_a_kept_copy_stays_and_one_that_the_revoker_missed_is_ended(tmp_path: Path) -> None:
+    home = founded(tmp_path)
+
+    async def main() -> None:
+        async with living(home) as a:
+            invite = (await a.call("invite", name="b"))["invite"]
+            b = Home(tmp_path / "b")
+            await trio.to_thread.run_sync(lambda: join(b.path, invite, listen=address()))
+            core, desk, keyring = a.node.peer.core, a.node.desk, b.open_keyring(None)
+            original = revocations.find_member(a.node, "b")
+            record = RecordId(original.id_of(original.to_body()))
+            kept, missed = (
+                desk.renew(rebirth(keyring, record, FreshKeys.draw()))[1] for _ in range(2)
+            )
+            await a.node.admit([kept])
+            (finding,) = [
+                each
+                for each in (await a.call("doctor"))["findings"]
+                if each["code"] == "enrolled_from_copy"
+            ]
+            hint = re.search(
+                r"`hive revoke (\S+) --reason retired --keep (\S+)`", finding["remedy"]
+            )
+            done = await a.call("revoke", name=hint[1], reason="retired", keep=[hint[2]])
+            assert (done["copies"], done["sealed_chains"]) == ([], 0)
+
+            async with a.node.copies.lock:
+                await a.node.admit([missed])
+                letter = node_renewal(keyring, parse_untrusted(missed).id)
+                assert "copy of a revoked node" in desk.renew(letter)[0].refusal
+            await until(lambda: a.logged("copy_revoked"), "the issuer ends the copy")
+            standing = [each.inception for each in copies_in(core.trust, core.own.org)]
+            assert standing == [parse_untrusted(kept).record.inception]
+
+    run(main)
+
+
+def test_a_restored_node_survives_revoking_its_former_identity(tmp_path: Path) -> None:
+    original = founded(tmp_path)
+    copy = copied(original, "copy")
+    old = re.search("hive revoke (a#\\w+)`", findings(copy)["enrolled_from_copy"]["remedy"])[1]
+    assert "is not an unrevoked copy" in typed(copy, "revoke", old, "--keep", "me").stderr
+    assert ask(copy, "revoke", old, "--yes")["copies"] == []
+    assert shows(copy, remember(copy, "still writable"), "still writable")
