@@ -8,7 +8,7 @@ from typing import Annotated, Any, Final, Required, TypedDict
 
 from hive.api.schema import ECHO_MAX, Pattern, Range
 from hive.errors import ConfigError
-from hive.memory.bodies import PRIORITY_MAX
+from hive.memory.metadata import PRIORITY_MAX
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 
 PREFIX_DIGITS_MIN: Final = 6

@@ -18,7 +18,7 @@ from hive.client.faults import closed, forked, silent
 from hive.client.graph import AsyncGraphMethods
 from hive.client.pool import SocketPool
 from hive.client.requests import Credentials, is_url
-from hive.node.home import Home
+from hive.node.layout import control_socket
 
 if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
@@ -102,7 +102,7 @@ class AsyncClient(AsyncGraphMethods):
         if client.is_embedded:
             return _ThreadLink(client)
         client.close()
-        return SocketPool(Home(Path(self._home)).socket, self._credentials)
+        return SocketPool(control_socket(Path(self._home)), self._credentials)
 
     async def aclose(self) -> None:
         """Closes the connections; an embedded node first saves its state."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol, Self, Unpack, cast
 
@@ -16,8 +17,8 @@ from hive.client.graph import GraphMethods
 from hive.client.remote import Remote
 from hive.client.requests import Credentials, is_url
 from hive.errors import ConfigError, TransportError
-from hive.node.config import absent
-from hive.node.home import Home
+from hive.node.layout import CONFIG_FILE, absent, control_socket
+from hive.system import exists
 
 if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
@@ -196,16 +197,18 @@ def connect(
         from hive.client.http import HttpLink, http_options
 
         return Client(HttpLink(http_options(str(home), token, patience_s, ca_file)))
-    place = Home(Path(home))
-    if not place.exists:
-        raise absent(place.config_file)
-    if place.socket.exists():
+    folder = Path(home)
+    if not exists(folder / CONFIG_FILE):
+        raise absent(folder / CONFIG_FILE)
+    if (socket := control_socket(folder)).exists():
         try:
-            return Client(Remote(place.socket, patience_s, credentials))
+            return Client(Remote(socket, patience_s, credentials))
         except (ConnectionRefusedError, FileNotFoundError):
             pass  # the socket of a node that was killed
-    if not opens_store:
+    # The client-only distribution has no embedded node.
+    if not opens_store or find_spec(".embedded", __package__) is None:
         raise TransportError(f"no node is running in {home}", hint="start it with `hive up`")
     from hive.client.embedded import Embedded
+    from hive.node.home import Home
 
-    return Client(Embedded(place, passphrase, credentials))
+    return Client(Embedded(Home(folder), passphrase, credentials))

@@ -11,6 +11,7 @@ from typing import Annotated, Final
 
 from hive.memory.delta import BODY_BYTES_MAX, SALT_BYTES, Kind
 from hive.memory.metadata import METADATA_BYTES_MAX
+from hive.memory.metadata import PRIORITY_MAX as PRIORITY_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 from hive.wire.schema import Record, record, version_of_untrusted
@@ -21,7 +22,6 @@ TAG_COUNT_MAX: Final = 32
 TAG_BYTES_MAX: Final = 128
 ALIAS_COUNT_MAX: Final = 64
 TARGET_COUNT_MAX: Final = 256
-PRIORITY_MAX: Final = 10
 PPM: Final = 1_000_000
 REMOVED: Final = "[removed]"
 """An update with this text withdraws a memory but keeps its history."""

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 METADATA_BYTES_MAX: Final = 32 * 1_024
+PRIORITY_MAX: Final = 10
 DEPTH_MAX: Final = 16
 INTEGER_BITS_MAX: Final = 256
 

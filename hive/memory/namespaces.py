@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from hive.trust.capability import NAMESPACE_BYTES_MAX
+from hive.wire.ids import NAMESPACE_BYTES_MAX
 
 COMMONS: Final = "commons"
 """The prefix that every organisation co-owns by default."""

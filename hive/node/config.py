@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from hive import system
 from hive.custody import outside
 from hive.errors import ConfigError
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
+from hive.node.layout import absent as absent
 from hive.policy.rules import CapabilityRules
 from hive.search.models import EMBEDDERS, RERANK_COUNT_MAX, WORDLLAMA, cache_directory
 from hive.transport.addresses import parse_address, parse_advertised, parse_seed
@@ -313,18 +313,6 @@ def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
         if text is not None:
             found[field.name] = _fitting(field.name, _parsed(field.name, text), variable)
     return found
-
-
-def absent(path: Path) -> ConfigError:
-    """The error of a folder without settings: no node was made there, or it lost them."""
-    if system.exists(path.parent / "store"):
-        hint = (
-            "restore it from a backup, or create an empty file and hive will report the required "
-            "settings"
-        )
-        return ConfigError(f"{path} is missing, but the node's store exists", hint=hint)
-    hint = "create one with `hive init` or `hive join`"
-    return ConfigError(f"{path.parent} is not a hive home", hint=hint)
 
 
 _LISTS: Final = ("bootstrap", "also_listen", "interest", "retention", "residency", "http_hosts")

@@ -7,9 +7,7 @@ still lies where it was written: a copy must not go on with the original's logs.
 
 from __future__ import annotations
 
-import os
 import shutil
-import stat
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
@@ -26,6 +24,7 @@ from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
 from hive.node.config import NodeConfig
+from hive.node.layout import CONFIG_FILE, control_socket
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
@@ -43,7 +42,6 @@ ROOT, ORG, ISSUER, NODE, DATAGRAM = "root", "org", "issuer", "node", "datagram"
 AGENT_PREFIX: Final = "agent-"
 SESSION_PREFIX: Final = "session-"
 PLACE_META: Final = "place"
-_SOCKET_PATH_MAX: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +53,7 @@ class Home:
     @property
     def config_file(self) -> Path:
         """Settings."""
-        return self.path / "config.toml"
+        return self.path / CONFIG_FILE
 
     @property
     def keys(self) -> Path:
@@ -95,15 +93,8 @@ class Home:
 
     @property
     def socket(self) -> Path:
-        """The control socket; in a private temporary folder where the home's path is too long.
-
-        Raises `StoreError` where somebody else made that folder: its name can be guessed.
-        """
-        path = _socket_of(Path(os.path.realpath(self.path)))
-        if os.path.exists(path):
-            return path
-        unresolved = _socket_of(self.path.absolute())  # where a node of an earlier release listens
-        return unresolved if os.path.exists(unresolved) else path
+        """The control socket."""
+        return control_socket(self.path)
 
     @property
     def exists(self) -> bool:
@@ -144,29 +135,6 @@ class Home:
             machine = ""
         text = f"{machine}:{status.st_dev}:{status.st_ino}"
         return digest("hive/place", text.encode())
-
-
-def _socket_of(home: Path) -> Path:
-    direct = home / "control.sock"
-    if len(os.fsencode(direct)) <= _SOCKET_PATH_MAX:
-        return direct
-    name = digest("hive/home", os.fsencode(home)).hex()[:16]
-    folder = Path(f"/tmp/hive-{os.getuid()}-{name}")
-    _require_own(folder)
-    return folder / "control.sock"
-
-
-def _require_own(folder: Path) -> None:
-    """Raises `StoreError` where a folder is there and others than we may have made or enter it."""
-    try:
-        status = folder.lstat()
-    except FileNotFoundError:
-        return
-    if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.getuid() or status.st_mode & 0o077:
-        raise StoreError(
-            f"{folder} is not a private directory owned by this user",
-            hint="remove it, or use a shorter --home",
-        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

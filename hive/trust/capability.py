@@ -12,10 +12,10 @@ from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
 from hive.wire.codec import INTEGER_MAX, Array, Integer, Text
+from hive.wire.ids import NAMESPACE_BYTES_MAX as NAMESPACE_BYTES_MAX
 from hive.wire.schema import Part, part
 
 NAME_BYTES_MAX: Final = 64
-NAMESPACE_BYTES_MAX: Final = 255
 CAPABILITY_COUNT_MAX: Final = 16
 REGION_COUNT_MAX: Final = 16
 ASSERTION_COUNT_MAX: Final = 16

@@ -15,6 +15,7 @@ PeerId = NewType("PeerId", bytes)
 
 DIGEST_BYTES = 32
 PEER_ID_BYTES = 20
+NAMESPACE_BYTES_MAX = 255
 ZERO_DIGEST = Digest(bytes(DIGEST_BYTES))
 
 

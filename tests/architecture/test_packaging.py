@@ -1,10 +1,13 @@
 """Every package is installed, and every dependency is bounded and pinned."""
 
 import re
+import sys
+import tomllib
 
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from hive.client import hatch_build
 from tests.architecture.source_tree import PRODUCT, PYPROJECT, ROOT, sources
 
 PIN = re.compile(r"^([a-z0-9._-]+)==(\S+)(?: *\\\n +--hash=sha256:[0-9a-f]{64})+$", re.MULTILINE)
@@ -47,3 +50,14 @@ def test_pins_satisfy_the_declared_dependencies():
 def test_build_pins_agree_with_the_others():
     build, rest = pins("requirements-build.txt"), pins("requirements.txt")
     assert {name: rest.get(name, version) for name, version in build.items()} == build
+
+
+def test_the_client_distribution_imports_only_its_declared_dependencies():
+    """Whatever the client imports at its top level is shipped with it, so it must stay light."""
+    project = tomllib.loads((ROOT / "hive/client/pyproject.toml").read_text())["project"]
+    assert project["version"] == PYPROJECT["project"]["version"]
+    allowed = {Requirement(line).name for line in project["dependencies"]}
+    allowed |= {"hive_client", *sys.stdlib_module_names}
+    for name, text in hatch_build.sources(ROOT / "hive").items():
+        imported = set(re.findall(r"^(?:from|import) (\w+)\S*(?: import |$)", text, re.MULTILINE))
+        assert "/adapters/" in name or imported <= allowed, name
