@@ -519,7 +519,7 @@ class Peer:
                 effects += self.replication.reconcile(Changed(namespace, hlc), now)
             for extension in self.extensions.values():
                 effects += extension.stored(token, now)
-        return [*effects, *self.stores.cut_on()]
+        return [*effects, *self.stores.after_commit()]
 
     def _store_failed(self, event: StoreFailed, now: Now) -> Effects:
         reason = refusals.STORE_FULL if event.is_full else refusals.STORE_FAILED

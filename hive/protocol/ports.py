@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final, NewType, Protocol, TypeVar
+from typing import Final, NewType, Protocol, TypeAlias, TypeVar
 
 from hive.errors import MalformedFrame, StoreError
 from hive.memory.authority import OrgOf, may_amend, org_in
@@ -21,6 +21,8 @@ from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 
 Row = NewType("Row", int)
 Note = TypeVar("Note")
+Position: TypeAlias = tuple[int, bytes]
+"""(hlc, id). In this order a delta follows its parents and its predecessor in the log."""
 
 LINE_BYTES: Final = 8 + 32 + 1
 """One line of a packed time index: stamp (big-endian), id, state."""
@@ -67,6 +69,23 @@ class Forget:
         return self.is_any and may_amend(
             self.org, self.namespace, org_of(RecordId(header.leaf)), header
         )
+
+
+@dataclass(frozen=True, slots=True)
+class CutOff:
+    """A delta that was cut off its log. It is in no digest, answer or export, but is kept (P17).
+
+    Once a forget or retention has erased the body, `row` is the erased row that tracks its bytes.
+    """
+
+    row: Row
+    delta: Delta
+    cut_at_ms: int
+
+    @property
+    def position(self) -> Position:
+        """Its place in `StoreReader.cut_offs`."""
+        return self.delta.header.hlc, self.delta.id
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +157,7 @@ class PutForget:
 class DropBody:
     """Takes the body of a live delta for good: it is missing no longer, and none is taken again.
 
-    The delta stays live, in its log and in every digest.
+    The delta stays live, in its log and in every digest. A cut-off delta loses its body too.
     """
 
     delta: DeltaId
@@ -146,10 +165,30 @@ class DropBody:
 
 @dataclass(frozen=True, slots=True)
 class Truncate:
-    """Takes every delta of a chain above `last_sequence` out of log and indexes."""
+    """Takes every delta of a chain above `last_sequence` out of log and indexes.
+
+    With `keep_at_ms`, the time of the cut, those that have a body are kept as `CutOff` until they
+    enter the log again. `WriteQueue` sets it on every cut but a residency handover's.
+    """
 
     chain: Digest
     last_sequence: int
+    keep_at_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class PutCutOff:
+    """Keeps a cut-off delta of another store, unless it is in a log here or a forget binds it."""
+
+    delta: Delta
+    cut_at_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class DropCutOff:
+    """Erases a cut-off delta with its header."""
+
+    delta: DeltaId
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,7 +219,17 @@ class PutMeta:
 
 
 Write = (
-    PutDelta | PutRun | PutBody | PutForget | DropBody | Truncate | PutRecord | PutFork | PutMeta
+    PutDelta
+    | PutRun
+    | PutBody
+    | PutForget
+    | DropBody
+    | Truncate
+    | PutCutOff
+    | DropCutOff
+    | PutRecord
+    | PutFork
+    | PutMeta
 )
 
 
@@ -259,6 +308,26 @@ class StoreReader(IndexedRecords, Protocol):
     def named_by_forgets(self, ids: Sequence[DeltaId]) -> tuple[DeltaId, ...]:
         """Those of these ids that some forget names, in their order; about 1 µs each."""
 
+    def cut_off(self, id: DeltaId) -> CutOff | None:
+        """The cut-off delta of this id; its body is empty if it was erased since."""
+
+    def cut_offs(self, count_max: int, after: Position | None = None) -> tuple[CutOff, ...]:
+        """Cut-off deltas in order of (hlc, id)."""
+
+    def cut_off_ids(self, prefix: bytes, count_max: int) -> tuple[DeltaId, ...]:
+        """The ids of cut-off deltas that begin with these bytes, in order."""
+
+    def cut_off_bytes(self) -> dict[bytes, int]:
+        """How many bytes the cut-off deltas of each organisation take."""
+
+    def copies_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
+        """The deltas in logs that claim to restore this one; `restored_copies` checks them."""
+
+    def restored_pairs(
+        self, count_max: int, after: tuple[DeltaId, DeltaId] | None = None
+    ) -> tuple[tuple[DeltaId, DeltaId], ...]:
+        """Every (origin, copy) of `copies_of`, in order."""
+
     def forks(self) -> tuple[KeptFork, ...]:
         """Every kept fork proof, by id."""
 
@@ -305,6 +374,13 @@ def noted(reader: StoreReader, name: str, parse: Callable[[bytes], Note]) -> Not
             f"the store's metadata entry {name!r} is damaged: {error}",
             hint="restore a backup into a new directory with 'hive restore'",
         ) from None
+
+
+def all_cut_offs(reader: StoreReader, after: Position | None = None) -> Iterator[CutOff]:
+    """Every cut-off delta in order of (hlc, id), read a page at a time."""
+    while page := reader.cut_offs(256, after):
+        yield from page
+        after = page[-1].position
 
 
 def binding_forgets(reader: StoreReader, target: Delta) -> list[Forget]:

@@ -26,6 +26,8 @@ from hive.protocol.core import regions_noted_in
 from hive.protocol.limits.quota import NOTHING_COUNTED
 from hive.protocol.ports import (
     DropBody,
+    DropCutOff,
+    PutCutOff,
     PutDelta,
     PutForget,
     PutFork,
@@ -34,6 +36,7 @@ from hive.protocol.ports import (
     Row,
     Truncate,
     Write,
+    all_cut_offs,
 )
 from hive.store.errors import DAMAGED_HINT, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
@@ -249,7 +252,17 @@ def _what_stays(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
     for chain, end in _ends_in_forgets(newer, restored).items():
         yield from _continued(newer, restored, chain, end)
     yield from map(DropBody, _ended(newer))
+    yield from _cut_offs_as_in(newer, restored)
     yield from NOTHING_COUNTED
+
+
+def _cut_offs_as_in(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
+    """Carries over the newer store's cut-off deltas, and drops those that it erased."""
+    for kept in all_cut_offs(restored):
+        if newer.cut_off(kept.delta.id) is None and not newer.has(kept.delta.id):
+            yield DropCutOff(kept.delta.id)
+    for kept in all_cut_offs(newer):
+        yield PutCutOff(kept.delta, kept.cut_at_ms) if kept.delta.body else DropBody(kept.delta.id)
 
 
 def _ended(newer: LmdbReader) -> Iterator[DeltaId]:
@@ -279,7 +292,7 @@ def _continued(newer: LmdbReader, restored: LmdbReader, chain: Digest, end: int)
     before = restored.head(chain)
     both = range(1, min(end, before.sequence if before else 0) + 1)
     parted = bisect_left(both, True, key=lambda at: newer.at(chain, at) != restored.at(chain, at))
-    yield Truncate(chain, parted)
+    yield Truncate(chain, parted, keep_at_ms=max(1, newer.newest_hlc() >> 16))
     for first in range(parted + 1, end + 1, _PAGE):
         page = newer.chain_slice(chain, first, min(_PAGE, end + 1 - first))
         for sequence, held in enumerate(page, first):

@@ -13,10 +13,14 @@ from hive.memory.authority import org_in
 from hive.memory.delta import Delta, Kind
 from hive.memory.log import Continuation, Head, Held, State, continuation, head_after
 from hive.protocol.ports import (
+    CutOff,
     DropBody,
+    DropCutOff,
     Forget,
     KeptFork,
+    Position,
     PutBody,
+    PutCutOff,
     PutDelta,
     PutForget,
     PutFork,
@@ -30,6 +34,7 @@ from hive.protocol.ports import (
     Write,
     is_mended,
 )
+from hive.store.cut_off import CutOffWriter
 from hive.store.errors import full
 from hive.trust.archive import index_entries
 from hive.wire.clock import Hlc
@@ -107,6 +112,29 @@ class MemoryStoreConfig:
     bytes_max: int = 1 << 30
 
 
+class _SortedMap:
+    """An `OrderedMap` in memory."""
+
+    def __init__(self) -> None:
+        self._values: dict[bytes, bytes] = {}
+        self._keys: list[bytes] = []
+
+    def get(self, key: bytes) -> bytes | None:
+        return self._values.get(key)
+
+    def put(self, key: bytes, value: bytes) -> None:
+        if key not in self._values:
+            insort(self._keys, key)
+        self._values[key] = value
+
+    def delete(self, key: bytes) -> None:
+        if self._values.pop(key, None) is not None:
+            del self._keys[bisect_left(self._keys, key)]
+
+    def keys_from(self, first: bytes) -> Iterator[bytes]:
+        return (self._keys[at] for at in range(bisect_left(self._keys, first), len(self._keys)))
+
+
 class MemoryStore:
     """A `StoreReader` with `apply`: the contract in dictionaries and sorted lists."""
 
@@ -130,6 +158,16 @@ class MemoryStore:
         self._record_index: dict[bytes, bytes] = {}
         self._index_keys: list[bytes] = []
         self._meta: dict[str, bytes] = {}
+        self._cut_off_entries = _SortedMap()
+
+    @property
+    def _cut_off(self) -> CutOffWriter:
+        return CutOffWriter(self._cut_off_entries, self._org_of, self._erased_row)
+
+    def _erased_row(self) -> int:
+        self._last_row += 1
+        self._erased[self._last_row] = None
+        return self._last_row
 
     def apply(self, writes: Sequence[Write]) -> None:
         """Carries out the writes in order, all or nothing; `StateError` or `StoreFull`."""
@@ -164,6 +202,11 @@ class MemoryStore:
                 self._put_forget(write.forget)
             case DropBody():
                 self._drop_body(write.delta)
+                self._cut_off.erase_body(write.delta)
+            case PutCutOff():
+                self._put_cut_off(write)
+            case DropCutOff():
+                self._cut_off.drop(write.delta)
             case Truncate():
                 self._truncate(write)
             case PutRecord():
@@ -188,7 +231,15 @@ class MemoryStore:
             return
         if state is State.LIVE and self._is_bound(delta):
             state = State.FORGOTTEN
+        if state is State.LIVE and (kept := self._cut_off.take_back(delta.id)):
+            delta = replace(delta, body=kept)
+        self._cut_off.note_copy(delta.id, delta.header)
         self._give_row(delta if state is State.LIVE else replace(delta, body=b""), state)
+
+    def _put_cut_off(self, write: PutCutOff) -> None:
+        held = self.delta(write.delta.id)
+        if (held is None or held.state is State.VOID) and not self._is_bound(write.delta):
+            self._cut_off.keep(write.delta, write.cut_at_ms)
 
     def _put_record(self, write: PutRecord) -> None:
         if write.id in self._records:
@@ -214,6 +265,7 @@ class MemoryStore:
         earlier = kept.get(forget.forgetting)
         if earlier is None or forget.reach > earlier.reach:
             kept[forget.forgetting] = forget
+        self._cut_off.forget(forget)
         row = self._row_of.get(forget.target)
         if row is None:
             return
@@ -240,6 +292,9 @@ class MemoryStore:
         for id in chain[write.last_sequence :]:
             row = self._row_of[id]
             header, state = self._rows[row].delta.header, self._rows[row].state
+            if write.keep_at_ms:
+                self._cut_off.keep(self._rows[row].delta, write.keep_at_ms)
+            self._cut_off.unnote_copy(id, header)
             self._take_row(row)
             if state is State.LIVE:
                 self._erased[row] = None
@@ -362,6 +417,26 @@ class MemoryStore:
     def named_by_forgets(self, ids: Sequence[DeltaId]) -> tuple[DeltaId, ...]:
         return tuple(id for id in ids if id in self._forgets)
 
+    def cut_off(self, id: DeltaId) -> CutOff | None:
+        return self._cut_off.cut_off(id)
+
+    def cut_offs(self, count_max: int, after: Position | None = None) -> tuple[CutOff, ...]:
+        return self._cut_off.cut_offs(count_max, after)
+
+    def cut_off_ids(self, prefix: bytes, count_max: int) -> tuple[DeltaId, ...]:
+        return self._cut_off.cut_off_ids(prefix, count_max)
+
+    def cut_off_bytes(self) -> dict[bytes, int]:
+        return self._cut_off.cut_off_bytes()
+
+    def copies_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
+        return self._cut_off.copies_of(origin)
+
+    def restored_pairs(
+        self, count_max: int, after: tuple[DeltaId, DeltaId] | None = None
+    ) -> tuple[tuple[DeltaId, DeltaId], ...]:
+        return self._cut_off.restored_pairs(count_max, after)
+
     def forks(self) -> tuple[KeptFork, ...]:
         return tuple(self._forks[id] for id in sorted(self._forks))
 
@@ -404,7 +479,7 @@ class MemoryStore:
         return self._meta.get(name)
 
     def usage(self) -> Usage:
-        return Usage(self._bytes_used, self._config.bytes_max)
+        return Usage(self._bytes_used + sum(self.cut_off_bytes().values()), self._config.bytes_max)
 
 
 def is_refused_when_full(write: Write) -> bool:

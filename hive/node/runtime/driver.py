@@ -36,7 +36,16 @@ from hive.protocol.commands import Answer, BackgroundCommand, Command, Recall
 from hive.protocol.durability.commands import AwaitDurable
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify, earliest
 from hive.protocol.peer import Peer
-from hive.protocol.ports import DropBody, PutForget, Row, StoreReader, Truncate, Write, delta_count
+from hive.protocol.ports import (
+    DropBody,
+    DropCutOff,
+    PutForget,
+    Row,
+    StoreReader,
+    Truncate,
+    Write,
+    delta_count,
+)
 from hive.protocol.reach.holder import Evaluated, Findings
 from hive.store.errors import DiskFull, StoreFull
 from hive.wire.clock import SECOND_US, Now
@@ -364,7 +373,9 @@ class Driver:
 
     def _rows_to_erase(self, writes: Sequence[Write]) -> _Erased | None:
         """Rows that these writes take out of recall, looked up before they are gone."""
-        if not any(isinstance(write, PutForget | DropBody | Truncate) for write in writes):
+        if not any(
+            isinstance(write, PutForget | DropBody | DropCutOff | Truncate) for write in writes
+        ):
             return None
         last, rows = self.store.last_row(), list[int]()
         org_of = self.peer.core.trust.org_of

@@ -109,6 +109,8 @@ class StorageQuotas:
         self._is_given_new = False
         self._totals: dict[Inception, Count] = {}
         self._record_bytes: dict[Inception, int] = {}
+        self.cut_off_bytes: dict[bytes, int] = {}
+        """What each organisation's cut-off deltas take. Forking must not free its share."""
         self._usage = Usage(0, 1)
         self._org_count = 1
         self._since_usage = 0
@@ -166,6 +168,7 @@ class StorageQuotas:
         if used * FULL <= most * (FULL - self._config.reserved_permille):
             return ""
         taken = self._totals.get(org, Count()).taken_by(is_forget=is_forget)
+        taken += 0 if is_forget else self.cut_off_bytes.get(org, 0)
         share = self.guaranteed_bytes
         if taken + self._record_bytes.get(org, 0) + size <= share:
             return ""

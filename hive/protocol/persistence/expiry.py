@@ -17,10 +17,11 @@ from typing import Final
 from hive.errors import ConfigError
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.log import State
+from hive.memory.reissue import first_signed_ms
 from hive.memory.run import Run
 from hive.protocol.core import Core
 from hive.protocol.ports import DropBody, PutBody, PutDelta, PutRun, Summary, Write, is_dropped
-from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, Now, hlc_at, hlc_wall_us
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, Now, hlc_at
 
 _BEGINNING: Final = (Hlc(0), b"")
 
@@ -34,6 +35,8 @@ class ExpiryConfig:
     looked_at_max: int = 1_024
     """Deltas looked at in one sweep, and twice as many at most; while there are more, sweeps follow
     each second. More ends a backlog sooner and delays the peer longer at a time. Sane: 64–8,192."""
+    cut_off_keep_ms: int = 30 * 86_400_000
+    """How long the deltas that a fork or a seal cut off are kept."""
 
     def __post_init__(self) -> None:
         if self.sweep_interval_us < 1 or self.looked_at_max < 2:
@@ -60,6 +63,18 @@ class Expiry:
         """Which time is judged by."""
         self._now = now
 
+    @property
+    def wall_us(self) -> int:
+        """The time of the current event; 0 before the first."""
+        return self._now.wall_us if self._now else 0
+
+    def is_past(self, at_ms: int) -> bool:
+        """Whether a time has passed, by a clock that is not in doubt."""
+        now = self._now
+        return (
+            now is not None and at_ms * MILLISECOND_US <= now.wall_us and self._is_clock_good(now)
+        )
+
     def has_ended(self, header: Header) -> bool:
         """Whether the life of a delta is over, by its signed time and the law."""
         return header.kind != Kind.FORGET and self._is_over(header)
@@ -72,11 +87,8 @@ class Expiry:
         return max(0, (self._now.wall_us - life_us) // MILLISECOND_US)
 
     def _is_over(self, header: Header) -> bool:
-        life_us = self._life_us(header.namespace)
-        if not life_us or self._now is None:
-            return False
-        is_past = hlc_wall_us(header.stamp) + life_us <= self._now.wall_us
-        return is_past and self._is_clock_good(self._now)
+        life_ms = self._core.law.life_ms(header.namespace)
+        return bool(life_ms) and self.is_past(first_signed_ms(header) + life_ms)
 
     def _life_us(self, namespace: str) -> int:
         return self._core.law.life_ms(namespace) * MILLISECOND_US

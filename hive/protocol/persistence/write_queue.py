@@ -20,6 +20,7 @@ from hive.protocol.events import Effect, IssuersChanged, Reply, SignAs, Store
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import size_of, size_of_body
 from hive.protocol.machine import Token, Verify
+from hive.protocol.persistence.cut_off import CutOffKeeper
 from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
 from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.ports import (
@@ -57,6 +58,8 @@ class WriteQueue:
     def __init__(self, core: Core, config: ExpiryConfig, leaves: RecordRetention) -> None:
         self._core = core
         self.expiry = Expiry(core, config)
+        self.cut_off = CutOffKeeper(core, config, self.expiry)
+        self._affected: dict[Token, tuple[DeltaId, ...]] = {}
         self._leaves = leaves
         self._changes: dict[Token, tuple[Change, ...]] = {}
         self._merged: dict[Token, tuple[Token, ...]] = {}
@@ -84,7 +87,9 @@ class WriteQueue:
         return self._store(token, self._core.pending.cuts.without_put_off(writes))
 
     def _store(self, token: Token, writes: tuple[Write, ...]) -> Store:
-        writes = self.expiry.settle(writes)
+        writes = self.cut_off.keeping(self.expiry.settle(writes))
+        if affected := self.cut_off.affected_by(writes):
+            self._affected[token] = affected
         brought = self._leaves.under(writes)
         self._changes[token] = self._changed_by(writes)
         self._release(writes, token)
@@ -165,6 +170,7 @@ class WriteQueue:
         for token in self._merged.pop(merged, (merged,)):
             self._cuts_on = None if token == self._cuts_on else self._cuts_on
             self._duties.pop(token, None)
+            self.cut_off.stored(self._affected.pop(token, ()))
             self._leaves.stored(self._brought.pop(token, ()))
             self._sweeps.pop(token, None)
             done.append((token, self._changes.pop(token, ())))
@@ -187,6 +193,7 @@ class WriteQueue:
             self._cuts_on = None if token == self._cuts_on else self._cuts_on
             self._changes.pop(token, None)
             self._sweeps.pop(token, None)
+            self._affected.pop(token, None)
             self._leaves.refused(self._brought.pop(token, ()))
             self._owed += self._duties.pop(token, ())
         self._end_erasing(tokens)
@@ -200,6 +207,13 @@ class WriteQueue:
             return []
         self._cuts_on = self._core.tokens.fresh()
         return [self._store(self._cuts_on, (*bits, cuts.note()))]
+
+    def after_commit(self) -> Effects:
+        """The writes that follow from those that have just become durable."""
+        return [*self._store_any(self.cut_off.consequences()), *self.cut_on()]
+
+    def _store_any(self, writes: tuple[Write, ...]) -> Effects:
+        return [self.store(self._core.tokens.fresh(), writes)] if writes else []
 
     # Quotas.
 
@@ -217,7 +231,9 @@ class WriteQueue:
         self._owed += writes
 
     def _observe(self) -> None:
-        self._core.shares.observe(self._core.reader.usage(), self._core.trust.org_count)
+        reader, shares = self._core.reader, self._core.shares
+        shares.observe(reader.usage(), self._core.trust.org_count)
+        shares.cut_off_bytes = reader.cut_off_bytes()
 
     def _release(self, writes: Sequence[Write], token: Token) -> None:
         """What forgets and cuts give back, and what a body takes that came after its header."""
@@ -291,7 +307,7 @@ class WriteQueue:
 
     def ticked(self, now: Now) -> Effects:
         """Owed duties, and from time to time what each organisation takes."""
-        effects = [*self.pay_owed(), *self.cut_on()]
+        effects = [*self.pay_owed(), *self.cut_on(), *self._store_any(self.cut_off.sweep(now))]
         if ended := self.expiry.sweep(now):
             token = self._core.tokens.fresh()
             self._sweeps[token] = None

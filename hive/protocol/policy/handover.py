@@ -19,6 +19,7 @@ from hive.protocol.core import Core, Effects
 from hive.protocol.extension import Extension
 from hive.protocol.machine import Token
 from hive.protocol.messages import IDS_PER_CHECK, Deltas
+from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta, Truncate
 from hive.protocol.state.handed_over import unsaved_note
@@ -110,12 +111,7 @@ class Handover(Extension):
         return sorted(found, key=lambda each: (each.node < own, each.node))
 
     def _is_excluded(self, namespace: str) -> bool:
-        policy, own = self.core.policies.of(namespace), self.core.own
-        if not policy or len(policy.epochs) > 1:
-            return False
-        if own.org in self.core.holders.of(namespace):
-            return not admits(policy.regions, own.region)
-        return policy.was_holder(own.org)
+        return must_leave(self.core, namespace)
 
     def review(self, now: Now) -> None:
         """Finds the stored namespaces that have to leave."""

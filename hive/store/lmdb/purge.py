@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from itertools import islice
 
 from hive.memory.fork import parse_fork_untrusted
 from hive.protocol.limits.quota import NOTHING_COUNTED
-from hive.protocol.ports import Truncate
+from hive.protocol.ports import DropCutOff, Truncate, all_cut_offs
 from hive.store.lmdb.schema import Tables, Transaction, space_name, unpack_forget, unpack_fork
 from hive.store.lmdb.store import LmdbStore
 
@@ -14,10 +15,14 @@ DELTAS_AT_ONCE = 4_096
 
 
 def drop_logs(store: LmdbStore, namespaces: Collection[str]) -> None:
-    """Truncates every log of the namespaces, and has the quotas recounted at the next start."""
+    """Erases the namespaces' logs and cut-off deltas. Quotas are recounted at the next start."""
     for head in [head for name in namespaces for head in store.heads(name)]:
         for last in reversed(range(0, head.sequence, DELTAS_AT_ONCE)):
             store.apply([Truncate(head.chain, last)])
+    kept = (each.delta for each in all_cut_offs(store))
+    drops = (DropCutOff(delta.id) for delta in kept if delta.header.namespace in namespaces)
+    while some := list(islice(drops, DELTAS_AT_ONCE)):
+        store.apply(some)
     store.apply(NOTHING_COUNTED)
 
 

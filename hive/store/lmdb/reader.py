@@ -15,13 +15,15 @@ import lmdb
 
 from hive.errors import StoreError
 from hive.memory.log import Head, Held, State
-from hive.protocol.ports import Forget, KeptFork, Row, Summary, Usage
+from hive.protocol.ports import CutOff, Forget, KeptFork, Position, Row, Summary, Usage
+from hive.store.cut_off import CutOffReader
 from hive.store.errors import fault_of
 from hive.store.lmdb.blocks import place_of, row_at
 from hive.store.lmdb.entries import EntryReader
 from hive.store.lmdb.record_index import index_page
 from hive.store.lmdb.schema import (
     TABLE_NAMES,
+    CutOffEntries,
     Tables,
     Transaction,
     load_counters,
@@ -267,6 +269,32 @@ class LmdbReader:
             if not cursor.set_range(after + b"\0"):
                 return []
             return [entry for _, entry in zip(range(_PAGE), cursor, strict=False)]
+
+    def cut_off(self, id: DeltaId) -> CutOff | None:
+        with View(self._file) as view:
+            return CutOffReader(CutOffEntries(*view)).cut_off(id)
+
+    def cut_offs(self, count_max: int, after: Position | None = None) -> tuple[CutOff, ...]:
+        with View(self._file) as view:
+            return CutOffReader(CutOffEntries(*view)).cut_offs(count_max, after)
+
+    def cut_off_ids(self, prefix: bytes, count_max: int) -> tuple[DeltaId, ...]:
+        with View(self._file) as view:
+            return CutOffReader(CutOffEntries(*view)).cut_off_ids(prefix, count_max)
+
+    def cut_off_bytes(self) -> dict[bytes, int]:
+        with View(self._file) as view:
+            return CutOffReader(CutOffEntries(*view)).cut_off_bytes()
+
+    def copies_of(self, origin: DeltaId) -> tuple[DeltaId, ...]:
+        with View(self._file) as view:
+            return CutOffReader(CutOffEntries(*view)).copies_of(origin)
+
+    def restored_pairs(
+        self, count_max: int, after: tuple[DeltaId, DeltaId] | None = None
+    ) -> tuple[tuple[DeltaId, DeltaId], ...]:
+        with View(self._file) as view:
+            return CutOffReader(CutOffEntries(*view)).restored_pairs(count_max, after)
 
     def forks(self) -> tuple[KeptFork, ...]:
         with View(self._file) as (txn, tables), txn.cursor(db=tables.forks) as cursor:

@@ -3,7 +3,8 @@
 Payloads are appended under increasing row numbers, and random keys map only to rows. Bodies have
 their own table, so erasing one leaves its header in place.
 
-    meta        name -> value; names that begin with a zero byte are the store's own
+    meta        name -> value; names that begin with a zero byte are the store's own, among
+                them the cut-off deltas (see `hive.store.cut_off`)
     log         row -> state, header, proof, reference to receipt (see `entries`), or
                 a block of several rows (see `blocks`)
     bodies      row -> body
@@ -59,6 +60,7 @@ _FORGET: Final = Struct(">32s?")
 
 _SCHEMA_NAME: Final = b"\0schema"
 _COUNTERS_NAME: Final = b"\0counters"
+_CUT_OFF_PREFIX: Final = b"\0cut-off/"
 
 number_key: Final = _NUMBER.pack
 space_key: Final = _SPACE.pack
@@ -249,6 +251,32 @@ def unpack_fork(id: bytes, value: bytes) -> KeptFork:
     """A kept fork proof."""
     chain, sequence, generation = _FORK.unpack_from(value)
     return KeptFork(Digest(id), Digest(chain), sequence, generation, value[_FORK.size :])
+
+
+@dataclass(frozen=True, slots=True)
+class CutOffEntries:
+    """The `OrderedMap` of cut-off deltas. It is in `meta`, so that earlier releases, which have
+    the same schema, carry it along."""
+
+    txn: Transaction
+    tables: Tables
+
+    def get(self, key: bytes) -> bytes | None:
+        value: bytes | None = self.txn.get(_CUT_OFF_PREFIX + key, db=self.tables.meta)
+        return value
+
+    def put(self, key: bytes, value: bytes) -> None:
+        self.txn.put(_CUT_OFF_PREFIX + key, value, db=self.tables.meta)
+
+    def delete(self, key: bytes) -> None:
+        self.txn.delete(_CUT_OFF_PREFIX + key, db=self.tables.meta)
+
+    def keys_from(self, first: bytes) -> Iterator[bytes]:
+        cursor = self.txn.cursor(db=self.tables.meta)  # the transaction closes it
+        is_there = cursor.set_range(_CUT_OFF_PREFIX + first)
+        while is_there and cursor.key().startswith(_CUT_OFF_PREFIX):
+            yield cursor.key()[len(_CUT_OFF_PREFIX) :]
+            is_there = cursor.next()
 
 
 def under(txn: Transaction, table: Any, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:

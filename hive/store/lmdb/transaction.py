@@ -6,6 +6,7 @@ Heads and counters are buffered; call `flush` before the commit.
 from __future__ import annotations
 
 from collections.abc import Container, Sequence
+from contextlib import suppress
 from functools import lru_cache
 from typing import Final, NamedTuple, assert_never
 
@@ -13,12 +14,15 @@ from hive.errors import StateError, StoreError
 from hive.memory.delta import Delta, Header
 from hive.memory.joined import Joined
 from hive.memory.log import Continuation, Head, State, continuation
+from hive.memory.reissue import has_copies
 from hive.memory.run import Run, head_after_run
 from hive.protocol.ports import (
     DropBody,
+    DropCutOff,
     Forget,
     KeptFork,
     PutBody,
+    PutCutOff,
     PutDelta,
     PutForget,
     PutFork,
@@ -29,11 +33,13 @@ from hive.protocol.ports import (
     Write,
     is_mended,
 )
+from hive.store.cut_off import CutOffWriter
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at
-from hive.store.lmdb.entries import STATE_BYTES, EntryWriter, identity_in
+from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in
 from hive.store.lmdb.record_index import index_new_records
 from hive.store.lmdb.schema import (
+    CutOffEntries,
     Tables,
     Transaction,
     load_counters,
@@ -94,6 +100,11 @@ class WriteTransaction:
         self._has_cut = False
         self._forget_count: int = txn.stat(tables.forgets)["entries"]
         self._spaces: dict[str, bytes] = {}
+        self._has_cut_offs = bool(self._cut_off.cut_off_ids(b"", 1))
+
+    @property
+    def _cut_off(self) -> CutOffWriter:
+        return CutOffWriter(CutOffEntries(self._txn, self._tables), self._org_of, self._erased_row)
 
     @property
     def changed(self) -> Heads | None:
@@ -126,6 +137,11 @@ class WriteTransaction:
                 self._put_forget(write.forget)
             case DropBody():
                 self._drop_body(write.delta)
+                self._cut_off.erase_body(write.delta)
+            case PutCutOff():
+                self._put_cut_off(write)
+            case DropCutOff():
+                self._cut_off.drop(write.delta)
             case Truncate():
                 self._truncate(write)
             case PutRecord():
@@ -156,6 +172,10 @@ class WriteTransaction:
         if state is State.LIVE and self._is_bound(delta):
             state = State.FORGOTTEN
         body = delta.body if state is State.LIVE else b""
+        if self._has_cut_offs and state is State.LIVE:
+            body = self._cut_off.take_back(delta.id) or body
+        if delta.header.parents:
+            self._cut_off.note_copy(delta.id, delta.header)
         self._give_row(
             delta.id, delta.header, self._entries.pack(delta, state, number), body, number
         )
@@ -187,6 +207,12 @@ class WriteTransaction:
         with self._txn.cursor(db=tables.times) as cursor:
             stamped = zip(run.stamps, run.ids, strict=True)
             cursor.putmulti([(time_key(space, hlc, id), _LIVE) for hlc, id in stamped])
+        if self._has_cut_offs:
+            for id in run.ids:
+                self._cut_off.take_back(id)
+        if has_copies(run):
+            for delta in run.deltas:
+                self._cut_off.note_copy(delta.id, delta.header)
 
     def _is_named(self, id: DeltaId) -> bool:
         """Whether a kept forget names this id."""
@@ -277,6 +303,8 @@ class WriteTransaction:
         earlier = self._get(key, self._tables.forgets)
         if earlier is None or forget.reach > unpack_forget(key, earlier).reach:
             self._put(key, pack_forget(forget), self._tables.forgets)
+        if self._has_cut_offs:
+            self._cut_off.forget(forget)
         row = self._get(forget.target, self._tables.ids)
         if row is None:
             return
@@ -301,6 +329,11 @@ class WriteTransaction:
         self._delete(row, self._tables.bodies)
         self._delete(row, self._tables.missing)
         self._put(row, b"", self._tables.erased, is_new=True)
+
+    def _erased_row(self) -> int:
+        self._counters.row += 1
+        self._erase(number_key(self._counters.row))
+        return self._counters.row
 
     def _is_bound(self, delta: Delta) -> bool:
         if not self._is_named(delta.id):
@@ -329,6 +362,8 @@ class WriteTransaction:
             if found is not None and sequence <= write.last_sequence:
                 self._heads[write.chain] = number, _head_at(found.id, found.header)
                 break
+            if found is not None and write.keep_at_ms:
+                self._keep(row, found, write.keep_at_ms)
             self._delete(position_key(number, sequence), self._tables.positions)
             self._drop(row, found)
             if found is None:
@@ -338,12 +373,29 @@ class WriteTransaction:
         if lost:
             self._unlist(head.namespace, lost)
 
+    def _keep(self, row: bytes, found: _Entry, cut_at_ms: int) -> None:
+        """Keeps an entry that is about to be cut. Unpacking it reads its chain and groves."""
+        self._entries.flush()
+        if (known := self._heads.get(found.header.chain)) is not None:
+            self._put(found.header.chain, pack_head(*known), self._tables.chains)
+        with suppress(StoreError):  # a damaged entry cannot be verified, so cannot be restored
+            held = EntryReader(self._txn, self._tables).unpack(row, found.entry, found.id)
+            self._cut_off.keep(held.delta, cut_at_ms)
+            self._has_cut_offs = True
+
+    def _put_cut_off(self, write: PutCutOff) -> None:
+        row = self._get(write.delta.id, self._tables.ids)
+        if (row is None or self._state_of(row) is State.VOID) and not self._is_bound(write.delta):
+            self._cut_off.keep(write.delta, write.cut_at_ms)
+            self._has_cut_offs = True
+
     def _drop(self, row: bytes, found: _Entry | None) -> None:
         self._delete(row, self._tables.log)
         if found is None or found.entry[0] == State.LIVE:
             self._erase(row)
         if found is not None:
             self._delete(found.id, self._tables.ids)
+            self._cut_off.unnote_copy(found.id, found.header)
             times = time_key(self._space(found.header.namespace), found.header.hlc, found.id)
             self._delete(times, self._tables.times)
 

@@ -54,14 +54,14 @@ class Slowly(MemoryStore):
         """The first store of this cut is refused."""
 
     def apply(self, writes: Sequence[Write]) -> None:
-        if self.refused in writes:
+        cuts = [Truncate(w.chain, w.last_sequence) for w in writes if isinstance(w, Truncate)]
+        if self.refused in cuts:
             self.refused = None
             raise StoreError("the disk is gone")
         before = self._held_count()
         super().apply(writes)
         if (taken := before - self._held_count()) > 0:
             self.cut_counts.append(taken)
-            cuts = [write for write in writes if isinstance(write, Truncate)]
             self.cut_last = dict.fromkeys(cut.chain for cut in cuts)
 
     def _held_count(self) -> int:

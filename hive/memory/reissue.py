@@ -1,0 +1,125 @@
+"""Turns a delta that a fork or a seal cut off into a draft that says the same again (P17).
+
+The copy has a new id, so its signed header names the original. Its `parents` end in two entries for
+each *origin*: the original's id, then a marker with the original's signed time and author. Every
+holder can thus tell that the original was restored, apply a forget of the original to the copy, and
+count retention from the original's date. Older nodes see two parents that they do not hold.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from hive.memory.authoring import Draft
+from hive.memory.bodies import (
+    TARGET_COUNT_MAX,
+    Body,
+    ForgetBody,
+    InvalidateBody,
+    body_for,
+    content_of,
+    parse_body_untrusted,
+)
+from hive.memory.delta import PARENT_COUNT_MAX, Delta, Header, Kind
+from hive.memory.joined import Joined
+from hive.memory.run import Run
+from hive.wire.ids import DeltaId, digest
+
+ORIGIN_COUNT_MAX: Final = 4
+"""A copy that is cut and restored again names the first original and the latest ones."""
+AUTHOR_PREFIX_BYTES: Final = 12
+_MARKER: Final = b"hive/restored\0"
+_TIME_BYTES: Final = 6
+
+CurrentId = Callable[[DeltaId], DeltaId]
+"""Maps an id to that of its restored copy, or to itself."""
+
+
+class Origin(NamedTuple):
+    """A delta that a copy replaces. `author` is a prefix of its author's inception."""
+
+    id: DeltaId
+    signed_at_ms: int
+    author: bytes
+
+
+def origins_of(header: Header) -> tuple[Origin, ...]:
+    """What a delta was restored from, oldest first; empty for an ordinary delta."""
+    parents, found = header.parents, list[Origin]()
+    while len(parents) >= 2 and len(found) < ORIGIN_COUNT_MAX and parents[-1].startswith(_MARKER):
+        fields = parents[-1][len(_MARKER) :]
+        at_ms = int.from_bytes(fields[:_TIME_BYTES])
+        found.insert(0, Origin(DeltaId(parents[-2]), at_ms, fields[_TIME_BYTES:]))
+        parents = parents[:-2]
+    return tuple(found)
+
+
+def has_copies(run: Run) -> bool:
+    """Whether a run may contain a restored copy. It decodes no delta of a joined run."""
+    if isinstance(run, Joined):
+        return _MARKER in run.envelope
+    return bool(origins_of(run.first))
+
+
+def cited_parents(header: Header) -> tuple[bytes, ...]:
+    """The parents that the author cited, without the entries that name origins."""
+    return header.parents[: len(header.parents) - 2 * len(origins_of(header))]
+
+
+def first_signed_ms(header: Header) -> int:
+    """When the content was first signed. Retention counts from this time."""
+    return min([header.hlc >> 16, *(each.signed_at_ms for each in origins_of(header))])
+
+
+def reissue_draft(cut: Delta, current_id: CurrentId = lambda id: id) -> Draft:
+    """The draft of a copy of `cut`, for the same namespace. It depends only on the arguments.
+
+    Targets and parents follow `current_id`, so write deltas in order of (hlc, id), and one that
+    names another cut delta only after that one's copy is stored. A memory keeps its date as
+    `created_at_ms`. The last parents are left out if the origins need their room.
+    Raises `MalformedFrame` if the body does not parse.
+    """
+    header = cut.header
+    origins = (*origins_of(header), Origin(cut.id, header.hlc >> 16, header.author))
+    origins = (origins[0], *origins[1:][1 - ORIGIN_COUNT_MAX :])
+    cited = [current_id(DeltaId(each)) for each in cited_parents(header)]
+    named = [entry for each in origins for entry in (each.id, _marker(each))]
+    parents = (*cited[: PARENT_COUNT_MAX - len(named)], *named)
+    return Draft(Kind(header.kind), _body(cut, current_id), parents)
+
+
+def references(cut: Delta) -> Sequence[DeltaId]:
+    """The ids that `reissue_draft` looks up. Raises `MalformedFrame`."""
+    found: list[DeltaId] = []
+
+    def note(id: DeltaId) -> DeltaId:
+        found.append(id)
+        return id
+
+    reissue_draft(cut, note)
+    return found
+
+
+def _marker(origin: Origin) -> DeltaId:
+    at_ms = origin.signed_at_ms.to_bytes(_TIME_BYTES)
+    return DeltaId(_MARKER + at_ms + origin.author[:AUTHOR_PREFIX_BYTES])
+
+
+def _body(cut: Delta, current_id: CurrentId) -> Body:
+    body = parse_body_untrusted(cut.header.kind, cut.body)
+    salt = digest("hive/restored-salt", body.salt)  # as secret as the original's
+    if content := content_of(body):
+        content = replace(
+            content,
+            created_at_ms=content.created_at_ms or first_signed_ms(cut.header),
+            supersedes=content.supersedes and current_id(content.supersedes),
+        )
+        return body_for(content, salt)
+    if isinstance(body, InvalidateBody):
+        return replace(body, salt=salt, target=current_id(DeltaId(body.target)))
+    if isinstance(body, ForgetBody):
+        both = dict.fromkeys([*body.targets, *(current_id(DeltaId(id)) for id in body.targets)])
+        return replace(body, salt=salt, targets=tuple(both)[:TARGET_COUNT_MAX])
+    return replace(body, salt=salt)

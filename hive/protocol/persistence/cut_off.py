@@ -1,0 +1,258 @@
+"""Keeps what a cut removes from a log, and lets only a deliberate erasure destroy it (P17).
+
+Every cut is stamped with its time, so the store keeps the bodies. They leave when the keep period
+ends, when retention or residency requires it, or when any version or copy of the memory is
+forgotten. A forget of an original also reaches its restored copies, in whatever order they arrive.
+
+These consequences are derived from what is durable: at once after the write that causes them, and
+again by a periodic sweep, which covers crashes and failed writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from hive.memory.authority import has_authority
+from hive.memory.delta import Header, Kind
+from hive.memory.log import Held, State
+from hive.memory.reissue import has_copies, origins_of
+from hive.policy.regions import admits
+from hive.protocol.core import Core
+from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
+from hive.protocol.ports import (
+    CutOff,
+    DropBody,
+    DropCutOff,
+    Forget,
+    Position,
+    PutDelta,
+    PutForget,
+    PutRun,
+    Truncate,
+    Write,
+)
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
+from hive.wire.ids import DeltaId
+
+PAGE_COUNT: Final = 512
+"""Cut-off deltas, and restored copies, that one step of the sweep looks at."""
+
+
+def must_leave(core: Core, namespace: str) -> bool:
+    """Whether a policy no longer lets this node hold a namespace."""
+    policy, own = core.policies.of(namespace), core.own
+    if not policy or len(policy.epochs) > 1:
+        return False
+    if own.org in core.holders.of(namespace):
+        return not admits(policy.regions, own.region)
+    return policy.was_holder(own.org)
+
+
+def restored_copies(core: Core, origin: DeltaId, like: Header | None = None) -> list[Held]:
+    """The copies of a delta that are in logs, oldest first.
+
+    Anybody can name an origin, so only copies in the namespace and by the organisation of `like`
+    count. It defaults to the original's header; if that is unknown, the caller must check them.
+    """
+    if not (ids := core.reader.copies_of(origin)):
+        return []
+    like = like or header_of(core, origin)
+    found = [held for id in ids if (held := core.pending.held(id)) and held.state is not State.VOID]
+    found = [each for each in found if like is None or _are_peers(core, each.delta.header, like)]
+    return sorted(found, key=lambda held: (held.delta.header.hlc, held.delta.id))
+
+
+def current_id(core: Core, id: DeltaId, like: Header | None = None) -> DeltaId:
+    """The id itself if it is in a log or was never restored, else that of its oldest copy."""
+    if core.pending.state(id) not in (None, State.VOID):
+        return id
+    like = header_of(core, id) or like
+    copies = restored_copies(core, id, like) if like else []
+    return copies[0].delta.id if copies else id
+
+
+def header_of(core: Core, id: DeltaId) -> Header | None:
+    """The header of a delta that is in a log or cut off."""
+    found = core.reader.delta(id) or core.reader.cut_off(id)
+    return found.delta.header if found else None
+
+
+def _are_peers(core: Core, one: Header, other: Header) -> bool:
+    """Whether one organisation wrote both deltas, in one namespace."""
+    return has_authority(core.trust, one.leaf, one.namespace, replace(other, kind=Kind.MEMORY))
+
+
+def _predecessors(header: Header) -> list[DeltaId]:
+    """The deltas that this one was restored from, and the version that it replaces."""
+    replaced = header.parents[:1] if header.kind == Kind.SUPERSEDE else ()
+    return [*(each.id for each in origins_of(header)), *map(DeltaId, replaced)]
+
+
+class CutOffKeeper:
+    """Decides what is kept of a cut, and when it goes."""
+
+    def __init__(self, core: Core, config: ExpiryConfig, expiry: Expiry) -> None:
+        self._core, self._config, self._expiry = core, config, expiry
+        self._sweep_at_us = 0
+        self._is_sweep_requested = False
+        self._after: Position | None = None
+        self._after_pair: tuple[DeltaId, DeltaId] | None = None
+        self._to_check: dict[DeltaId, None] = {}
+
+    def keeping(self, writes: tuple[Write, ...]) -> tuple[Write, ...]:
+        """The writes, with the time on every cut but those of a residency handover."""
+        return tuple(
+            [self._stamped(each) if isinstance(each, Truncate) else each for each in writes]
+        )
+
+    def _stamped(self, cut: Truncate) -> Truncate:
+        head = self._core.reader.head(cut.chain)
+        if head is not None and must_leave(self._core, head.namespace):
+            return cut
+        return replace(cut, keep_at_ms=max(1, self._expiry.wall_us // MILLISECOND_US))
+
+    def kept_until_ms(self, kept: CutOff) -> int:
+        """When the keep period ends. A clock that was behind at the cut does not shorten it."""
+        return max(kept.cut_at_ms, kept.delta.header.hlc >> 16) + self._config.cut_off_keep_ms
+
+    def is_restorable(self, kept: CutOff) -> bool:
+        """Whether it has its body and no erasure of it is due."""
+        return bool(kept.delta.body) and self._erasure_of(kept, ()) is None
+
+    def _erasure_of(self, kept: CutOff, erased: Container[DeltaId]) -> Write | None:
+        header, expiry = kept.delta.header, self._expiry
+        if must_leave(self._core, header.namespace) or expiry.is_past(self.kept_until_ms(kept)):
+            return DropCutOff(kept.delta.id)
+        if kept.delta.body and (expiry.has_ended(header) or self._is_forgotten(kept, erased)):
+            return DropBody(kept.delta.id)
+        return None
+
+    def _is_forgotten(self, kept: CutOff, erased: Container[DeltaId]) -> bool:
+        core, id, header = self._core, kept.delta.id, kept.delta.header
+        if any(each.binds(header, core.trust.org_of) for each in core.reader.forgets_of(id)):
+            return True
+        if any(each.state is State.FORGOTTEN for each in restored_copies(core, id, header)):
+            return True
+        if self._inherited_forget(id, header) is not None:
+            return True
+        return header.kind == Kind.SUPERSEDE and any(
+            self._is_forgotten_version(DeltaId(each), header, erased) for each in header.parents[:1]
+        )
+
+    def _is_forgotten_version(self, id: DeltaId, of: Header, erased: Container[DeltaId]) -> bool:
+        """Whether the version before `of` is forgotten. Its author may not have known `of`."""
+        held, kept = self._core.reader.delta(id), self._core.reader.cut_off(id)
+        if held is not None and held.state is State.FORGOTTEN:
+            return _are_peers(self._core, of, held.delta.header)
+        if kept is None:
+            forgets = self._core.reader.forgets_of(id)
+            return held is None and any(each.binds(of, self._core.trust.org_of) for each in forgets)
+        is_erased = id in erased or not kept.delta.body
+        header = kept.delta.header
+        return (
+            is_erased and not self._expiry.has_ended(header) and _are_peers(self._core, of, header)
+        )
+
+    def _inherited_forget(self, copy: DeltaId, header: Header) -> Forget | None:
+        """A forget of an origin, redirected to its copy, if it had authority over the origin."""
+        org_of = self._core.trust.org_of
+        for origin in origins_of(header):
+            for forget in self._core.reader.forgets_of(origin.id):
+                is_own = bool(forget.org) and forget.author.startswith(origin.author)
+                inherited = replace(forget, target=copy, is_any=forget.is_any or is_own)
+                if inherited.binds(header, org_of):
+                    return inherited
+        return None
+
+    def _erasure_of_copy(self, id: DeltaId) -> Iterator[Write]:
+        held = self._core.pending.held(id)
+        if held is None or held.state is not State.LIVE or not origins_of(held.delta.header):
+            return
+        if forget := self._inherited_forget(id, held.delta.header):
+            yield PutForget(forget)
+        elif held.delta.body and self._expiry.has_ended(held.delta.header):
+            yield DropBody(id)
+
+    # After a write.
+
+    def affected_by(self, writes: Sequence[Write]) -> tuple[DeltaId, ...]:
+        """The ids to pass to `stored` once these writes are durable."""
+        ids: list[DeltaId] = []
+        for write in writes:
+            if isinstance(write, PutForget):
+                ids.append(write.forget.target)
+            elif isinstance(write, PutDelta) and origins_of(write.delta.header):
+                ids.append(write.delta.id)
+            elif isinstance(write, PutRun) and has_copies(write.run):
+                ids += write.run.ids
+        return tuple(ids)
+
+    def stored(self, affected: Sequence[DeltaId]) -> None:
+        """Forgets of these ids, or these copies, are durable."""
+        reader = self._core.reader
+        if affected and (reader.cut_off_ids(b"", 1) or reader.restored_pairs(1)):
+            self._to_check.update(dict.fromkeys(affected))
+
+    def consequences(self) -> tuple[Write, ...]:
+        """The erasures that follow from what was stored since the last call."""
+        ids, self._to_check, writes = self._to_check, {}, dict[Write, None]()
+        for id in ids:
+            for each in (id, *self._core.reader.copies_of(id)):
+                writes.update(dict.fromkeys(self._erasure_of_copy(each)))
+            if header := self._forgotten_header(id):
+                self._is_sweep_requested = True  # later versions are not indexed
+                writes.update(dict.fromkeys(self._erasure_of_predecessors(header)))
+        return tuple(writes)
+
+    def _forgotten_header(self, id: DeltaId) -> Header | None:
+        if (held := self._core.reader.delta(id)) is not None:
+            return held.delta.header if held.state is State.FORGOTTEN else None
+        kept = self._core.reader.cut_off(id)
+        return kept.delta.header if kept and not kept.delta.body else None
+
+    def _erasure_of_predecessors(self, forgotten: Header) -> Iterator[Write]:
+        ids, seen = _predecessors(forgotten), dict[DeltaId, None]()
+        while ids:
+            kept = None if (id := ids.pop()) in seen else self._core.reader.cut_off(id)
+            seen[id] = None
+            if kept and kept.delta.body and _are_peers(self._core, forgotten, kept.delta.header):
+                ids += _predecessors(kept.delta.header)
+                yield DropBody(id)
+
+    # The sweep.
+
+    @property
+    def is_sweeping(self) -> bool:
+        """Whether a pass over the kept deltas is under way or requested."""
+        return self._is_sweep_requested or bool(self._after or self._after_pair)
+
+    def request_sweep(self) -> None:
+        """Makes the next tick continue the pass, or begin one."""
+        self._sweep_at_us = 0
+        self._is_sweep_requested |= not self.is_sweeping
+
+    def sweep(self, now: Now) -> tuple[Write, ...]:
+        """The erasures that are due in the next page."""
+        is_new_pass = not (self._after or self._after_pair)
+        if now.monotonic_us < self._sweep_at_us and not (is_new_pass and self._is_sweep_requested):
+            return ()
+        self._is_sweep_requested &= not is_new_pass
+        reader, erasures = self._core.reader, dict[DeltaId, Write]()
+        page = reader.cut_offs(PAGE_COUNT, self._after) if is_new_pass or self._after else ()
+        has_pairs = is_new_pass or self._after_pair
+        pairs = reader.restored_pairs(PAGE_COUNT, self._after_pair) if has_pairs else ()
+        for kept in page:
+            if erasure := self._erasure_of(kept, erasures):
+                erasures[kept.delta.id] = erasure
+        for _, copy in pairs:
+            erasures.update((copy, erasure) for erasure in self._erasure_of_copy(copy))
+        self._after = page[-1].position if len(page) == PAGE_COUNT else None
+        self._after_pair = pairs[-1] if len(pairs) == PAGE_COUNT else None
+        has_more = self._after or self._after_pair
+        interval_us = min(
+            self._config.sweep_interval_us, self._config.cut_off_keep_ms * MILLISECOND_US
+        )
+        self._sweep_at_us = now.monotonic_us + (SECOND_US if has_more else interval_us)
+        return tuple(erasures.values())
