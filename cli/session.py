@@ -61,6 +61,11 @@ class Session:
         """Talk, on stderr."""
         click.echo(plain(text), err=True)
 
+    def warn(self, result: Mapping[str, Any]) -> None:
+        """The warnings in an operation's result, on stderr."""
+        for each in result.get("warnings", ()):
+            self.say(f"warning: {each}")
+
     @contextmanager
     def explained(self, reason: str) -> Iterator[None]:
         """Says why something takes so long, where it takes long."""

@@ -56,6 +56,7 @@ def aggregate(session: Session, **arguments: Any) -> None:
     good, also if you repeat a query.
     """
     found = session.call("aggregate", **arguments)
+    session.warn(found)
     rows = [(found["by"], "count", "95% interval")]
     rows += [(f["label"], f["count"], f"{f['low']} to {f['high']}") for f in found["figures"]]
     session.emit(found, table(row if found["by"] else row[1:] for row in rows))

@@ -83,6 +83,7 @@ def history(session: Session, **options: Any) -> None:
 def namespaces(session: Session, **options: Any) -> None:
     """List the tree of namespaces with the number of memories in each."""
     found = session.call("taxonomy", **given(options))
+    session.warn(found)
     rows = [(n["namespace"], n["count"], n["subtree_count"]) for n in found["namespaces"]]
     session.emit(found, table([("namespace", "memories", "with children"), *rows]))
 
@@ -103,6 +104,7 @@ def changes(session: Session, **options: Any) -> None:
 
 
 def _emit_page(session: Session, page: Mapping[str, Any], text: str, if_empty: str) -> None:
+    session.warn(page)
     session.emit(page, text)
     if not session.is_json and not text:
         session.say(if_empty)

@@ -66,6 +66,7 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
     notice = _SLOW_REMOTE if options.get("reach") == "federation" else _SLOW
     with session.client() as client, session.explained(notice):
         found = client.call(operation, text=text, **options)
+    session.warn(found)
     hits = found["hits"]
     session.emit(found, "\n\n".join(shown(hit) for hit in hits))
     if found.get("final") and not session.is_json:

@@ -72,6 +72,7 @@ def remember(session: Session, text: str, **options: Any) -> None:
     from stdin.
     """
     done = session.call("remember", **_checked(options), text=read_text(text))
+    session.warn(done)
     session.emit(done, done["id"])
 
 
@@ -97,6 +98,7 @@ def update(session: Session, text: str | None, cleared: tuple[str, ...], **optio
             raise click.UsageError(f"--clear {each} has no effect when a new value is given")
     changes |= typed | ({} if text is None else {"text": read_text(text)})
     done = session.call("update", **changes)
+    session.warn(done)
     session.emit(done, done["id"])
     if done["supersedes"] is None and not session.is_json:
         session.say("Nothing was changed: the memory already has these values.")

@@ -121,6 +121,8 @@ class Call:
         self.durability = ""
         self.timeout_s: float = DURABILITY_TIMEOUT_S
         self.stored: list[DeltaId] = []
+        self.warnings: list[str] = []
+        """Added to the result, whose type must then extend `Warned`."""
         self._destinations: set[str] = set()
         self.authorise()
 

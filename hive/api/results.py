@@ -17,7 +17,13 @@ class Receipts(TypedDict):
     proof: str
 
 
-class Acknowledged(TypedDict, total=False):
+class Warned(TypedDict, total=False):
+    """A result that can point out a likely mistake in the request."""
+
+    warnings: Annotated[list[str], "Likely mistakes in the request, which ran as given."]
+
+
+class Acknowledged(Warned, total=False):
     """A write's result has receipts for each namespace whose class is above `local`."""
 
     durability: list[Receipts]
@@ -130,7 +136,7 @@ class ReachReport(TypedDict):
     holders: list[HolderReport]
 
 
-class Recollection(TypedDict):
+class Recollection(Warned):
     """Recalled memories, best first."""
 
     hits: list[Hit]
@@ -150,7 +156,7 @@ class Page(TypedDict):
     cursor: Annotated[str, "Continues the listing; empty on the last page."]
 
 
-class MemoryList(Page):
+class MemoryList(Page, Warned):
     """Memories that match a filter, newest first."""
 
     final: Annotated[bool, "Whether nothing will ever be added at or before `as_of`."]
@@ -164,7 +170,7 @@ class NamespaceCount(TypedDict):
     subtree_count: Annotated[int, "Memories in it and below it."]
 
 
-class Taxonomy(TypedDict):
+class Taxonomy(Warned):
     """The namespace tree, each parent before its children."""
 
     namespaces: list[NamespaceCount]

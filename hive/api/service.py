@@ -12,6 +12,7 @@ from hive.api.durability import acknowledge
 from hive.api.operation import Operation
 from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
+from hive.api.times import require_unambiguous, time_warnings
 from hive.api.tokens import token_hash
 from hive.errors import ConfigError, DeltaTooLarge, NotPermitted, StateError
 from hive.node.node import Node
@@ -69,6 +70,8 @@ class Api:
                 f"only the node's operator may call {verb}",
                 hint="`capabilities` lists the operations that an agent may call",
             )
+        if found.destructive and isinstance(arguments, Mapping):
+            require_unambiguous(arguments)  # first, because its hint also suits a float
         found.validate(arguments)
         named = dict(arguments)
         agent = named.pop("agent", None) if found.agents else None
@@ -80,6 +83,8 @@ class Api:
                 raise
             told = f"{error}; {len(call.stored)} earlier writes of this request were stored"
             raise StateError(told, hint=error.hint) from None
+        if warnings := [*time_warnings(arguments), *call.warnings]:
+            result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         is_write = call.stored or (found.needs and not found.read_only)
         return await acknowledge(call, result) if is_write and call.may_need_receipts else result
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TypedDict
 
+from hive.api.results import Warned
+
 
 class PrivacyLoss(TypedDict):
     """`rho` (zCDP) and `threshold_delta` add up. Together they imply (`epsilon`, `delta`)-DP."""
@@ -43,7 +45,7 @@ class Figure(TypedDict):
     high: int
 
 
-class Aggregates(TypedDict):
+class Aggregates(Warned):
     """Figures from the node `holder` of `org_name`. Counts below `threshold` are left out."""
 
     namespace: str

@@ -1,0 +1,72 @@
+"""Checks of time arguments whose unit is in doubt.
+
+Times are ISO 8601 or Unix milliseconds. Unix seconds, read as milliseconds, fall in January 1970,
+so `since` in seconds selects everything. An operation that erases refuses such a number; the others
+use it as given and add a warning to their result.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from hive.api.schema import ECHO_MAX
+from hive.errors import ConfigError
+from hive.graph.model import format_time, is_ambiguous_ms
+
+FILTER_TIMES: Final = ("since", "until", "valid_at", "as_of")
+FIELD_TIMES: Final = ("valid_from_ms", "valid_until_ms", "created_at_ms")
+
+_NUMBER: Final = re.compile(r"\s*\+?\d{1,10}(\.\d*)?\s*")
+_BASIC_DATE: Final = re.compile(r"\s*(19[7-9]|20\d)\d(0[1-9]|1[0-2])[0-3]\d\s*")
+"""ISO 8601 without hyphens, such as 20260517."""
+
+
+def require_unambiguous(arguments: Mapping[str, Any]) -> None:
+    """Raises `ConfigError` for a number, or a numeric string, that looks like seconds or a year."""
+    for name in FILTER_TIMES:
+        value = number = arguments.get(name)
+        if isinstance(value, str) and _NUMBER.fullmatch(value) and not _BASIC_DATE.fullmatch(value):
+            number = float(value)
+        if isinstance(number, int | float) and type(number) is not bool and _is_doubtful(number):
+            raise ConfigError(
+                f"`{name}` {str(value).strip()[:ECHO_MAX]} looks like {_likely_unit(number)}, and "
+                "a forget does not guess a time; nothing was erased",
+                hint=f"give an ISO 8601 date or time, such as {_likely_time(number)}",
+            )
+
+
+def time_warnings(arguments: Mapping[str, Any]) -> list[str]:
+    """One warning for each argument name with a doubtful number, also in the items of a batch."""
+    found = dict(_doubtful(arguments, FILTER_TIMES + FIELD_TIMES))
+    for item in arguments.get("items", ()):
+        found = dict(_doubtful(item, FIELD_TIMES)) | found
+    return [
+        f"`{name}` {value} looks like {_likely_unit(value)}, but was read as milliseconds: "
+        f"{format_time(value)}. For {_likely_time(value)}, give "
+        + ("that text." if name in FILTER_TIMES else "its Unix milliseconds.")
+        for name, value in found.items()
+    ]
+
+
+def _doubtful(arguments: Mapping[str, Any], names: tuple[str, ...]) -> Iterator[tuple[str, int]]:
+    for name in names:
+        if type(value := arguments.get(name)) is int and is_ambiguous_ms(value):
+            yield name, value
+
+
+def _is_doubtful(number: float) -> bool:
+    return 0 < number < 10**15 and is_ambiguous_ms(int(number))
+
+
+def _is_year(number: float) -> bool:
+    return 1_000 <= number <= 9_999
+
+
+def _likely_unit(number: float) -> str:
+    return "a year" if _is_year(number) else "Unix seconds"
+
+
+def _likely_time(number: float) -> str | None:
+    return f"{int(number)}-01-01" if _is_year(number) else format_time(int(number) * 1_000)
