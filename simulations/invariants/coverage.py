@@ -65,6 +65,7 @@ SITUATIONS: Final = (
     "taken from another cluster",
     "taken from another organisation",
     "taken from another region",
+    "text kept after a cut",
     "unsynced batches lost",
     "versions apart",
     "written while a region is down",

@@ -31,6 +31,7 @@ from ..world.simulation import World
 from .convergence import Comparison, Convergence
 from .ground_truth import GroundTruth
 from .holders import Ownership
+from .kept_text import KeptText
 from .residency import Residency, Table
 from .table_sizes import ENTRY_COUNT_MAX, largest_table
 
@@ -56,6 +57,7 @@ PROMISES: Final[dict[str, str]] = {
     "P14": "same seed, same history",
     "P15": "only its holders receive a namespace",
     "P16": "aggregates stay within the privacy budget, with one noise draw for each charge",
+    "P17": "only a deliberate erasure destroys text",
     "G1": "the governance log is linearizable, and recovers when the faults end",
     "M1": "a live, reachable node is not declared dead",
 }
@@ -84,6 +86,7 @@ class Guarantees:
         self.residency = Residency(table or {})
         self.ownership = Ownership(world.federation.orgs)
         self._world = world
+        self._kept_text = KeptText(world, self.expect)
         self._bytes_of: dict[DeltaId, bytes] = {}
         self._proven: dict[bytes, None] = {}
         self._acknowledged: dict[tuple[int, DeltaId], int] = {}
@@ -141,6 +144,7 @@ class Guarantees:
             self._resides(node, writes)
         if node.number in self.liars:
             return
+        self._kept_text.committed(node, writes)
         for write in writes:
             match write:
                 case PutDelta():
@@ -347,6 +351,7 @@ class Guarantees:
         for node in self.honest:
             self._has_forgotten(node)
             self._keeps_whole(node)
+            self._kept_text.check(node)
             if self.residency and node.number not in self._foreign:
                 outside = [n for n in node.store.namespaces() if not self._may_hold(node, n)]
                 self.expect("P7", not outside, node, f"holds {outside}")

@@ -18,7 +18,7 @@ from hive.protocol.core import Effects
 from hive.protocol.ingress import checks
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.peer import Peer
-from hive.protocol.ports import PutDelta, PutForget, PutFork, PutRun, Write
+from hive.protocol.ports import PutDelta, PutForget, PutFork, PutRun, Truncate, Write
 from hive.protocol.reach.asker import Gathered
 from hive.protocol.reconciliation.messages import WantChains
 from hive.protocol.state.holders import Holders
@@ -50,6 +50,13 @@ class NeverForgets(Wrapped):
 
     def twist(self, effects: Effects) -> Effects:
         return [_without(effect, PutForget) for effect in effects]
+
+
+class DestroysWhatItCuts(Wrapped):
+    """Keeps nothing of what a seal or a fork cuts off."""
+
+    def twist(self, effects: Effects) -> Effects:
+        return [_destroying(effect) for effect in effects]
 
 
 class LosesBodies(Wrapped):
@@ -182,6 +189,13 @@ def _without(effect: ev.Effect, kind: type[Write]) -> ev.Effect:
     if not isinstance(effect, ev.Store):
         return effect
     return replace(effect, writes=tuple(w for w in effect.writes if not isinstance(w, kind)))
+
+
+def _destroying(effect: ev.Effect) -> ev.Effect:
+    if not isinstance(effect, ev.Store):
+        return effect
+    writes = [replace(w, keep_at_ms=0) if isinstance(w, Truncate) else w for w in effect.writes]
+    return replace(effect, writes=tuple(writes))
 
 
 def _voided(effect: ev.Effect) -> ev.Effect:
@@ -436,6 +450,12 @@ MUTANTS: Final = (
         settings=_lie("spills private data"),
     ),
     Mutant(name="answers no ping", promises=("M1",), around=AnswersNoPing, is_everybody=False),
+    Mutant(
+        name="destroys what it cuts",
+        promises=("P17",),
+        around=DestroysWhatItCuts,
+        scenario_name="operations",
+    ),
     *_GOVERNANCE,
     *(
         Mutant(name=name, promises=("P8",), around=around, scenario_name="durability")

@@ -1,0 +1,113 @@
+"""P17: a text that reached a disk stays on that disk until somebody deliberately erases it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from hive.memory.bodies import ForgetBody, parse_body_untrusted
+from hive.memory.delta import Delta, Kind, commitment_of
+from hive.memory.reissue import origins_of
+from hive.protocol.persistence.cut_off import must_leave
+from hive.protocol.ports import (
+    DropBody,
+    DropCutOff,
+    PutBody,
+    PutDelta,
+    PutForget,
+    PutRun,
+    Truncate,
+    Write,
+)
+from hive.wire.ids import DeltaId
+
+from ..world.disks import Platter
+from ..world.nodes import Node
+from ..world.simulation import World
+
+Expect = Callable[[str, bool, Node, str], None]
+
+
+@dataclass(slots=True)
+class _Disk:
+    """What one store has held. A replaced store starts a new list."""
+
+    store: Platter
+    texts: dict[DeltaId, Delta] = field(default_factory=dict)
+
+
+class KeptText:
+    """Looks for each text after every write that can remove one. No run lasts 30 days."""
+
+    def __init__(self, world: World, expect: Expect) -> None:
+        self._world, self._expect = world, expect
+        self._disks: dict[int, _Disk] = {}
+        self._first_ids: dict[DeltaId, DeltaId] = {}
+        """The original of each restored copy."""
+        self._forgotten: dict[DeltaId, None] = {}
+
+    def committed(self, node: Node, writes: Sequence[Write]) -> None:
+        """These writes are durable at an honest node."""
+        disk = self._disks.get(node.number)
+        if disk is None or disk.store is not node.disk.store:
+            disk = self._disks[node.number] = _Disk(node.disk.store)
+            writes = [write for batch in node.disk.history for write in batch]
+        for id in _ids_in(writes):
+            if (delta := _text(disk.store, id)) is not None:
+                disk.texts[id] = delta
+                self._learn(delta)
+        if any(isinstance(each, Truncate | DropBody | DropCutOff | PutForget) for each in writes):
+            self.check(node)
+
+    def _learn(self, delta: Delta) -> None:
+        for origin in origins_of(delta.header)[:1]:
+            self._first_ids[delta.id] = origin.id
+        if delta.header.kind == Kind.FORGET:
+            body = parse_body_untrusted(Kind.FORGET, delta.body)
+            assert isinstance(body, ForgetBody)
+            self._forgotten |= dict.fromkeys(self._first(DeltaId(id)) for id in body.targets)
+
+    def _first(self, id: DeltaId) -> DeltaId:
+        return self._first_ids.get(id, id)
+
+    def check(self, node: Node) -> None:
+        """Each text is in a log, cut off or restored. Damaged entries are another fault's loss."""
+        disk = self._disks.get(node.number)
+        if disk is None or disk.store is not node.disk.store or disk.store.is_torn:
+            return
+        for id, delta in list(disk.texts.items()):
+            if disk.store.cut_off(id) is not None:
+                self._world.sometimes.setdefault("text kept after a cut", 1)
+            if any(_text(disk.store, each) for each in (id, *disk.store.copies_of(id))):
+                self._expect("P17", True, node, "")
+                continue
+            del disk.texts[id]
+            text = f"destroyed the text of {id.hex()[:16]}, which nobody erased"
+            self._expect("P17", self._is_erased(node, delta), node, text)
+
+    def _is_erased(self, node: Node, delta: Delta) -> bool:
+        id, namespace = delta.id, delta.header.namespace
+        if id in self._forgotten or self._first(id) in self._forgotten or id in node.disk.flipped:
+            return True
+        if not node.is_up:  # its policies are in its memory
+            return node.disk.store.meta("handed-over") is not None
+        core = node.machine.core
+        return bool(core.law.life_ms(namespace)) or must_leave(core, namespace)
+
+
+def _ids_in(writes: Sequence[Write]) -> Iterator[DeltaId]:
+    for write in writes:
+        if isinstance(write, PutRun):
+            yield from write.run.ids
+        elif isinstance(write, PutDelta):
+            yield write.delta.id
+        elif isinstance(write, PutBody):
+            yield write.delta
+
+
+def _text(store: Platter, id: DeltaId) -> Delta | None:
+    """The delta with its intact body, from a log or from what was cut off."""
+    for found in (store.delta(id), store.cut_off(id)):
+        if found and commitment_of(found.delta.body) == found.delta.header.commitment:
+            return found.delta
+    return None
