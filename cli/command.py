@@ -14,7 +14,7 @@ import click
 
 from hive.errors import ConfigError, HiveError, NotYetDurable, StoreError
 
-from .flags import refuse_flags, refuse_repeated
+from .flags import refuse_repeated, warn_ignored, warn_repeated
 from .inputs import NamedPath
 from .output import Failure
 from .session import Session
@@ -28,12 +28,15 @@ class HiveCommand(click.Command):
     """A command whose `HiveError`s become messages with hints and documented exit codes."""
 
     example: str = ""
+    unrepeatable: tuple[str, ...] = ()
+    """Options for which using only the last of several values could destroy the wrong data."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Reads the arguments; what looks like an option may have been meant as a text."""
         try:
             if not ctx.resilient_parsing:
-                refuse_repeated(ctx, args)
+                refuse_repeated(ctx, args, self.unrepeatable)
+                warn_repeated(ctx, args)
             return super().parse_args(ctx, args)
         except click.NoSuchOption as error:
             told = f"{error.message} Put `--` before an argument that starts with a dash."
@@ -77,7 +80,7 @@ def command(
             if has_home:
                 _require_text(home)
             elif "directory" not in given:
-                refuse_flags("here: this command opens no keyring of yours", "--passphrase-fd")
+                warn_ignored("here: this command opens no keyring of yours", "--passphrase-fd")
             session = Session(home, is_json, passphrase_fd, is_taken)
             try:
                 function(session, **given)

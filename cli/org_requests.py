@@ -11,7 +11,7 @@ import click
 
 from .command import command
 from .files import write_once
-from .flags import refuse_flags
+from .flags import refuse_flags, warn_ignored
 from .inputs import NAMESPACE, NEW_FILE, OLD_FILE, SEED, read_file_bounded
 from .output import outline, table, unbroken
 from .session import Session
@@ -60,7 +60,7 @@ def requests(
 ) -> None:
     """List the requests that wait for the root's holders, and unused organisation invites."""
     if at or output:
-        refuse_flags("with --at or --output", "--all")
+        warn_ignored("with --at or --output", "--all")
     if output is not None:
         if not name:
             raise click.UsageError("--output needs the request's NAME")
@@ -112,7 +112,7 @@ def approve(
     from .keyrings import opened
 
     if directory is None:
-        refuse_flags("without --dir", "--founder-passphrase-fd")
+        warn_ignored("without --dir", "--founder-passphrase-fd")
     else:
         refuse_flags("with --dir", "--signature")
     if fingerprint == "" or (fingerprint is None and not sys.stdin.isatty()):

@@ -7,7 +7,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from .flags import refuse_flags
+from .flags import warn_ignored
 from .output import whose
 from .session import Session
 
@@ -49,9 +49,9 @@ def reach_options(function: F) -> F:
 
 
 def check_reach(options: Mapping[str, Any]) -> None:
-    """Refuses `--timeout` for a query that asks no other node."""
+    """Warns of `--timeout` for a query that asks no other node."""
     if options.get("reach") != "federation":
-        refuse_flags("without `--reach federation`", "--timeout")
+        warn_ignored("without `--reach federation`", "--timeout")
 
 
 def say_reach(session: Session, answer: Mapping[str, Any]) -> None:

@@ -14,6 +14,7 @@ import click
 from hive.errors import ConfigError
 
 from ..command import command, group
+from ..flags import warn
 from ..output import FAILED
 from ..session import Session
 
@@ -138,7 +139,7 @@ def _arguments(
         if int(value) < least.get(name, 0):
             raise click.BadParameter(f"{name} must be at least {least[name]}", param_hint="--set")
         if name in found:
-            raise click.BadParameter(f"{name} is set twice", param_hint="--set")
+            warn(f"--set {name} is given more than once; the last value is used")
         found[name] = int(value)
     return found
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 
 from ..command import command
-from ..flags import refuse_flags
+from ..flags import warn_ignored
 from ..inputs import DELTA_ID
 from ..memories import (
     count_option,
@@ -98,7 +98,7 @@ def namespaces(session: Session, **options: Any) -> None:
 def changes(session: Session, **options: Any) -> None:
     """List what reached this node after a cursor, in order of arrival."""
     if options["cursor"]:
-        refuse_flags("with --cursor", "--from-start")
+        warn_ignored("with --cursor", "--from-start")
     page = session.call("changes", **given(options))
     _emit_page(session, page, log_table({"entries": page["changes"], "forks": []}), "No changes.")
 

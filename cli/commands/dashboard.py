@@ -8,7 +8,7 @@ import sys
 import click
 
 from ..command import command
-from ..flags import refuse_flags
+from ..flags import warn_ignored
 from ..session import Session
 from .up import LOG_FILE
 
@@ -34,7 +34,7 @@ def dashboard(session: Session, no_browser: bool, port: int, hours: int, close: 
     """
     is_running = session.is_node_running()
     if close:
-        refuse_flags("with --close", "--no-browser", "--port", "--hours")
+        warn_ignored("with --close", "--no-browser", "--port", "--hours")
         closed = is_running and session.call_node("dashboard_close")["closed"]
         session.emit({"closed": closed}, "closed" if closed else "the dashboard was not open")
         return

@@ -108,3 +108,15 @@ def _outcome(holder: dict[str, Any]) -> str:
     if "receipt" in holder:
         return f"confirmed, signed {moment(holder['receipt']['at_ms'])}"
     return f"not confirmed: {UNCONFIRMED[holder['state']]}"
+
+
+forget.unrepeatable = (
+    "--prefix",
+    "--org",
+    "--author",
+    "--source",
+    "--since",
+    "--until",
+    "--valid-at",
+    "--contains",
+)

@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from ..command import command, group
-from ..flags import refuse_flags
+from ..flags import warn_ignored
 from ..inputs import NEW_FILE, OLD_FILE
 from ..output import outline, table, unbroken
 from ..session import Session
@@ -208,7 +208,7 @@ def log(session: Session, count: int, before: int | None, output: Path | None) -
     if output is not None:
         from ..charters import export_log
 
-        refuse_flags("with --output, which exports every entry", "--count", "--before")
+        warn_ignored("with --output, which exports every entry", "--count", "--before")
         export_log(session, output)
         return
     page = session.call("governance_log", count=count, before=before or 0)
@@ -236,7 +236,7 @@ def verify(session: Session, file: Path | None, federation: Path | None) -> None
     from ..charters import verify_export
 
     if file is not None:
-        refuse_flags("when a FILE is verified", "--home", "--passphrase-fd")
+        warn_ignored("when a FILE is verified", "--home", "--passphrase-fd")
     verify_export(session, file, federation)
 
 

@@ -8,7 +8,7 @@ import click
 
 from ..command import command
 from ..custody import CUSTODY
-from ..flags import refuse_flags, typed_flags
+from ..flags import warn_ignored
 from ..inputs import CELL, NAME, NAMESPACE, OLD_FILE, SEED
 from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
 from ..session import Session
@@ -92,7 +92,7 @@ def init(
     if founder and assertions:
         raise click.UsageError("with --founder, the assertions come from the federation file")
     if founder is None:
-        refuse_flags("without --founder", "--founder-passphrase-fd")
+        warn_ignored("without --founder", "--founder-passphrase-fd")
     from hive.node.home import initialise, require_vacant
 
     require_vacant(session.home)  # before anybody thinks of a passphrase
@@ -129,7 +129,6 @@ def init(
             session.home,
             founder=founder,
             federation_file=federation,
-            org_name=org if typed_flags("--org") else "",
             name=name,
             region=region,
             zone=zone,
@@ -142,4 +141,6 @@ def init(
             passphrase=passphrase,
             custody=custody,
         )
+        if org != made.org:
+            warn_ignored(f"with --founder, whose keyring belongs to {made.org}", "--org")
     finish(session, made, passphrase, is_up=is_up)

@@ -11,7 +11,7 @@ import click
 
 from ..command import command
 from ..files import write_once
-from ..flags import refuse_flags
+from ..flags import refuse_flags, warn_ignored
 from ..inputs import ALLOW, CELL, NAMESPACE, NEW_FILE
 from ..new_node import is_loopback
 from ..session import Session
@@ -20,7 +20,7 @@ _FOR_NODES = ("--zone", "--cell", "--writer")
 _FOR_ORGS = ("--namespace", "--share", "--share-nothing", "--nodes")
 _WITHOUT_EFFECT = {
     "node": _FOR_ORGS,
-    "agent": (*_FOR_NODES, *_FOR_ORGS, "--region"),
+    "agent": (*_FOR_NODES, *_FOR_ORGS),
     "org": (*_FOR_NODES, "--allow"),
 }
 
@@ -120,6 +120,8 @@ def invite(
     An invited organisation also needs `hive org approve` from the root's holders.
     """
     refuse_flags(f"with --kind {kind}", *_WITHOUT_EFFECT[kind])
+    if kind == "agent":
+        warn_ignored("with --kind agent", "--region")
     if share_nothing:
         refuse_flags("with --share-nothing", "--share")
     if kind == "agent" and not allowed:

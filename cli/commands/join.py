@@ -14,7 +14,7 @@ from hive.errors import ConfigError, MalformedFrame
 
 from ..command import HiveCommand, command
 from ..custody import CUSTODY
-from ..flags import refuse_flags, typed_flags
+from ..flags import typed_flags, warn_ignored
 from ..inputs import CELL, INVITE_BYTES_MAX, NAME, read_file_bounded
 from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
 from ..output import unbroken
@@ -126,7 +126,7 @@ def join(
     from hive.node.issuer.enrolment import join as enrol
     from hive.node.issuer.enrolment import read_node_invite
 
-    refuse_flags("with a node's invite, which needs no approval", "--no-wait")
+    warn_ignored("with a node's invite, which needs no approval", "--no-wait")
     check_listen(session, listen, read_node_invite(text).addresses, is_up=is_up)
     passphrase = _passphrase(session)
     made = enrol(

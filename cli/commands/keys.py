@@ -13,7 +13,7 @@ from hive.errors import StateError
 
 from ..command import command, group
 from ..custody import CUSTODY, call_with_custody, pass_secrets
-from ..flags import refuse_flags
+from ..flags import warn_ignored
 from ..inputs import NAMESPACE, NEW_FILE, OLD_FILE
 from ..output import outline, table
 from ..partial_writes import rolled_back
@@ -218,7 +218,7 @@ def _opened(session: Session, directory: Path | None, *, is_made: bool = False) 
     from ..keyrings import make, opened
 
     if directory:
-        refuse_flags("with --dir", "--home")
+        warn_ignored("with --dir", "--home")
     where = directory or session.home / "keys"
     if is_made and not is_keyring(where):
         return make(session, where)

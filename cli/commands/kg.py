@@ -14,7 +14,7 @@ from hive.errors import ConfigError, NotFound, StateError
 
 from ..command import command, group
 from ..files import write_once
-from ..flags import refuse_flags, typed_flags
+from ..flags import typed_flags, warn_ignored
 from ..inputs import DELTA_ID, NAMESPACE, NEW_FILE, read_file_bounded
 from ..memories import given
 from ..output import quoted, table, whose
@@ -343,7 +343,7 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
         raise click.UsageError(f"cannot write {output.suffix}: name a .graphml or .jsonl file")
     _check_invalidated(arguments)
     if arguments["entity"] is None:
-        refuse_flags("without ENTITY", "--depth", "--direction")
+        warn_ignored("without ENTITY", "--depth", "--direction")
         del arguments["entity"], arguments["depth"], arguments["direction"]
     operation = "kg_query" if "entity" in arguments else "kg_links"
     summary: dict[str, Any] = {"file": str(output), "count": 0}
@@ -363,7 +363,7 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
 
 def _check_invalidated(arguments: Mapping[str, Any]) -> None:
     if arguments["valid_at"]:
-        refuse_flags("with --valid-at, which lists all that was true then", "--include-invalidated")
+        warn_ignored("with --valid-at, which lists all that was true then", "--include-invalidated")
 
 
 def _pages(

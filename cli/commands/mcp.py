@@ -9,7 +9,7 @@ import click
 from click.core import ParameterSource
 
 from ..command import SETTINGS, F, HiveCommand, command
-from ..flags import refuse_flags, typed_flags
+from ..flags import typed_flags, warn_ignored
 from ..mcp.hosts import HOSTS, settings
 from ..session import Session
 
@@ -43,7 +43,7 @@ def _chosen_url(url: str | None) -> str | None:
     """A typed --home wins over $HIVE_URL."""
     if not url or typed_flags("--home", "--url") == ["--home"]:
         return None
-    refuse_flags("with --url or $HIVE_URL", "--home", "--passphrase-fd")
+    warn_ignored("with --url or $HIVE_URL", "--home", "--passphrase-fd")
     return url
 
 
@@ -60,7 +60,7 @@ def _serve(session: Session, profile: str, agent: str, url: str | None) -> None:
         if ParameterSource.COMMANDLINE in map(context.get_parameter_source, context.params):
             raise click.UsageError(f"put the options after `{context.invoked_subcommand}`")
         return
-    refuse_flags("here: stdout carries the MCP messages", "--json")
+    warn_ignored("here: stdout carries the MCP messages", "--json")
     url = _chosen_url(url)
     import trio
 
@@ -82,7 +82,7 @@ def config(session: Session, client: str, profile: str, agent: str, url: str | N
 
     They use absolute paths, because hosts often start servers without your shell's environment.
     """
-    refuse_flags("here: a host cannot pass a descriptor", "--passphrase-fd")
+    warn_ignored("here: a host cannot pass a descriptor", "--passphrase-fd")
     url = _chosen_url(url)
     if url and agent:
         raise click.UsageError("with --url, the token names the agent: leave out --agent")

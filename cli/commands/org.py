@@ -8,7 +8,7 @@ import click
 
 from ..command import command, group
 from ..custody import CUSTODY, call_with_custody
-from ..flags import refuse_flags
+from ..flags import refuse_flags, warn_ignored
 from ..inputs import NAME, NEW_FILE, OLD_FILE
 from ..org_requests import COMMANDS, FOUNDER_PASSPHRASE
 from ..session import Session
@@ -128,7 +128,7 @@ def renew(
     if federation is None or output is None:
         renew_at_node(session, directory, founder_passphrase_fd, is_unattended=unattended)
     else:
-        refuse_flags("with --federation, which needs no node", "--home")
+        warn_ignored("with --federation, which needs no node", "--home")
         renew_in_file(session, directory, founder_passphrase_fd, federation, output)
 
 
@@ -166,13 +166,13 @@ def rotate(
         session.emit(done, f"the {key} key is now {done['key']} ({done['custody_class']})")
         session.say("Earlier key backups lack the new keys. Run `hive keys backup` again.")
         return
-    refuse_flags("with --dir", "--home")
+    warn_ignored("with --dir", "--home")
     if federation is None or output is None:
         raise click.UsageError("--dir requires --federation and --output")
     if key == "root":
         raise click.UsageError("root holders rotate with `hive found succeed`")
     if key == "issuer":
-        refuse_flags("for an issuer", "--extend")
+        warn_ignored("for an issuer", "--extend")
     from ..renewals import propose_rotation
 
     propose_rotation(session, key, custody, directory, federation, output, extend)

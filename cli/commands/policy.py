@@ -13,7 +13,7 @@ import click
 from hive.errors import ConfigError
 
 from ..command import command, group
-from ..flags import refuse_flags
+from ..flags import warn_ignored
 from ..inputs import read_file_bounded
 from ..output import outline, plain, table, unbroken
 from ..session import Session
@@ -56,7 +56,7 @@ def check(session: Session, file: Path, namespace: str, as_owner: bool) -> None:
     from hive.policy import document
 
     if not as_owner:
-        refuse_flags("without --as-owner", "--home", "--passphrase-fd")
+        warn_ignored("without --as-owner", "--home", "--passphrase-fd")
     with _reading(file, namespace) as source:
         found = document.check(source)
         if as_owner:
@@ -72,7 +72,7 @@ def test(session: Session, file: Path, namespace: str) -> None:
     """Run a policy's own tests and show each decision."""
     from hive.policy import document
 
-    refuse_flags("here: the tests need no node", "--home", "--passphrase-fd")
+    warn_ignored("here: the tests need no node", "--home", "--passphrase-fd")
     with _reading(file, namespace) as source:
         results = [
             {"name": each.name, "line": each.line, "passed": each.expect == effect}
@@ -114,9 +114,9 @@ def propose(
     if from_settings == (file is not None):
         raise click.UsageError("give either FILE or --from-settings")
     if not options["approve"]:
-        refuse_flags("without --approve", "--wait")
+        warn_ignored("without --approve", "--wait")
     if file is None:
-        refuse_flags("with --from-settings", "--namespace")
+        warn_ignored("with --from-settings", "--namespace")
         _propose_settings(session, options)
         return
     with _reading(file, namespace) as source:

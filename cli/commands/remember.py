@@ -7,6 +7,7 @@ from typing import Any, Final
 import click
 
 from ..command import command
+from ..flags import warn
 from ..inputs import (
     DELTA_ID,
     NAMESPACE,
@@ -95,7 +96,7 @@ def update(session: Session, text: str | None, cleared: tuple[str, ...], **optio
     typed = _checked(options)
     for each in cleared:
         if _CLEARED[each].keys() <= typed.keys():
-            raise click.UsageError(f"--clear {each} has no effect when a new value is given")
+            warn(f"--clear {each} has no effect when a new value is given")
     changes |= typed | ({} if text is None else {"text": read_text(text)})
     done = session.call("update", **changes)
     session.warn(done)

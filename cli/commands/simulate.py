@@ -6,6 +6,7 @@ import shlex
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,7 +15,7 @@ import click
 from hive.errors import ConfigError
 
 from ..command import command, group
-from ..flags import refuse_flags
+from ..flags import warn, warn_ignored
 from ..output import FAILED, table
 from ..progress import bar
 from ..session import Session
@@ -87,7 +88,7 @@ def run(
     parser, trials = module("sweeps.scenario"), module("sweeps.trial")
     single = {key: values[0] for key, values in grid_of(settings, is_single=True)}
     chosen = parser.with_settings(parser.load(scenario), single)
-    parser.require_effect(single, [chosen])
+    _warn_of_ignored_settings(scenario, [(key, (value,)) for key, value in single.items()])
     case = trials.case_of(chosen, seed)
     if case_file is not None:
         expect_case(case_file)
@@ -195,10 +196,11 @@ def sweep(
     interrupt it. The exit code is 1 if a guarantee was violated or a worker died.
     """
     if scheduler and engine == "dask":
-        refuse_flags("with --scheduler: the sweep uses all of its workers", "--workers")
-    sweeps = module("sweeps.sweep")
+        warn_ignored("with --scheduler: the sweep uses all of its workers", "--workers")
+    sweeps, grid = module("sweeps.sweep"), grid_of(settings)
+    _warn_of_ignored_settings(scenario, grid)
     config = sweeps.SweepConfig(
-        **range_of(seeds), grid=grid_of(settings), worker_count=workers, twice_every=twice_every
+        **range_of(seeds), grid=grid, worker_count=workers, twice_every=twice_every
     )
     tasks = sweeps.tasks_of(scenario, config)
     pool = sweeps.engine_of(engine, workers, scheduler)
@@ -445,3 +447,13 @@ for _each in (
     kernel,
 ):
     simulate.add_command(_each)
+
+
+def _warn_of_ignored_settings(scenario: str, grid: Sequence[tuple[str, tuple[str, ...]]]) -> None:
+    parser, keys = module("sweeps.scenario"), [key for key, _ in grid]
+    base, cells = parser.load(scenario), product(*(values for _, values in grid))
+    chosen = [parser.with_settings(base, dict(zip(keys, cell, strict=True))) for cell in cells]
+    try:
+        parser.require_effect(keys, chosen)
+    except ConfigError as error:
+        warn(f"{error}; {error.hint}")

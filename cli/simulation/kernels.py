@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 import click
 
 from ..command import command, group
-from ..flags import refuse_flags
+from ..flags import warn_ignored
 from ..output import FAILED
 from ..session import Session
 from .options import (
@@ -119,7 +119,7 @@ def membership(
         ("--liar-every", liar_every),
     ):
         if every > cell:
-            refuse_flags(f"above the cell size of {cell}, because it counts within a cell", flag)
+            warn_ignored(f"above the cell size of {cell}, because it counts within a cell", flag)
     expect_rows(rows)
     config = module("components.membership_trace").SettledConfig(
         peer_count=peers,

@@ -10,7 +10,7 @@ from typing import Final
 import click
 
 from ..command import command
-from ..flags import refuse_flags
+from ..flags import warn, warn_ignored
 from ..output import FAILED, plain
 from ..progress import bar
 from ..session import Session
@@ -45,12 +45,11 @@ def grid_of(
             raise click.BadParameter(
                 f"{setting!r} is not in the form KEY=VALUE{hint}", param_hint="--set"
             )
-        if key in grid:
-            hint = "" if is_single else f"; list its values as {key}=A,B"
-            raise click.BadParameter(f"{key} can be set only once{hint}", param_hint="--set")
+        if grid.pop(key, None):
+            warn(f"--set {key} is given more than once; the last value is used")
         if len(set(listed)) < len(listed):
-            raise click.BadParameter(f"{setting!r} repeats a value", param_hint="--set")
-        grid[key] = listed
+            warn(f"--set {setting} repeats a value, which runs once")
+        grid[key] = tuple(dict.fromkeys(listed))
     return tuple(grid.items())
 
 
@@ -102,7 +101,7 @@ def measure(
     """
     experiments = module("experiments.catalogue")
     if experiment in experiments.ALONE and workers > 1:
-        refuse_flags(f"on {experiment}, which runs one seed at a time", "--workers")
+        warn_ignored(f"on {experiment}, which runs one seed at a time", "--workers")
     given, grid = range_of(seeds), dict(grid_of(settings))
     tasks = experiments.tasks_of(experiment, range(given["first"], given["end"]), grid)
     rows = folder / f"{experiment}.jsonl"

@@ -360,15 +360,12 @@ def _fitting(file: _File, section: str, key: str, value: Any, wanted: type) -> A
 def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
     """The scenario with single values replaced: `loss`, `world.nodes` or `faults.crash`.
 
-    A relative matrix path starts at the current directory. ConfigError: an unknown or repeated
-    key, or an invalid value.
+    A relative matrix path starts at the current directory. ConfigError: an unknown key or an
+    invalid value.
     """
     data = to_plain(scenario) | tables_of(scenario)
-    seen: dict[tuple[str, str], str] = {}
     for key, value in settings.items():
-        section, leaf = place = _place_of(key)
-        if seen.setdefault(place, key) != key:
-            raise ConfigError(f"{seen[place]} and {key} are the same setting", hint="give it once")
+        section, leaf = _place_of(key)
         data[section][leaf] = _value(value)
     changed = of_plain(data, scenario.name, Path())
     if changed.matrix_text or not scenario.matrix_text:
@@ -378,9 +375,13 @@ def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
 
 
 def require_effect(keys: Iterable[str], scenarios: Collection[Scenario]) -> None:
-    """Raises `ConfigError` if a key's table is disabled in every one of `scenarios`."""
+    """Raises `ConfigError` if a key is overridden, or its table is disabled in all `scenarios`."""
+    seen: dict[tuple[str, str], str] = {}
     for key in keys:
-        section, leaf = _place_of(key)
+        section, leaf = place = _place_of(key)
+        if seen.setdefault(place, key) != key:
+            said = f"{seen[place]} and {key} are the same setting"
+            raise ConfigError(said, hint="the last value is used")
         switch = _SWITCHES.get(section, leaf)
         if leaf != switch and not any(tables_of(each)[section][switch] for each in scenarios):
             raise ConfigError(

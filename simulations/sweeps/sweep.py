@@ -24,7 +24,7 @@ from ..runs.provenance import build, origin
 from ..runs.rows import drop_torn_line
 from ..runs.statistics import percentile
 from .by_setting import SettingSummary
-from .scenario import Scenario, digest_of, load, require_effect, with_settings
+from .scenario import Scenario, digest_of, load, with_settings
 from .trial import Case, case_of, run, standing
 
 Settings = tuple[tuple[str, str], ...]
@@ -94,20 +94,18 @@ class SweepConfig:
 
 
 def tasks_of(name: str, config: SweepConfig) -> list[Task]:
-    """Every task of a sweep. ConfigError: an invalid scenario, or a setting without effect."""
+    """Every task of a sweep. ConfigError: an invalid scenario."""
     scenario = load(name)
     keys = [key for key, _ in config.grid]
-    found, cells = [], []
+    found = []
     for values in itertools.product(*(values for _, values in config.grid)):
         settings = tuple(zip(keys, values, strict=True))
         cell = with_settings(scenario, dict(settings)) if settings else scenario
-        cells.append(cell)
         world = sha256((digest_of(cell) + _text_of(settings) + build()).encode()).hexdigest()[:16]
         for seed in range(config.first, config.end):
             found.append(Task(cell, settings, seed, 0, name, world))
             if config.twice_every and (seed - config.first) % config.twice_every == 0:
                 found.append(Task(cell, settings, seed, 1, name, world))
-    require_effect(keys, cells)
     return found
 
 

@@ -53,12 +53,20 @@ def test_invalid_advertised_forms(text):
 def test_init_writes_nothing_on_bad_options_and_keeps_good_ones(world, tmp_path, mode):
     found(tmp_path)
     many = " ".join(f"-n n{number}" for number in range(17))
-    for options in (*BAD_EVERYWHERE, many, "--org bell" if mode else "--founder-passphrase-fd 9"):
+    for options in (*BAD_EVERYWHERE, many):
         world.fails("new/home", f"init {mode} {options}", 2, "")
         assert not Path("new").exists(), options
     world.ask("new/home", f"init {mode} --org acme --advertise localhost --bootstrap localhost:9")
     settings = Home(Path("new/home")).settings()
     assert (settings.advertise, settings.bootstrap) == ("localhost", ("localhost:9",))
+
+
+@pytest.mark.parametrize("options", ["--founder-passphrase-fd 9", f"{FOUNDER} --org bell"])
+def test_init_warns_of_the_flags_that_the_first_release_ignored(world, tmp_path, options):
+    found(tmp_path)
+    done = world.type("home", f"init {options}")
+    assert done.exit_code == 0
+    assert f"warning: {options.split()[-2]} has no effect" in done.stderr
 
 
 def test_an_interrupted_init_removes_only_what_it_made(world, monkeypatch):
@@ -82,7 +90,6 @@ def test_bad_options_leave_invites_usable(world):
         "two --share commons",
         "two --nodes 64",
         "two -o missing/file",
-        "two --kind agent --allow acme=all --region eu",
         "two --kind agent --allow acme=all --writer",
         "a.b --kind agent --allow acme=all",
         "bell --kind org --allow acme=all",
@@ -95,7 +102,6 @@ def test_bad_options_leave_invites_usable(world):
         *bad,
         "plain --name three",
         "plain --agent me",
-        "plain --no-wait",
         "plain --custody file",
         "''",
     ):

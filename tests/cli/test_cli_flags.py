@@ -1,7 +1,8 @@
-"""No command ignores a flag, and exit code 2 means that nothing was written."""
+"""No command ignores a flag silently, and exit code 2 means that nothing was written."""
 
 from __future__ import annotations
 
+import json
 import os
 from pathlib import Path
 
@@ -20,7 +21,7 @@ from tests.cli.shell import Laptop
         "changes --cursor c --from-start",
         "completion bash --passphrase-fd=0",
         "dashboard --close --hours=12",
-        "forget --org a --org=b",
+        "forget 3f9a1c77 --reason a --reason=b",
         "found show file --passphrase-fd=0",
         "governance log -o out --count=5",
         "governance verify file --home=h",
@@ -29,7 +30,8 @@ from tests.cli.shell import Laptop
         "kg export --depth=2",
         "kg paths a b --timeout=1",
         "kg query a --valid-at now --include-invalidated",
-        "mcp --json",
+        "mcp --agent A/. --json",
+        "invite a --kind agent --allow a=all --region=eu",
         "mcp config cursor --passphrase-fd=0",
         "mcp config cursor --url http://127.0.0.1:1 --home=h",
         "policy check file --home=h",
@@ -41,14 +43,35 @@ from tests.cli.shell import Laptop
         "update 3f9a1c77 --tag a --clear=tags",
     ],
 )
-def test_a_flag_without_effect_is_refused(folder: Path, line: str) -> None:
+def test_a_flag_without_effect_gives_a_warning_and_changes_nothing(folder: Path, line: str) -> None:
     (folder / "file").touch()
-    done = Laptop(folder / "home").type(*line.split())
+    *rest, flag = line.split()
+    done, without = (Laptop(folder / "home").type(*words) for words in ([*rest, flag], rest))
+    warning, _, later = done.stderr.partition("\n")
+    assert warning.startswith("warning: ")
+    assert flag.partition("=")[0] in warning
+    assert (done.exit_code, done.stdout) == (without.exit_code, without.stdout)
+    assert later.startswith(without.stderr)
+
+
+def test_the_last_of_a_repeated_option_wins(laptop: Laptop) -> None:
+    done = laptop.type("remember", "otter", "-n", "home/a", "--namespace", "home/b", "--json")
+    assert "-n / --namespace is given more than once" in done.stderr
+    assert laptop.ask("show", json.loads(done.stdout)["id"])["namespace"] == "home/b"
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "forget --yes --contains a --contains=b",
+        "forget --yes -n a --prefix=b",
+        "org rotate issuer --output=out",
+    ],
+)
+def test_a_flag_is_refused_where_ignoring_it_would_do_harm(laptop: Laptop, line: str) -> None:
+    done = laptop.type(*line.split())
     assert done.exit_code == 2
-    error = done.stderr.splitlines()[-1]
-    assert line.split()[-1].partition("=")[0] in error
-    assert "no effect" in error or "only once" in error
-    assert [each.name for each in folder.iterdir()] == ["file"]
+    assert line.split()[-1].partition("=")[0] in done.stderr.splitlines()[-1]
 
 
 def test_flags_that_depend_on_the_state_are_not_dropped(laptop: Laptop, folder: Path) -> None:

@@ -97,7 +97,8 @@ def hints(node: ast.AST) -> list[ast.AST]:
             pairs = zip(keys, values, strict=True)
             return [v for key, v in pairs if getattr(key, "value", "") in ("hint", "remedy")]
         case ast.Call(
-            ast.Name("_reason" | "refuse_flags") | ast.Attribute(_, "say" | "UsageError")
+            ast.Name("_reason" | "refuse_flags" | "warn_ignored" | "warn")
+            | ast.Attribute(_, "say" | "UsageError")
         ):
             return node.args
     return []

@@ -7,7 +7,15 @@ import pkgutil
 import pytest
 
 from tests.compatibility import surface, walkthrough
-from tests.compatibility.release import CURRENT, PROTOCOL_4, PROTOCOL_6, RELEASES, recorded, since
+from tests.compatibility.release import (
+    CURRENT,
+    PROTOCOL_4,
+    PROTOCOL_6,
+    RELEASES,
+    Build,
+    recorded,
+    since,
+)
 
 # Maps whose keys depend on what the network happened to do before the command ran.
 DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram_drops.")
@@ -96,4 +104,5 @@ def test_documented_function_accepts_its_released_arguments(commit, name):
     ],
 )
 def test_released_example_runs_unchanged(files, name):
-    assert CURRENT.python(files / "examples" / f"{name}.py")
+    beside_siblings = Build(files / "examples")  # the current hive: this folder has no package
+    assert beside_siblings.python(files / "examples" / f"{name}.py")

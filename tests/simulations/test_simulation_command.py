@@ -138,25 +138,24 @@ def test_a_setting_counts_each_failed_seed_once_and_no_repeat_in_its_figures() -
 @pytest.mark.parametrize(
     ("line", "said"),
     [
-        ("run laptop --set loss=0 --set loss=0.1", "loss can be set only once"),
-        ("measure engine --set seconds=1 --set seconds=2", "seconds can be set only once"),
-        ("run laptop --set writes=1 --set users.write_count=2", "are the same setting"),
-        ("sweep laptop --set loss=0,0", "repeats a value"),
-        ("run laptop --set about.text=1", "unknown setting about.text"),
-        ("run laptop --set operations=2 --case c", "no effect while governance.voters is 0"),
-        ("sweep laptop --set kinds=[]", "no effect while liars.count is 0"),
-        (
-            "sweep laptop --engine dask --scheduler tcp://127.0.0.1:1 --workers 3",
-            "--workers has no",
-        ),
-        ("measure scaling --workers 2", "--workers has no effect"),
-        ("kernel membership --cell 20 --slow-every 21", "--slow-every has no effect"),
+        ("run {} --set loss=2 --set loss=0.1", "--set loss is given more than once"),
+        ("run {} --set writes=1 --set users.write_count=2", "are the same setting"),
+        ("run {} --set operations=2", "no effect while governance.voters is 0"),
+        ("sweep {} --seeds 0:1 --twice-every 0 --set loss=0,0", "repeats a value"),
+        ("sweep {} --seeds 0:1 --twice-every 0 --set kinds=[]", "while liars.count is 0"),
     ],
 )
-def test_a_flag_without_effect_is_refused(line: str, said: str, tiny: Path) -> None:
-    done = simulate(*line.split())
-    assert done.exit_code == 2, done.output
+@pytest.mark.usefixtures("in_process")
+def test_a_flag_without_effect_gives_a_warning(line: str, said: str, tiny: Path) -> None:
+    done = simulate(*(tiny if word == "{}" else word for word in line.split()))
+    assert done.exit_code == 0, done.output
     assert said in done.stderr
+
+
+def test_an_unknown_setting_is_refused(tiny: Path) -> None:
+    done = simulate("run", "laptop", "--set", "about.text=1", "--case", "c")
+    assert done.exit_code == 2
+    assert "unknown setting about.text" in done.stderr
     assert list(Path().iterdir()) == [tiny]
 
 

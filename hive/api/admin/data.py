@@ -33,8 +33,6 @@ async def bundle(
     place: Annotated[str, "The `next` of the previous part of a large namespace."] = "",
 ) -> View:
     """Export some deltas, or a namespace, as an evidence bundle that verifies offline."""
-    if place and namespace is None:
-        raise ConfigError("`place` has no effect without `namespace`", hint="give both")
     wanted = None if namespace is None else call.namespace(namespace)
     return await exports.export(call.node, await paced_map(call.find, ids), wanted, place)
 
