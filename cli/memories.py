@@ -53,6 +53,7 @@ filter_options = _combined(
     click.option("--source", help="Only memories from this source."),
     click.option("--since", metavar="TIME", help="Created at or after this ISO 8601 time."),
     click.option("--until", metavar="TIME", help="Created at or before this ISO 8601 time."),
+    click.option("--on", metavar="DATE", help="Created on this day, month or year (UTC)."),
     click.option("--valid-at", metavar="TIME", help="True at this ISO 8601 time."),
 )
 history_options = _combined(

@@ -26,6 +26,7 @@ from hive.search.index import SearchIndex
 from hive.search.models import MINILM, WORDLLAMA, make_embedder, require_installed
 
 from ..docstrings import Docstring, docstrings
+from .question_answering import AnsweringReport, measure_answering
 
 RARE_DOCUMENTS_MAX = 2
 SENTENCE_WORDS_MIN = 5
@@ -121,8 +122,15 @@ def _row(name: str, scores: Scores) -> str:
     )
 
 
-def measure(minilm: int = 1) -> QualityReport:
-    """The default embedder, and with `minilm` (minutes of a core) the extra where it is there."""
+def measure(
+    minilm: int = 1, hotpotqa: Path | None = None, locomo: Path | None = None
+) -> QualityReport | AnsweringReport:
+    """The given question sets, or else the docstrings.
+
+    For the docstrings, `minilm` adds that embedder if it is installed, which takes minutes.
+    """
+    if hotpotqa or locomo:
+        return measure_answering(hotpotqa, locomo)
     documents = docstrings()
     extra = judged(MINILM, documents) if minilm and _is_installed(MINILM) else None
     return QualityReport(len(documents), judged(WORDLLAMA, documents), extra)

@@ -35,7 +35,7 @@ BENCHES: Final[dict[str, str]] = {
     "node": "Measure the memory and CPU use of an idle node with 10^4 memories.",
     "peers": "Measure per-peer memory and idle traffic for 1,000 peers in one process.",
     "postgres": "Measure search in a temporary Postgres beside the embedded index.",
-    "quality": "Measure recall quality by known-item search over standard library docstrings.",
+    "quality": "Measure recall quality on docstrings, or on HotpotQA and LoCoMo when shared.",
     "reach": "Measure the quality of federation-wide recall against one pooled store.",
     "recall": "Measure recall at 10^5 memories against bare hnswlib, and restart against rebuild.",
     "reconciliation": "Measure the traffic and CPU time to reconcile two replicas of 10^6 deltas.",
@@ -83,7 +83,15 @@ _HYPERCORE: Final = click.Option(
     type=click.Path(exists=True, file_okay=False, resolve_path=True, path_type=Path),
     help="Also measure the hypercore that npm installed in this directory. Needs Node 22.",
 )
+_QUESTION_SETS: Final = [
+    click.Option([name], type=click.Path(exists=True, path_type=Path), help=text)
+    for name, text in (
+        ("--hotpotqa", "Multi-hop questions: JSON lines with `question` and `paragraphs`."),
+        ("--locomo", "Conversations: the file locomo10.json."),
+    )
+]
 OPTIONS: Final = {
+    "quality": _QUESTION_SETS,
     "agents": [_BASELINE],
     "replication": [_BASELINE, _HYPERCORE],
     "startup": [_BASELINE],

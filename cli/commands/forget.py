@@ -117,6 +117,7 @@ forget.unrepeatable = (
     "--source",
     "--since",
     "--until",
+    "--on",
     "--valid-at",
     "--contains",
 )

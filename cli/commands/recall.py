@@ -25,6 +25,7 @@ _budget = click.option(
     type=click.IntRange(min=1),
     help="Leave out results that would exceed this many estimated tokens.",
 )
+_no_fold = click.option("--no-fold", is_flag=True, help="Show each copy of a statement as a hit.")
 
 
 @command("recall", example='hive recall "which pump was replaced" --count 3')
@@ -35,6 +36,7 @@ _budget = click.option(
     "--exact", is_flag=True, help="Use exhaustive search, which ranks the same on every node."
 )
 @_budget
+@_no_fold
 @reach_options
 @filter_options
 @history_options
@@ -51,6 +53,7 @@ def recall(session: Session, text: str, **options: Any) -> None:
 @acting_agent
 @count_option(10)
 @_budget
+@_no_fold
 @reach_options
 @filter_options
 @history_options
@@ -63,6 +66,8 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
     text = checked_text(text, "the query")
     checked_prefix(options.get("prefix", ""))
     check_reach(options)
+    if options.pop("no_fold", False):
+        options["fold"] = False
     notice = _SLOW_REMOTE if options.get("reach") == "federation" else _SLOW
     with session.client() as client, session.explained(notice):
         found = client.call(operation, text=text, **options)

@@ -82,6 +82,7 @@ class Filters(TypedDict, total=False):
     source: Annotated[str, Range(0, 1_024), "Only memories from this source."]
     since: Annotated[Time | None, "Only memories created at or after this time."]
     until: Annotated[Time | None, "Only memories created at or before this time."]
+    on: Annotated[str | None, "Only memories created on this day, month or year, such as 2026-05."]
     valid_at: Annotated[Time | None, "Only memories that were true at this time."]
 
 

@@ -12,19 +12,35 @@ from hive.api.graph.arguments import time_of
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, NotFound
 from hive.memory.filters import RecallFilter
-from hive.node import views
+from hive.node import clocks, views
+from hive.search.dates import named_period
 from hive.trust.records import OrgRecord
 from hive.wire.ids import Inception
 
 
-def parse_filter(call: Call, given: HistoryFilters) -> RecallFilter:
-    """Resolves names and parses times. A name that nobody has is an error, not an empty result."""
+def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) -> RecallFilter:
+    """Resolves names and parses times. A name that nobody has is an error, not an empty result.
+
+    In a read, `since` and `until` that name the same day, month or year mean all of it.
+    """
     since_ms, until_ms = (
         _time_ms(given.get("since"), "since"),
         _time_ms(given.get("until"), "until"),
     )
     if since_ms is not None and until_ms is not None and until_ms < since_ms:
         raise ConfigError("`until` is before `since`", hint="swap them")
+    since, until = given.get("since"), given.get("until")
+    if is_read and since_ms == until_ms and isinstance(since, str) and isinstance(until, str):
+        first, second = _period(since), _period(until)
+        until_ms = first[1] if first and first == second else until_ms
+    if (on := given.get("on")) is not None:
+        if (period := _period(on)) is None:
+            raise ConfigError(
+                f"`on` {on[:ECHO_MAX]!r} is not a day, month or year",
+                hint="use 2026-05-17, 2026-05, 2026, today or yesterday",
+            )
+        since_ms = period[0] if since_ms is None else max(since_ms, period[0])
+        until_ms = period[1] if until_ms is None else min(until_ms, period[1])
     org, author = given.get("org"), given.get("author")
     return RecallFilter(
         orgs=_orgs(call, org) if org else (),
@@ -38,6 +54,10 @@ def parse_filter(call: Call, given: HistoryFilters) -> RecallFilter:
         valid_at_ms=_time_ms(given.get("valid_at"), "valid_at"),
         include_superseded=given.get("include_superseded", False),
     )
+
+
+def _period(text: str) -> tuple[int, int] | None:
+    return named_period(text, clocks.read().wall_us // 1_000)
 
 
 def _time_ms(value: str | int | None, field: str) -> int | None:

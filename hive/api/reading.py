@@ -17,20 +17,24 @@ from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.reach.recall import recall_everywhere
-from hive.api.results import Hit, MemoryList, Recollection, Taxonomy
+from hive.api.results import DateRead, Hit, MemoryList, Recollection, Statement, Taxonomy
 from hive.api.schema import Range
 from hive.api.versions import live_memories, mark_invalidated
+from hive.memory.log import Held
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
-from hive.node import views
+from hive.node import clocks
 from hive.node.monitoring.status import freshness_age_ms
+from hive.protocol import commands
 from hive.protocol.commands import Recall, Recalled
+from hive.search.dates import read_dates
 from hive.trust.capability import RECALL, covers_namespace
-from hive.wire.ids import DeltaId
+from hive.wire.ids import DeltaId, RecordId
 
 RECALL_COUNT_MAX: Final = 1_000
 BYTES_PER_TOKEN: Final = 4
 
 Count = Annotated[int, Range(1, RECALL_COUNT_MAX), "The most results to return."]
+Fold = Annotated[bool, "Return copies of one statement as one hit."]
 Budget = Annotated[int, Range(1, 10**9), "Leave out hits that would exceed this many tokens."]
 
 
@@ -44,11 +48,12 @@ async def recall(
     budget_tokens: Budget | None = None,
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
+    fold: Fold = True,
     **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories by meaning and by words, best first, each with its provenance."""
-    wanted = parse_filter(call, filters)
-    command = Recall(call.agent, question(text), prefix, count, exact, filter=wanted)
+    wanted = parse_filter(call, filters, is_read=True)
+    command = Recall(call.agent, question(text), prefix, count, exact, wanted, folds=fold)
     return await _ranked(call, command, budget_tokens, reach, timeout_s)
 
 
@@ -61,17 +66,23 @@ async def search(
     budget_tokens: Budget | None = None,
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
+    fold: Fold = True,
     **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories that contain every word of the query, best first."""
-    wanted = parse_filter(call, filters)
-    command = Recall(call.agent, question(text), prefix, count, filter=wanted, is_keyword=True)
+    wanted = parse_filter(call, filters, is_read=True)
+    command = Recall(
+        call.agent, question(text), prefix, count, filter=wanted, is_keyword=True, folds=fold
+    )
     return await _ranked(call, command, budget_tokens, reach, timeout_s)
 
 
 async def _ranked(
     call: Call, command: Recall, budget_tokens: int | None, reach: Reach, timeout_s: float
 ) -> Recollection:
+    # Versions of one memory often have the same text, and the caller asked to see each.
+    folds = command.folds and not command.filter.include_superseded
+    command = replace(command, folds=folds, now_ms=clocks.read().wall_us // 1_000)
     if reach == "federation":
         recalled, report = await recall_everywhere(call, command, timeout_s)
         return {
@@ -92,11 +103,13 @@ async def _ranked(
 async def _recollection(
     call: Call, answer: Recalled, asked: Recall, budget_tokens: int | None, *, final: bool
 ) -> Recollection:
-    found = await paced_map(lambda hit: views.hit_view(call.core, hit.held, hit.score), answer.hits)
-    hits, tokens = await within_budget(cast("list[Hit]", found), budget_tokens)
+    found = await paced_map(lambda hit: _hit_view(call, hit), answer.hits)
+    hits, tokens = await within_budget(found, budget_tokens)
     await mark_invalidated(call, hits, asked.filter)
     return {
         "hits": hits,
+        "match": _best_match(hits),
+        "dates": _dates_read(asked),
         "namespaces": list(answer.namespaces),
         "exact": answer.is_exact,
         "freshness_age_ms": freshness_age_ms(call.core),
@@ -104,6 +117,46 @@ async def _recollection(
         "omitted": len(found) - len(hits),
         "final": final,
     }
+
+
+def _hit_view(call: Call, hit: commands.Hit) -> Hit:
+    """A recalled memory with its provenance and its copies."""
+    leaves = {RecordId(each.delta.header.leaf) for each in (hit.held, *hit.copies)}
+    ranking = {
+        "match": "strong" if hit.is_strong else "weak",
+        "also_stated_by": [_statement(call, each) for each in hit.copies],
+        "copy_count": hit.copy_count,
+        "corroboration": len(set(map(call.core.trust.org_of, leaves))),
+    }
+    return cast("Hit", views.hit_view(call.core, hit.held, hit.score) | ranking)
+
+
+def _statement(call: Call, held: Held) -> Statement:
+    header = held.delta.header
+    leaf = call.core.trust.chain_of(RecordId(header.leaf))
+    return {
+        "id": held.delta.id.hex(),
+        "namespace": header.namespace,
+        "author": header.author.hex(),
+        "author_name": leaf.name if leaf else "",
+        "org_name": leaf.org_name if leaf else "",
+        "foreign": leaf is None or leaf.org != call.core.own.org,
+    }
+
+
+def _best_match(hits: Sequence[Hit]) -> str:
+    """`strong` if any hit is, `weak` if none is, and `none` without hits."""
+    if not hits:
+        return "none"
+    return "strong" if any(hit["match"] == "strong" for hit in hits) else "weak"
+
+
+def _dates_read(asked: Recall) -> list[DateRead]:
+    """The periods that ranking found in the question. "Yesterday" is counted from `as_of`."""
+    as_of_ms = asked.filter.as_of_ms
+    now_ms = asked.now_ms if as_of_ms is None else min(as_of_ms, asked.now_ms)
+    periods = [] if asked.is_keyword else read_dates(asked.text, now_ms)
+    return [{"text": text, "since_ms": first, "until_ms": last} for text, first, last in periods]
 
 
 async def within_budget(hits: Sequence[Hit], budget_tokens: int | None) -> tuple[list[Hit], int]:
@@ -129,7 +182,7 @@ async def list_memories(
     **filters: Unpack[HistoryFilters],
 ) -> MemoryList:
     """List memories, most recently written first, a page at a time."""
-    node, wanted = call.node, parse_filter(call, filters)
+    node, wanted = call.node, parse_filter(call, filters, is_read=True)
     then = await past(call, prefix, wanted.as_of_ms)
     namespaces = call.namespaces(prefix)
     key = await call.shared.cursors.key(

@@ -95,10 +95,33 @@ class Memory(Provenance):
     invalidated_from_ms: NotRequired[Annotated[int, "No longer true from this time."]]
 
 
+class Statement(TypedDict):
+    """Another memory that states the same as a hit."""
+
+    id: str
+    namespace: str
+    author: str
+    author_name: str
+    org_name: str
+    foreign: bool
+
+
+class DateRead(TypedDict):
+    """Words of a question, and the period in UTC that they were taken to mean."""
+
+    text: str
+    since_ms: int
+    until_ms: int
+
+
 class Hit(Memory):
     """A recalled memory."""
 
     score: Annotated[int, "Higher is better; comparable only within one result."]
+    match: Annotated[str, "strong, or weak if it may be unrelated to the question."]
+    also_stated_by: Annotated[list[Statement], "Up to 100 copies that were folded into this hit."]
+    copy_count: Annotated[int, "How many copies were folded into it."]
+    corroboration: Annotated[int, "Organisations that state it, including its own."]
 
 
 class ReachStatus(TypedDict):
@@ -140,6 +163,8 @@ class Recollection(Warned):
     """Recalled memories, best first."""
 
     hits: list[Hit]
+    match: Annotated[str, "strong if any hit is; weak if none is; none without hits."]
+    dates: Annotated[list[DateRead], "How the dates in the question were read."]
     namespaces: Annotated[list[str], "The namespaces that were searched."]
     exact: Annotated[bool, "Whether every node with the same data gives the same result."]
     freshness_age_ms: Annotated[int | None, "Age of the node's knowledge of revocations."]

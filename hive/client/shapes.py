@@ -78,6 +78,7 @@ class SearchOptions(Acting, HistoryFilters, total=False):
     budget_tokens: int | None
     reach: Literal["local", "federation"]
     timeout_s: float
+    fold: bool
 
 
 class RecallOptions(SearchOptions, total=False):

@@ -16,6 +16,8 @@ from hive.errors import ConfigError
 SCORE_SCALE = 10**6
 LOG2_FRACTION_BITS = 16
 FIRST_PAGE_COUNT = 10
+COPY_COUNT_MAX = 100
+"""Copies of a hit that are listed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,8 +34,8 @@ class RankingConfig:
     """Rows that an approximate search takes by words, and again by vectors. 1..10000."""
     all_terms_percent: int = 25
     """Bonus for containing every query term, relative to the best BM25 score. 0..100."""
-    context_percent: int = 40
-    """What a term in a neighbouring memory counts, relative to one in the memory. 0..100."""
+    context_percent: int = 60
+    """What a term in the previous memory counts, relative to one in the memory. 0..100."""
     similarity_percent_min: int = 10
     """The cosine similarity that a hit needs if no word matches. 0..100."""
 
@@ -51,6 +53,14 @@ class RankingConfig:
                 raise ConfigError(f"{name} must be between 0 and 100")
 
 
+class Copy(NamedTuple):
+    """One of the memories that state the same."""
+
+    hlc: int
+    delta_id: bytes
+    org: bytes
+
+
 class Candidate(NamedTuple):
     """A scored match. `is_strong` must not depend on what other organisations wrote."""
 
@@ -58,6 +68,21 @@ class Candidate(NamedTuple):
     score: int
     org: bytes
     is_strong: bool
+    closeness: int = 0
+    """How well it matches, whatever else is stored; `is_strong` is a threshold on this."""
+    matched: int = 0
+    """Bit n is set if it contains the query's n-th term."""
+    words: bytes = b""
+    """Its terms, four bytes each."""
+    is_ended: bool = False
+    stated: int = 0
+    """When it, or its latest copy, was stated, as a hybrid logical clock value."""
+    sponsor: bytes = b""
+    """The organisation whose memory raised it in the second hop, or else its own."""
+    fingerprint: int = 0
+    copies: tuple[Copy, ...] = ()
+    """From a backend, these include the candidate itself; on a page they do not."""
+    copy_count: int = 0
 
 
 def fair_page(ranked: Sequence[Candidate], count: int) -> list[Candidate]:

@@ -37,6 +37,10 @@ class Recall:
     filter: RecallFilter = NO_FILTER
     is_keyword: bool = False
     """Match only memories that contain every word of `text`."""
+    folds: bool = False
+    """Return the copies of a statement as one hit."""
+    now_ms: int = 0
+    """The time from which dates such as "yesterday" are counted; 0 for the node's clock."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +116,10 @@ class Hit:
 
     held: Held
     score: int
+    is_strong: bool = False
+    copies: tuple[Held, ...] = ()
+    """Other memories that state the same, up to `COPY_COUNT_MAX`."""
+    copy_count: int = 0
 
 
 @dataclass(frozen=True, slots=True)

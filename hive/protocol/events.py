@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final, NewType, TypeAlias
 
 from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.ranking import Candidate
 from hive.memory.run import Run
 from hive.protocol.commands import Answer, Command
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, Verify
@@ -136,6 +137,8 @@ class Searched:
     is_exact: bool
     is_partial: bool = False
     """Whether more hits follow in another event."""
+    details: tuple[Candidate, ...] = ()
+    """The strength and the copies of each hit, if the index reports them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -279,6 +282,8 @@ class Search:
     is_exact: bool
     filter: RecallFilter = NO_FILTER
     is_keyword: bool = False
+    folds: bool = False
+    now_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from hive.memory.delta import commitment_of
-from hive.memory.log import State
+from hive.memory.log import Held, State
+from hive.memory.ranking import Candidate
 from hive.protocol import refusals
 from hive.protocol.commands import Declined, Hit, Recall, Recalled
 from hive.protocol.core import Core, Effects
@@ -17,7 +18,7 @@ from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.records import AGENT_LIFE_MS, DAY_MS, AgentRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, Now
-from hive.wire.ids import Inception, RecordId
+from hive.wire.ids import DeltaId, Inception, RecordId
 
 READ_GRACE_MS = 7 * DAY_MS
 PENDING_COUNT_MAX = 1_024
@@ -64,6 +65,8 @@ class RecallHandler:
             command.is_exact,
             command.filter,
             command.is_keyword,
+            command.folds,
+            command.now_ms,
         )
         self._asked.put(request, _Pending(command, search))
         return [search]
@@ -100,19 +103,14 @@ class RecallHandler:
             return []
         command, search, hits, changed = asked.command, asked.search, asked.hits, asked.changed
         asked.seen_count += len(event.hits)
-        for identifier, score in event.hits:
+        bare = (Candidate(id, score, b"", False) for id, score in event.hits)
+        for each in event.details or bare:
             if len(hits) == command.count:
                 break
-            held = self._core.pending.held(identifier)
-            if held is None or held.state is not State.LIVE or not held.delta.body:
-                continue
-            header = held.delta.header
-            if header.namespace not in search.namespaces or self._expiry.has_ended(header):
-                continue
-            if held.delta.is_its_own and commitment_of(held.delta.body) == header.commitment:
-                hits.append(Hit(held, score))
-            else:
-                changed.append(RefusedNews(_CHANGED, None, identifier))
+            ids = (DeltaId(one.delta_id) for one in (each, *each.copies))
+            if live := [held for id in ids if (held := self._live(id, asked))]:
+                copy_count = each.copy_count - (len(each.copies) + 1 - len(live))
+                hits.append(Hit(live[0], each.score, each.is_strong, tuple(live[1:]), copy_count))
         if event.is_partial:
             self._asked.put(event.request, asked)
             return []
@@ -122,6 +120,19 @@ class RecallHandler:
             return [wider]
         answer = Recalled(tuple(hits), search.namespaces, event.is_exact)
         return [*changed, Reply(event.request, answer)]
+
+    def _live(self, id: DeltaId, asked: _Pending) -> Held | None:
+        """The memory, unless it is forgotten, expired, unreadable or damaged."""
+        held = self._core.pending.held(id)
+        if held is None or held.state is not State.LIVE or not held.delta.body:
+            return None
+        header = held.delta.header
+        if header.namespace not in asked.search.namespaces or self._expiry.has_ended(header):
+            return None
+        if held.delta.is_its_own and commitment_of(held.delta.body) == header.commitment:
+            return held
+        asked.changed.append(RefusedNews(_CHANGED, None, id))
+        return None
 
 
 def reading_chain(core: Core, agent: RecordId, now: Now) -> Chain | None:

@@ -21,7 +21,7 @@ import numpy as np
 import tantivy
 from numpy.typing import NDArray
 
-ANALYSER_VERSION: Final = f"terms 2, {vars(tantivy)['__version__'].partition(',')[0]}"
+ANALYSER_VERSION: Final = f"terms 3, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""
@@ -46,12 +46,13 @@ _NUMBER_SEQUENCE: Final = re.compile(r"(?<!\d)\d++([-.:/])\d++(?:\1\d++)+")
 _SYMBOL_SUFFIX: Final = re.compile(r"\b[a-z]++(?:\+\+|#(?!\w))")
 _LONG_HEX: Final = re.compile(r"\b[0-9a-f]{32,128}\b")
 _CONTRACTION: Final = re.compile("(?<=\\w)['\u2019](?:s|d|m|ll|re|ve)\\b")
-_STOP_WORD: Final = re.compile(
+_STOP_WORDS: Final = (
     "a|about|am|an|and|any|are|as|at|be|been|but|by|can|could|did|do|does|for|from|had|has|have"
     "|he|her|him|his|how|i|if|in|into|is|it|its|me|my|of|on|or|our|she|should|so|than|that|the"
     "|their|them|then|there|these|they|this|those|to|was|we|were|what|when|where|which|who|whom"
     "|whose|why|with|would|you|your"
 )
+STOP_WORDS: Final = frozenset(_STOP_WORDS.split("|"))
 
 _stemmer: Final = (
     tantivy.TextAnalyzerBuilder(tantivy.Tokenizer.simple())
@@ -60,6 +61,7 @@ _stemmer: Final = (
     .filter(tantivy.Filter.stemmer("English"))
     .build()
 )
+STOP_TERMS: Final = frozenset(zlib.crc32(stem.encode()) for stem in _stemmer.analyze(_STOP_WORDS))
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +96,13 @@ def query_terms(text: str, count_max: int) -> list[int]:
     return _query_terms(text, count_max).terms
 
 
+def word_terms(text: str) -> list[tuple[str, int]]:
+    """Each word of a short text with the term of its stem."""
+    words = dict.fromkeys(re.findall(r"[^\W_]+", text))
+    stems = ((word, _stemmer.analyze(word.lower())) for word in words)
+    return [(word, _hashes(stem)[0]) for word, stem in stems if stem]
+
+
 def _query_terms(text: str, count_max: int) -> QueryTerms:
     spaced, runs = _split_scripts(text)
     stems = _stemmer.analyze(spaced)
@@ -109,7 +118,7 @@ def _is_stop_word(word: str, position: int) -> bool:
     """Capitals mark a name: `IT`, `WHO`, `vitamin A`."""
     word = word.strip("?!.,;:\"'()")
     is_name = word.isupper() and word != "I" and (len(word) > 1 or position > 0)
-    return not is_name and _STOP_WORD.fullmatch(word.lower()) is not None
+    return not is_name and word.lower() in STOP_WORDS
 
 
 def _split_scripts(text: str) -> tuple[str, list[str]]:

@@ -17,6 +17,8 @@ from hive.errors import StoreError
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate
 
+EXTRA_COUNT_MAX: Final = 256
+"""Deltas that may follow the hits in an answer to another node: invalidations and copies."""
 _NUMBERED_SOURCE: Final = re.compile(r"(.+)[:#]([0-9]{1,18})", re.DOTALL)
 
 
@@ -84,6 +86,10 @@ class Query:
     filter: RecallFilter = NO_FILTER
     is_keyword: bool = False
     """Require every word of the query, and use neither vectors nor context."""
+    folds: bool = False
+    """Count the copies of one statement as one match."""
+    now_ms: int = 0
+    """The time against which validity and dates such as "yesterday" are judged."""
 
 
 class SearchBackend(Protocol):
@@ -114,7 +120,13 @@ class SearchBackend(Protocol):
         """Those of the rows that are indexed and not forgotten."""
 
     def query(self, query: Query) -> tuple[list[Candidate], bool]:
-        """The best `count` matches of *each* organisation, best first, and whether it is exact."""
+        """The best `count` matches of *each* organisation, best first, and whether it is exact.
+
+        Ended memories are counted apart, and an organisation's newest close match is added.
+        """
+
+    def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
+        """Whether each text, taken alone, would be a strong match for the query."""
 
     def select(
         self,

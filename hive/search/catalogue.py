@@ -135,6 +135,15 @@ class Catalogue:
             found[self._targets(live & has_ended, Role.INVALIDATE)] = False
         return found
 
+    def times(self, known: Mask) -> Integers:
+        """Rows: creation, start and end of validity. Invalidations among `known` shorten it."""
+        times = self._table[_CREATED : _UNTIL + 1, : self._count]
+        if self._revisions:
+            targets, times = self._column(_TARGET), times.copy()
+            is_ending = known & (targets != NONE) & (self._column(_ROLE) == Role.INVALIDATE.value)
+            np.minimum.at(times[2], targets[is_ending], times[2][is_ending])
+        return times
+
     def org_numbers(self, numbers: dict[bytes, int]) -> NDArray[np.int32]:
         """Each slot's organisation as its value in `numbers`, to which new ones are added."""
         by_author = [numbers.setdefault(org, len(numbers)) for org, _ in self._authors]

@@ -136,6 +136,15 @@ class Columns:
             live = live & ~np.isin(self.ids, np.array(sorted(filter.hidden)))
         return self.catalogue.matching(live, filter)
 
+    def times(self, filter: RecallFilter) -> NDArray[np.int64]:
+        """`Catalogue.times`, by the invalidations that the filter does not hide."""
+        known = self.live
+        if filter.hidden:
+            known = known & ~np.isin(self.ids, np.array(sorted(filter.hidden)))
+        if filter.as_of_ms is not None:
+            known = known & (self.catalogue.stamps >> 16 <= filter.as_of_ms)
+        return self.catalogue.times(known)
+
     def without_forgotten(self) -> Columns:
         """The same rows in new slots. The newest stays in any case: it tells how far this goes."""
         kept = self.live.copy()

@@ -23,11 +23,13 @@ from numpy.typing import NDArray
 from hive.errors import ConfigError, StateError
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate, RankingConfig
-from hive.search.analysis import ANALYSER_VERSION, analyse_query, terms
+from hive.search.analysis import ANALYSER_VERSION, analyse_query
 from hive.search.backend import Entry, IndexFull, Query, split_source
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.hnsw import VectorsConfig
-from hive.search.scoring import STRONG_SIMILARITY, UNIT, Corpus, Part, WordScores
+from hive.search.question import read_question, strong_matches
+from hive.search.retrieval import Retrieval, weighted_vector
+from hive.search.scoring import STRONG_SIMILARITY, UNIT, Corpus, Part, WordScores, row_terms
 from hive.search.snapshots import sync_directory
 from hive.search.tombstones import TombstoneLog
 from hive.search.vectors import VectorIndex
@@ -150,11 +152,11 @@ class SearchIndex:
         added_count = 0
         while batch := list(islice(remaining, self._config.feed_rows_max)):
             vectors = self._embedder.embed([entry.text for entry in batch])
-            row_terms = [terms(keyword_text(entry)) for entry in batch]
+            batch_terms = [entry_terms(entry) for entry in batch]
             with self._lock:
                 self._require_open()
-                self._reserve(row_terms)
-                added_count += sum(map(self._add, batch, vectors, row_terms))
+                self._reserve(batch_terms)
+                added_count += sum(map(self._add, batch, vectors, batch_terms))
         return added_count
 
     def grow_graphs(self, count_max: int) -> int:
@@ -196,22 +198,20 @@ class SearchIndex:
             return [row_id for row_id in row_ids if self._vectors.is_live(row_id)]
 
     def query(self, query: Query) -> tuple[list[Candidate], bool]:
-        wanted = analyse_query(query.text, self._config.words.query_terms_max)
-        vector = None if query.is_keyword else self._embedder.embed([query.text])[0]
+        question = read_question(query, self._embedder, self._config.words.query_terms_max)
         with self._lock:
             corpus = self._corpus(query.namespaces, query.filter)
             if corpus is None or query.count < 1:
                 return [], True
-            words = corpus.score_words(wanted, with_context=not query.is_keyword)
-            if vector is None:
+            words = corpus.score_words(question.words, with_context=not query.is_keyword)
+            if query.is_keyword:
                 similarities, is_exact = np.zeros(len(corpus.visible), dtype=np.int32), True
-                eligible = words.has_all
             else:
+                vector = weighted_vector(corpus, question, words, self._embedder)
                 similarities, is_exact = self._similarities(corpus, query, vector, words)
-                threshold = similarity_min(self._embedder, self._config.ranking, query.text)
-                is_similar = corpus.visible & (similarities >= threshold)
-                eligible = is_similar | (words.scores > 0) | (words.matched > 0)
-            return corpus.candidates(words, similarities, eligible, query.count), is_exact
+            threshold = similarity_min(self._embedder, self._config.ranking, question.text)
+            retrieval = Retrieval(corpus, query, question, words, similarities, threshold)
+            return retrieval.candidates(), is_exact
 
     def search(
         self,
@@ -248,6 +248,18 @@ class SearchIndex:
                 row = int(part.columns.rows[slot])
                 hits.append(Hit(row, id, part.namespace, int(scores[at]), *ranks))
             return Hits(tuple(hits), is_exact)
+
+    def by_words(self, text: str, namespace: str, count: int) -> list[bytes]:
+        """The best ids by BM25 alone, as a baseline for evaluation."""
+        wanted = analyse_query(text, self._config.words.query_terms_max)
+        with self._lock:
+            if (corpus := self._corpus((namespace,), NO_FILTER)) is None:
+                return []
+            scores = corpus.score_words(wanted, with_context=False).scores
+            return [id for _, id in corpus.best(scores, scores > 0, count)]
+
+    def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
+        return strong_matches(self._embedder, query, texts)
 
     def select(
         self,
@@ -342,7 +354,7 @@ class SearchIndex:
     def _parts(self, namespaces: Sequence[str], filter: RecallFilter) -> list[Part]:
         self._require_open()
         return [
-            Part(name, columns, columns.matching(filter))
+            Part(name, columns, columns.matching(filter), filter)
             for name in dict.fromkeys(namespaces)
             if (columns := self._vectors.columns(name)) is not None and columns.live_count
         ]
@@ -415,6 +427,11 @@ def similarity_min(embedder: Embedder, ranking: RankingConfig, text: str) -> int
     if isinstance(embedder, StaticEmbedder) and not embedder.recognises(text):
         return STRONG_SIMILARITY
     return max(1, UNIT * ranking.similarity_percent_min // 100)
+
+
+def entry_terms(entry: Entry) -> NDArray[np.uint32]:
+    """The terms that an index stores for an entry."""
+    return row_terms(entry.text, keyword_text(entry)[len(entry.text) :])
 
 
 def keyword_text(entry: Entry) -> str:

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from hive.memory.ranking import Candidate, fair_page
+from hive.memory.ranking import Candidate
 from hive.search.backend import Entry, Query
 
 if TYPE_CHECKING:
@@ -34,11 +34,29 @@ def merge(empty: SearchIndex, lists: Sequence[Sequence[Entry]], query: Query) ->
     ordered = sorted(entries.values(), key=lambda entry: (entry.attributes.hlc, entry.delta_id))
     empty.feed(replace(entry, row_id=row) for row, entry in enumerate(ordered, 1))
     namespaces = tuple(sorted({entry.namespace for entry in ordered}))
-    found, _ = empty.query(replace(query, namespaces=namespaces, count=len(entries), is_exact=True))
+    from hive.search.page import rank_page  # imports numpy
+
+    def ask(asked: Query) -> tuple[list[Candidate], bool]:
+        found, _ = empty.query(replace(asked, count=len(entries)))
+        return _voted(found, lists), False
+
+    query = replace(query, namespaces=namespaces, is_exact=True)
+    return rank_page(ask, query, lambda id: entries[id].text)[0]
+
+
+def _voted(found: Sequence[Candidate], lists: Sequence[Sequence[Entry]]) -> list[Candidate]:
+    # A holder may have listed another copy than the one that stands for a statement here.
     unplaced = {each.delta_id: each for each in found}
+    standing = {
+        (copy.delta_id): each.delta_id
+        for each in found
+        for copy in each.copies
+        if copy.org == each.org
+    }
     merged = []
     for each in lists:
-        hits = [unplaced.pop(entry.delta_id) for entry in each if entry.delta_id in unplaced]
+        ids = dict.fromkeys(standing.get(entry.delta_id, entry.delta_id) for entry in each)
+        hits = [unplaced.pop(id) for id in ids if id in unplaced]
         for hit, vote in zip(hits, sorted((hit.score for hit in hits), reverse=True), strict=True):
             merged.append(hit._replace(score=hit.score + (vote - hit.score) * ORDER_PERCENT // 100))
-    return fair_page(sorted(merged, key=lambda hit: (-hit.score, hit.delta_id)), query.count)
+    return sorted([*merged, *unplaced.values()], key=lambda hit: (-hit.score, hit.delta_id))

@@ -4,7 +4,7 @@ A score is the weighted sum of BM25 (relative to the best match) and cosine simi
 bonus for containing every query term. Statistics and neighbours come from the visible rows only,
 so a forgotten, unreadable or filtered-out memory has no influence.
 
-Context works like a BM25F field that holds the text of the previous and next memory of the same
+Context works like a BM25F field that holds the two previous and two next memories of the same
 source. It is computed from the postings at query time, so no row stores its neighbours' terms.
 A row's similarity also moves part of the way towards that of a more similar neighbour.
 """
@@ -12,18 +12,22 @@ A row's similarity also moves part of the way towards that of a more similar nei
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from itertools import accumulate
 from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.ranking import SCORE_SCALE, Candidate, RankingConfig, inverse_document_frequency
-from hive.search.analysis import QueryTerms
+from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
+from hive.search.analysis import QueryTerms, terms
 from hive.search.catalogue import Integers, Mask
 from hive.search.columns import Columns
+from hive.search.folding import fingerprint
+from hive.search.names import name_terms
 
 UNIT_BITS: Final = 18
 UNIT: Final = 1 << UNIT_BITS
@@ -38,6 +42,21 @@ COMMON_PERCENT: Final = 4
 SIMILARITY_GAIN: Final = 2
 """Good matches have a cosine near 0.5, while BM25 is scaled to reach 1."""
 STRONG_SIMILARITY: Final = UNIT * 40 // 100
+MASK_BITS: Final = 63
+LENGTH_PERCENT: Final = 25
+FULL_LENGTH: Final = 40
+"""In a conversation, a turn with fewer terms than this is less likely to hold a fact."""
+TRAILER_TERMS: Final = 3
+
+
+def row_terms(text: str, labels: str) -> NDArray[np.uint32]:
+    """What a row stores: its word terms, its name terms, its fingerprint and its word count.
+
+    All are looked up in one inverted index. The fingerprint takes two terms, low half first.
+    """
+    words, mark = terms(f"{text} {labels}"), int.from_bytes(fingerprint(text))
+    others = [*name_terms(text), mark & 0xFFFFFFFF, mark >> 32, len(words)]
+    return np.concatenate((words, np.array(others, dtype=np.uint32)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +66,7 @@ class Part:
     namespace: str
     columns: Columns
     visible: Mask
+    filter: RecallFilter = NO_FILTER
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +78,10 @@ class WordScores:
     identifiers: NDArray[np.int16]
     """The part of `matched` that is identifiers."""
     query: QueryTerms
+    masks: Integers
+    """Bit n is set if the row contains the n-th term, up to `MASK_BITS`."""
+    weights: list[int]
+    """The inverse document frequency of each term."""
 
     @property
     def has_all(self) -> Mask:
@@ -88,18 +112,23 @@ class Corpus:
         self._config = config
         self._size = size = len(self.visible)
         self._count = int(np.count_nonzero(self.visible))
-        self._lengths = np.concatenate([part.columns.lengths for part in parts])
+        self._lengths = np.concatenate(
+            [part.columns.terms.take(part.columns.ends - 1) for part in parts], dtype=np.int64
+        )
         self._total_length = max(1, int(self._lengths.sum(where=self.visible)))
         numbers: dict[bytes, int] = {}
         self.orgs = np.concatenate([part.columns.catalogue.org_numbers(numbers) for part in parts])
-        self._org_ids = list(numbers)
+        self.org_ids = list(numbers)
+        self.stamps = _joined([part.columns.catalogue.stamps for part in parts])
+        times = _joined([part.columns.times(part.filter) for part in parts])
+        self.created, self.valid_from, self.valid_until = times
         # A row without a neighbour points at the spare position `size`.
-        self._previous, self._next = np.full(size, size), np.full(size, size)
-        self._has_context = False
+        self._previous, self._next = np.full(size + 1, size), np.full(size + 1, size)
+        self.has_context = False
         for part, offset in zip(parts, self.offsets, strict=False):
             earlier, later = (x + offset for x in part.columns.catalogue.neighbours(part.visible))
             self._previous[later], self._next[earlier] = earlier, later
-            self._has_context |= len(later) > 0 and config.context_percent > 0
+            self.has_context |= len(later) > 0 and config.context_percent > 0
 
     def restricted(self, row_ids: Integers) -> Corpus:
         """The same corpus with only these rows visible."""
@@ -114,6 +143,68 @@ class Corpus:
         number = bisect_right(self.offsets, position) - 1
         return self.parts[number], position - self.offsets[number]
 
+    @cached_property
+    def stated(self) -> Integers:
+        """When each row was stated, as a clock value. A date after its writing does not count."""
+        written = self.stamps >> 16
+        dated = np.where(self.valid_from > 0, self.valid_from, self.created)
+        return np.where(dated >= written, self.stamps, np.maximum(dated, 0) << 16)
+
+    def delta_id(self, position: int) -> bytes:
+        """The id of the row at a position."""
+        part, slot = self.locate(position)
+        return part.columns.delta_id(slot)
+
+    def names(self, position: int) -> list[int]:
+        """The name terms of a row."""
+        part, slot = self.locate(position)
+        end = int(part.columns.ends[slot])
+        start = (int(part.columns.ends[slot - 1]) if slot else 0) + int(self._lengths[position])
+        found: list[int] = part.columns.terms[start : end - TRAILER_TERMS].tolist()
+        return found
+
+    def fingerprints(self, positions: Integers) -> list[int]:
+        """The fingerprints of these rows."""
+        found = np.zeros(len(positions), dtype=np.uint64)
+        for columns, among, slots in self._by_part(positions):
+            ends, terms = columns.ends.take(slots), columns.terms
+            found[among] = terms.take(ends - 2).astype(np.uint64) << 32 | terms.take(ends - 3)
+        values: list[int] = found.tolist()
+        return values
+
+    def contents(
+        self, positions: Integers, vector: NDArray[np.int8] | None
+    ) -> tuple[list[bytes], list[bytes], list[int]]:
+        """The rows' ids, their word terms as bytes, and their similarities to the vector."""
+        ids, words = [b""] * len(positions), [b""] * len(positions)
+        similarities = np.zeros(len(positions), dtype=np.int64)
+        for columns, among, slots in self._by_part(positions):
+            if vector is not None:
+                similarities[among] = columns.vectors[slots].astype(np.int32) @ vector
+            starts, terms = np.where(slots > 0, columns.ends[slots - 1], 0), columns.terms.data
+            spans = starts.tolist(), self._lengths[positions[among]].tolist()
+            numbers = np.arange(len(positions))[among].tolist()
+            for n, slot, start, length in zip(numbers, slots.tolist(), *spans, strict=True):
+                ids[n], words[n] = columns.delta_id(slot), bytes(terms[start : start + length])
+        return ids, words, similarities.tolist()
+
+    def rows_with(self, terms: list[int], count_min: int = 1) -> dict[int, Integers]:
+        """The visible positions of each term that has at least so many."""
+        wanted, pieces = np.array(terms, dtype=np.uint32), dict[int, list[NDArray[np.int32]]]()
+        wanted = np.unique(wanted)
+        for part, offset in zip(self.parts, self.offsets, strict=False):
+            for number, slots, _ in part.columns.postings.lookup(wanted):
+                pieces.setdefault(number, []).append(slots + offset if offset else slots)
+        found = {}
+        for number, some in pieces.items():
+            if len(some) > 1 or len(some[0]) >= count_min:
+                positions = np.concatenate(some, dtype=np.int64)
+                if self._count < self._size:
+                    positions = positions[self.visible[positions]]
+                if len(positions) >= count_min:
+                    found[int(wanted[number])] = positions
+        return found
+
     def score_words(
         self, query: QueryTerms, *, with_context: bool, statistics: Statistics | None = None
     ) -> WordScores:
@@ -123,81 +214,107 @@ class Corpus:
         count = statistics.count if statistics else self._count
         total_length = statistics.total_length if statistics else self._total_length
         slope = (K1 * B_PERCENT * count << UNIT_BITS) // (100 * total_length)
+        masks = np.zeros(self._size, dtype=np.int64)
+        weights = [max(1, inverse_document_frequency(count, 0))] * len(query.terms)
         for number, own, counts in self._postings(query.terms):
             matched[own] += 1
+            if number < MASK_BITS:
+                masks[own] |= 1 << number
             containing = statistics.frequencies[number] if statistics else len(own)
-            weight = max(1, inverse_document_frequency(count, containing))
+            weight = weights[number] = max(1, inverse_document_frequency(count, containing))
             if number < query.identifier_count:
                 identifiers[own] += 1
             # Normalised by the row that contains the term: a short neighbour gains no advantage.
             norms = K1 * (100 - B_PERCENT) // 100 + (self._lengths.take(own) * slope >> UNIT_BITS)
             positions, frequencies = own, counts * (OCCURRENCE * K1) // norms + 1
             is_common = containing > max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
-            if with_context and self._has_context and not is_common:
+            if with_context and self.has_context and not is_common:
                 positions, frequencies = self._spread(own, frequencies)
             np.add.at(scores, positions, (weight << 12) * frequencies // (frequencies + K1))
         scores <<= UNIT_BITS
         scores //= max(1, int(scores.max()) >> UNIT_BITS)
-        return WordScores(scores, matched, identifiers, query)
+        return WordScores(scores, matched, identifiers, query, masks, weights)
 
     def combine(self, words: WordScores, similarities: NDArray[np.int32]) -> Integers:
-        """The final score of every row."""
+        """The score of every row by words and vectors."""
+        scores = self.blend(words, similarities)
+        self.reward_literal(scores, words)
+        return scores
+
+    def blend(
+        self, words: WordScores, similarities: NDArray[np.int32], *, with_length: bool = False
+    ) -> Integers:
+        """The weighted sum of BM25 and similarity, with the bonus for having every term."""
         config = self._config
         own = np.maximum(similarities, 0)
-        if self._has_context:
+        if self.has_context:
             padded = np.append(own, np.int32(0))
-            nearest = np.maximum(padded.take(self._previous), padded.take(self._next))
+            nearest = np.maximum(padded.take(self._previous), padded.take(self._next))[:-1]
             own += np.maximum(nearest - own, 0) * config.context_percent // 100
         scores = own.astype(np.int64)
         scores *= SIMILARITY_GAIN * config.vectors_weight
         scores += words.scores * config.words_weight
-        scores[words.has_all] += UNIT * config.words_weight * config.all_terms_percent // 100
-        # Vectors cannot tell 2.4.1 from 4.2.1. `tier` is the most that a row scores without bonus.
-        tier = UNIT * (config.words_weight + SIMILARITY_GAIN * config.vectors_weight)
+        scores *= SCORE_SCALE // (config.words_weight + config.vectors_weight)
+        scores >>= UNIT_BITS
+        scores[words.has_all] += self.bonus(config.all_terms_percent)
+        if self.has_context and with_length:
+            scores -= self._brevity
+            np.maximum(scores, 0, out=scores)
+        return scores
+
+    def bonus(self, percent: int) -> int:
+        """This share of what the best BM25 adds to a score."""
+        words, vectors = self._config.words_weight, self._config.vectors_weight
+        return SCORE_SCALE * words * percent // (100 * (words + vectors))
+
+    def reward_literal(self, scores: Integers, words: WordScores) -> None:
+        """Lifts the rows with the query's identifiers: vectors cannot tell 2.4.1 from 4.2.1."""
+        own, vectors = self._config.words_weight, self._config.vectors_weight
+        # The most that words and vectors give.
+        tier = SCORE_SCALE * (own + SIMILARITY_GAIN * vectors) // (own + vectors)
         if words.query.identifier_count:
             scores[words.identifiers == words.query.identifier_count] += tier // 2
         if words.query.is_literal:
             scores[words.has_all] += tier
-        scores *= SCORE_SCALE // (config.words_weight + config.vectors_weight)
-        scores >>= UNIT_BITS
-        return scores
+
+    def top(self, values: Integers, positions: Integers, count: int) -> Integers:
+        """Those of the ascending positions with the highest values; ties go to the lowest id."""
+        own = values[positions]
+        if len(positions) > count:
+            threshold = np.partition(own, -count)[-count]
+            tied = self._lowest_ids(positions[own == threshold], count)
+            positions = np.concatenate((positions[own > threshold], tied))
+            own = values[positions]
+        if len(set(own.tolist())) == len(own):
+            return positions[np.argsort(-own)[:count]]
+        keys = list(zip((-own).tolist(), map(self.delta_id, positions.tolist()), strict=True))
+        return positions[sorted(range(len(keys)), key=keys.__getitem__)[:count]]
 
     def best(self, scores: Integers, eligible: Mask, count: int) -> list[tuple[int, bytes]]:
         """(position, id) of the highest scores; ties go to the lowest id."""
-        positions = eligible.nonzero()[0]
-        if len(positions) > count:
-            values = scores[positions]
-            threshold = np.partition(values, -count)[-count]
-            tied = self._lowest_ids(positions[values == threshold], count)
-            positions = np.concatenate((positions[values > threshold], tied))
-        found = []
-        for position, score in zip(positions.tolist(), scores[positions].tolist(), strict=True):
-            part, slot = self.locate(position)
-            found.append((-score, part.columns.delta_id(slot), position))
-        return [(position, id) for _, id, position in sorted(found)[:count]]
+        positions = self.top(scores, eligible.nonzero()[0], count).tolist()
+        return [(position, self.delta_id(position)) for position in positions]
 
     def ranks(self, scores: Integers, eligible: Mask, count: int) -> dict[int, int]:
         """The rank, from 1, of each of the `best` positions."""
         return {at: rank for rank, (at, _) in enumerate(self.best(scores, eligible, count), 1)}
 
-    def candidates(
-        self, words: WordScores, similarities: NDArray[np.int32], eligible: Mask, count: int
-    ) -> list[Candidate]:
-        """The best eligible rows of each organisation, best first."""
-        scores = self.combine(words, similarities)
-        half = max(1, (len(words.query.terms) + 1) // 2)
-        found = [
-            Candidate(
-                id,
-                int(scores[at]),
-                org,
-                # Neither test uses corpus statistics, which another organisation could skew.
-                bool(words.matched[at] >= half or similarities[at] >= STRONG_SIMILARITY),
-            )
-            for number, org in enumerate(self._org_ids)
-            for at, id in self.best(scores, eligible & (self.orgs == number), count)
-        ]
-        return sorted(found, key=lambda each: (-each.score, each.delta_id))
+    @cached_property
+    def _brevity(self) -> Integers:
+        """What each row loses for being a short turn of a conversation."""
+        has_neighbour = np.minimum(self._previous, self._next)[:-1] < self._size
+        missing = np.maximum(FULL_LENGTH - self._lengths, 0) * has_neighbour
+        return missing * self.bonus(LENGTH_PERCENT) // FULL_LENGTH
+
+    def _by_part(self, positions: Integers) -> Iterator[tuple[Columns, Mask | slice, Integers]]:
+        """For each namespace: its columns, which of the positions it holds, and their slots."""
+        if len(self.parts) == 1:
+            yield self.parts[0].columns, slice(None), positions
+            return
+        numbers = np.searchsorted(self.offsets, positions, "right") - 1
+        for number in set(numbers.tolist()):
+            among = numbers == number
+            yield self.parts[number].columns, among, positions[among] - self.offsets[number]
 
     def _lowest_ids(self, positions: Integers, count: int) -> Integers:
         """Thins out a large tie, such as a flood of copies, to `count` rows per namespace."""
@@ -230,12 +347,18 @@ class Corpus:
         return found
 
     def _spread(self, positions: Integers, frequencies: Integers) -> tuple[Integers, Integers]:
-        """Gives each neighbour a share of a row's term frequency, unless its own is higher."""
+        """Gives the neighbours shares of a row's term frequency, most to the one that replies."""
         shares = frequencies * self._config.context_percent // 100
+        later, earlier = self._next[positions], self._previous[positions]
         dense = np.zeros(self._size + 1, dtype=np.int32)
-        dense[self._next[positions]] = shares
-        earlier = self._previous[positions]
-        dense[earlier] = np.maximum(dense[earlier], shares)
-        dense[positions] = np.maximum(dense[positions], frequencies)
+        dense[later] = shares
+        dense[earlier] += shares * 2 // 3
+        dense[self._next[later]] += shares // 2
+        dense[self._previous[earlier]] += shares // 2
+        dense[positions] += frequencies
         reached = (dense[:-1] > 0).nonzero()[0]
         return reached, dense[reached].astype(np.int64)
+
+
+def _joined(arrays: Sequence[Integers]) -> Integers:
+    return arrays[0] if len(arrays) == 1 else np.concatenate(arrays, axis=-1)

@@ -84,7 +84,9 @@ async def aggregate(
     require_namespace(namespace)
     if top and not by:
         raise ConfigError("`top` needs a histogram", hint="set `by` to tag, relation or time")
-    filter = parse_filter(call, {"tags": tags, "kinds": kinds, "since": since, "until": until})
+    filter = parse_filter(
+        call, {"tags": tags, "kinds": kinds, "since": since, "until": until}, is_read=True
+    )
     core, org, budgets = call.core, call.chain.org, call.node.peer.aggregates.budgets
 
     def plan() -> tuple[Aggregate, Grant]:

@@ -11,7 +11,7 @@ from hive.api.results import ReachReport
 from hive.memory.log import Held, State
 from hive.protocol.commands import Hit, Recall, Recalled
 from hive.protocol.reach.kinds import RecallQuestion
-from hive.search.backend import Entry, Query
+from hive.search.backend import EXTRA_COUNT_MAX, Entry, Query
 from hive.search.entries import entry_of
 from hive.search.merging import depth_for, merge
 from hive.wire.ids import RecordId
@@ -28,14 +28,24 @@ async def recall_everywhere(
     held: dict[bytes, Held] = {}
     lists: list[list[Entry]] = []
     for findings in await gathering.ask(question):
-        some = [Held(0, delta, State.LIVE) for delta in findings.deltas[: question.count]]
+        deltas = findings.deltas[: depth_for(command.count) + EXTRA_COUNT_MAX]
+        some = [Held(0, delta, State.LIVE) for delta in deltas]
         held.update((each.delta.id, each) for each in some)
         entries = await paced_map(
             lambda each: entry_of(each, lambda leaf: call.core.trust.org_of(RecordId(leaf))), some
         )
         lists.append([entry for entry in entries if entry])
-    query = Query(text, (), command.count, filter=filter, is_keyword=is_keyword)
+    query = Query(text, (), command.count, False, filter, is_keyword, command.folds, command.now_ms)
     best = await trio.to_thread.run_sync(lambda: merge(call.node.empty_index(), lists, query))
-    hits = tuple(Hit(held[each.delta_id], each.score) for each in best)
+    hits = tuple(
+        Hit(
+            held[each.delta_id],
+            each.score,
+            each.is_strong,
+            tuple(held[copy.delta_id] for copy in each.copies),
+            each.copy_count,
+        )
+        for each in best
+    )
     names = {*gathering.local_namespaces, *(each.delta.header.namespace for each in held.values())}
     return Recalled(hits, tuple(sorted(names)), is_exact=False), gathering.report()

@@ -47,9 +47,10 @@ from hive.protocol.ports import (
     delta_count,
 )
 from hive.protocol.reach.holder import Evaluated, Findings
+from hive.search.backend import Query
 from hive.store.errors import DiskFull, StoreFull
 from hive.wire.clock import SECOND_US, Now
-from hive.wire.ids import PeerId
+from hive.wire.ids import DeltaId, PeerId
 
 QUEUE_COUNT_MAX: Final = 4_096
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -493,24 +494,28 @@ class Driver:
         self.post(SignatureMade(effect.token, signature))
 
     async def _search(self, effect: ev.Search) -> None:
+        query = Query(
+            effect.text,
+            effect.namespaces,
+            effect.count,
+            effect.is_exact,
+            effect.filter,
+            effect.is_keyword,
+            effect.folds,
+            effect.now_ms,
+        )
         try:
-            hits, is_exact = await self.projector.search(
-                effect.text,
-                effect.namespaces,
-                effect.count,
-                effect.is_exact,
-                effect.filter,
-                effect.is_keyword,
-            )
+            found, is_exact = await self.projector.rank(query)
         except HiveError as error:
             waiting = self._requests.get(effect.request)
             if waiting is not None:
                 waiting.fail(error)
-            hits, is_exact = (), False
-        while len(hits) > HITS_PER_EVENT:
-            self.post(ev.Searched(effect.request, hits[:HITS_PER_EVENT], is_exact, is_partial=True))
-            hits = hits[HITS_PER_EVENT:]
-        self.post(ev.Searched(effect.request, hits, is_exact))
+            found, is_exact = [], False
+        for first in range(0, max(1, len(found)), HITS_PER_EVENT):
+            some = tuple(found[first : first + HITS_PER_EVENT])
+            hits = tuple((DeltaId(each.delta_id), each.score) for each in some)
+            is_partial = first + HITS_PER_EVENT < len(found)
+            self.post(ev.Searched(effect.request, hits, is_exact, is_partial, some))
 
 
 class _Erased(NamedTuple):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 import threading
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Final, TypeVar
 
@@ -17,7 +18,7 @@ import trio
 from hive.errors import ConfigError, StoreError
 from hive.memory.authority import org_in
 from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.ranking import fair_page
+from hive.memory.ranking import Candidate
 from hive.node import clocks
 from hive.protocol.ports import Row, StoreReader
 from hive.search.backend import IndexFull, Query, SearchBackend
@@ -291,19 +292,32 @@ class Indexer:
         is_keyword: bool = False,
     ) -> tuple[tuple[tuple[DeltaId, int], ...], bool]:
         """Ids and scores, best first, and whether every node would give the same answer."""
-        reranker = None if is_keyword or is_exact else self._reranker
+        query = Query(text, namespaces, count, is_exact, filter, is_keyword)
+        hits, exact = await self.rank(query)
+        return tuple((DeltaId(hit.delta_id), hit.score) for hit in hits), exact
 
-        def ask(index: SearchBackend) -> tuple[tuple[tuple[DeltaId, int], ...], bool]:
-            depth = max(count, reranker.depth) if reranker else count
-            found, exact = index.query(Query(text, namespaces, depth, is_exact, filter, is_keyword))
-            if reranker:
-                found, exact = rerank(reranker, text, fair_page(found, depth), self._text), False
-            return tuple(
-                (DeltaId(hit.delta_id), hit.score) for hit in fair_page(found, count)
-            ), exact
+    async def rank(self, query: Query) -> tuple[list[Candidate], bool]:
+        """The hits as of now, best first, and whether every node would give the same answer."""
+        reranker = None if query.is_keyword or query.is_exact else self._reranker
+        query = replace(query, now_ms=query.now_ms or clocks.read().wall_us // 1_000)
+
+        def read(index: SearchBackend) -> tuple[list[Candidate], bool]:
+            from hive.search.page import rank_page
+
+            def ask(asked: Query) -> tuple[list[Candidate], bool]:
+                if reranker is None:
+                    return index.query(asked)
+                found, _ = index.query(replace(asked, count=max(asked.count, reranker.depth)))
+                return rerank(reranker, asked.text, found, self._text), False
+
+            return rank_page(ask, query, self._text)
 
         # The caller drops erased hits, so a search need not wait for a bulk removal.
-        return await self._read(ask, removals_max=FORGOTTEN_ROWS)
+        return await self._read(read, removals_max=FORGOTTEN_ROWS)
+
+    async def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
+        """Whether each text would be a strong hit for the query. It need not be stored."""
+        return await trio.to_thread.run_sync(lambda: self.projection.matches(query, texts))
 
     async def select(
         self,

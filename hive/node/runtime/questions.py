@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from itertools import zip_longest
 from typing import Final
 
 import trio
@@ -22,6 +23,7 @@ from hive.protocol.events import Evaluate
 from hive.protocol.reach.holder import Evaluated, Findings
 from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, unpack_time
 from hive.protocol.reach.messages import DELTA_COUNT_MAX, DELTAS_BYTES_MAX
+from hive.search.backend import EXTRA_COUNT_MAX, Query
 from hive.wire.ids import DeltaId
 
 EVALUATION_S_MAX: Final = 60
@@ -67,10 +69,26 @@ class Questions:
         if not job.namespaces or not asked.text.strip():
             return Findings()
         filter = asked.filter(self._hidden(job.namespaces, unpack_time(asked.as_of)))
-        hits, _ = await self._driver.projector.search(
-            asked.text, job.namespaces, asked.count, asked.is_exact, filter, asked.is_keyword
+        index, folds = self._driver.projector, not filter.include_superseded
+        hits, _ = await index.rank(
+            Query(
+                asked.text,
+                job.namespaces,
+                asked.count,
+                asked.is_exact,
+                filter,
+                asked.is_keyword,
+                folds,
+            )
         )
-        return await trio.to_thread.run_sync(self._load, [id for id, _ in hits], False)
+        # Copies take turns, so that one much-copied hit cannot use up the room.
+        turns = zip_longest(*(hit.copies for hit in hits))
+        copies = [copy.delta_id for turn in turns for copy in turn if copy][: EXTRA_COUNT_MAX // 2]
+        ended = [each.delta_id for hit in hits if hit.is_ended for each in (hit, *hit.copies)]
+        endings = await index.invalidations(ended) if ended else []
+        endings = [id for id in endings if id not in filter.hidden][: EXTRA_COUNT_MAX // 2]
+        ids = [*(hit.delta_id for hit in hits), *endings, *copies]
+        return await trio.to_thread.run_sync(self._load, ids, False)
 
     async def _statements(self, job: Evaluate) -> Findings:
         asked = GraphQuestion.from_body_untrusted(job.untrusted_payload)

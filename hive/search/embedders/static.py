@@ -19,7 +19,7 @@ import math
 import re
 import threading
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -89,6 +89,13 @@ class StaticEmbedder:
             if counts := Counter(vocabulary.pieces(text)):
                 totals[row] = _weighted_sum(table, counts)
         return normalised(totals).astype(np.int8)
+
+    def embed_weighted(self, weights: Mapping[str, int]) -> NDArray[np.int8]:
+        """The vector of these words, each multiplied by its weight."""
+        table, vocabulary = self._loaded or self._load()
+        pairs = [(id, weight) for word, weight in weights.items() for id in vocabulary.pieces(word)]
+        ids, factors = np.array(pairs, dtype=np.int64).reshape(-1, 2).T
+        return normalised(factors @ table[ids].astype(np.int64)).astype(np.int8)
 
     def recognises(self, text: str) -> bool:
         """False if the text falls apart into tiny pieces, as ids and random letters do."""

@@ -17,14 +17,16 @@ from numpy.typing import NDArray
 from hive.errors import StoreError
 from hive.memory.filters import RecallFilter
 from hive.memory.ranking import Candidate
-from hive.search.analysis import analyse_query, terms
 from hive.search.backend import Entry, Query, Role, split_source
 from hive.search.catalogue import FOREVER, GENERIC_SOURCES, NONE, label_hash, labels_of
+from hive.search.columns import Columns
 from hive.search.embedders.static import Embedder
-from hive.search.index import SearchIndexConfig, index_version, keyword_text, similarity_min
+from hive.search.index import SearchIndexConfig, entry_terms, index_version, similarity_min
 from hive.search.postgres.conditions import visible
 from hive.search.postgres.shortlist import Shortlist, vector_text
-from hive.search.scoring import Corpus, Part
+from hive.search.question import Question, read_question, strong_matches
+from hive.search.retrieval import NAME_COPIES_MAX, Retrieval, weighted_vector
+from hive.search.scoring import Corpus, Part, Statistics
 from hive.store.postgres.database import Database
 from hive.store.postgres.schema import CLEAR_SEARCH, SEARCH_TABLES, Connection
 
@@ -37,7 +39,7 @@ EXACT_ROWS_MAX: Final = 50_000
 _COUNT_ROWS: Final = """
     WITH changed AS (SELECT * FROM entries WHERE row_id = ANY(%(rows)s::bigint[])), sizes AS (
         INSERT INTO scopes AS s
-        SELECT namespace, org, %(sign)s * count(*), %(sign)s * sum(cardinality(terms))
+        SELECT namespace, org, %(sign)s * count(*), %(sign)s * sum(terms[cardinality(terms)])
         FROM changed GROUP BY 1, 2 ON CONFLICT (namespace, org)
         DO UPDATE SET count = s.count + excluded.count, length = s.length + excluded.length)
     INSERT INTO frequencies AS f
@@ -120,30 +122,48 @@ class PostgresIndex:
             return [row for (row,) in connection.execute(sql, [list(row_ids)])]
 
     def query(self, query: Query) -> tuple[list[Candidate], bool]:
-        ranking = self._config.ranking
-        wanted = analyse_query(query.text, self._config.words.query_terms_max)
-        vector = None if query.is_keyword else self._embedder.embed([query.text])[0]
+        question = read_question(query, self._embedder, self._config.words.query_terms_max)
+        columns = Columns(self._embedder.dimensions)
         with self._transaction() as connection:
             shortlist = Shortlist(connection, visible(query.namespaces, query.filter))
             rows = shortlist.everything(EXACT_ROWS_MAX if query.is_exact else LOADED_ROWS_MAX)
-            statistics = pairs = None
-            if rows is None:
-                depth = max(query.count, ranking.candidates_count)
-                rows, statistics = shortlist.best(wanted.terms, vector, depth, scans=query.is_exact)
-                pairs = shortlist.neighbours(rows)
-            columns = shortlist.load(rows, pairs, self._embedder.dimensions)
-        is_exact = statistics is None and (vector is None or self._embedder.is_reproducible)
+            if rows is not None:
+                shortlist.load(rows, None, columns)
+                is_exact = query.is_keyword or self._embedder.is_reproducible
+                return self._retrieve(columns, query, question, None)[0], is_exact
+            depth = max(query.count, self._config.ranking.candidates_count)
+            rows, statistics = shortlist.best(question, depth, scans=query.is_exact)
+            pairs = shortlist.neighbours(rows)
+            if outer := set().union(*pairs).difference(rows):
+                pairs |= shortlist.neighbours(list(outer))
+            shortlist.load(rows, pairs, columns)
+            found, followed = self._retrieve(columns, query, question, statistics)
+            # The second hop and the list of copies need rows that the question does not match.
+            if linked := shortlist.linked(followed, NAME_COPIES_MAX + 1):
+                shortlist.load(linked, set(), columns)
+                found, _ = self._retrieve(columns, query, question, statistics)
+            return found, False
+
+    def _retrieve(
+        self, columns: Columns, query: Query, question: Question, statistics: Statistics | None
+    ) -> tuple[list[Candidate], list[int]]:
+        """The candidates among the loaded rows, and `Retrieval.followed`."""
         if not columns.count or query.count < 1:
-            return [], is_exact
+            return [], []
+        ranking = self._config.ranking
         corpus = Corpus([Part("", columns, columns.live)], ranking)
-        words = corpus.score_words(wanted, with_context=vector is not None, statistics=statistics)
-        if vector is None:
-            similarities, eligible = np.zeros(columns.count, dtype=np.int32), words.has_all
-        else:
-            similarities = columns.dots(vector)
-            is_similar = similarities >= similarity_min(self._embedder, ranking, query.text)
-            eligible = is_similar | (words.scores > 0) | (words.matched > 0)
-        return corpus.candidates(words, similarities, eligible, query.count), is_exact
+        words = corpus.score_words(
+            question.words, with_context=not query.is_keyword, statistics=statistics
+        )
+        similarities = np.zeros(columns.count, dtype=np.int32)
+        if not query.is_keyword:
+            similarities = columns.dots(weighted_vector(corpus, question, words, self._embedder))
+        threshold = similarity_min(self._embedder, ranking, question.text)
+        retrieval = Retrieval(corpus, query, question, words, similarities, threshold)
+        return retrieval.candidates(), retrieval.followed
+
+    def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
+        return strong_matches(self._embedder, query, texts)
 
     def select(
         self,
@@ -240,6 +260,6 @@ def _table_row(entry: Entry, vector: NDArray[np.int8]) -> tuple[object, ...]:
         thread if is_threaded else None,
         NONE if position is None else position,
         labels_of(row),
-        terms(keyword_text(entry)).view(np.int32).tolist(),
+        entry_terms(entry).view(np.int32).tolist(),
         vector_text(vector),
     )

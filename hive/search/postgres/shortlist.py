@@ -14,10 +14,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.ranking import inverse_document_frequency
-from hive.search.backend import Attributes
-from hive.search.catalogue import NONE
+from hive.search.backend import Attributes, Role
+from hive.search.catalogue import FOREVER, NONE
 from hive.search.columns import Columns
 from hive.search.postgres.conditions import Condition
+from hive.search.question import Question
 from hive.search.scoring import B_PERCENT, K1, OCCURRENCE, Statistics
 from hive.store.postgres.schema import Connection
 
@@ -39,25 +40,25 @@ class Shortlist:
     def __init__(self, connection: Connection, condition: Condition) -> None:
         self._connection = connection
         self._where, self._values = condition
+        self._loaded: set[int] = set()
 
     def everything(self, count_max: int) -> list[int] | None:
         """All visible rows, or None if there are too many."""
         rows = self._rows(f"WHERE {self._where} LIMIT {count_max + 1}")
         return rows if len(rows) <= count_max else None
 
-    def best(
-        self, terms: list[int], vector: NDArray[np.int8] | None, depth: int, *, scans: bool
-    ) -> tuple[list[int], Statistics]:
+    def best(self, question: Question, depth: int, *, scans: bool) -> tuple[list[int], Statistics]:
         """The likely hits, and the statistics of the namespaces. No vector means keyword search."""
-        signed: list[int] = np.array(terms, np.uint32).view(np.int32).tolist()
+        signed, vector = _signed(question.words.terms), question.vector
+        of_orgs = "AND org = ANY(%(orgs)s)" if self._values["orgs"] else ""
         scopes = self._run(
-            """SELECT org, sum(count)::bigint, sum(length)::bigint FROM scopes
-            WHERE namespace = ANY(%(namespaces)s) GROUP BY org"""
+            f"""SELECT org, sum(count)::bigint, sum(length)::bigint FROM scopes
+            WHERE namespace = ANY(%(namespaces)s) {of_orgs} GROUP BY org"""
         )
         by_org: defaultdict[bytes, Counter[int]] = defaultdict(Counter)
         for org, term, count in self._run(
-            """SELECT org, term, sum(count)::bigint FROM frequencies WHERE term = ANY(%(terms)s)
-            AND namespace = ANY(%(namespaces)s) GROUP BY org, term""",
+            f"""SELECT org, term, sum(count)::bigint FROM frequencies WHERE term = ANY(%(terms)s)
+            AND namespace = ANY(%(namespaces)s) {of_orgs} GROUP BY org, term""",
             terms=signed,
         ):
             by_org[org][term] = count
@@ -74,7 +75,25 @@ class Shortlist:
             if vector is not None:
                 rows.update(self._by_any_word(org, by_org[org], score, depth))
                 rows.update(self._nearest(org, vector, depth, scans or count <= SCANNED_ROWS_MAX))
+            for period in question.periods:
+                rows.update(self._written_in(org, period.since_ms, period.until_ms, score, depth))
         return sorted(rows), statistics
+
+    def linked(self, terms: list[int], count_max: int) -> list[int]:
+        """Rows not loaded yet that have one of the terms: so many per term and organisation."""
+        found = self._run(
+            f"""SELECT DISTINCT some_rows.row_id FROM (
+                SELECT DISTINCT term, org FROM frequencies
+                WHERE term = ANY(%(terms)s::integer[]) AND namespace = ANY(%(namespaces)s)
+            ) f, LATERAL (
+                SELECT row_id FROM (
+                    SELECT row_id, hlc FROM entries e WHERE {self._where} AND e.org = f.org
+                    AND e.terms @> ARRAY[f.term] LIMIT {MATCHED_ROWS_MAX}
+                ) matched ORDER BY hlc LIMIT {count_max}
+            ) some_rows""",
+            terms=_signed(terms),
+        )
+        return [row for (row,) in found if row not in self._loaded]
 
     def neighbours(self, rows: list[int]) -> set[tuple[int, int]]:
         """Pairs (earlier, later) of consecutive visible rows of a source that touch `rows`."""
@@ -92,20 +111,36 @@ class Shortlist:
         )
         return {pair for a, b, c in found for pair in ((a, b), (b, c)) if None not in pair}
 
-    def load(self, rows: list[int], pairs: set[tuple[int, int]] | None, dimensions: int) -> Columns:
-        """The rows and their neighbours, ready for scoring. No `pairs` means that none is left out.
+    def load(self, rows: list[int], pairs: set[tuple[int, int]] | None, columns: Columns) -> None:
+        """Appends the rows and their neighbours. No `pairs` means that none is left out.
 
         Each run of consecutive rows gets its own source, so rows across a gap are not neighbours.
         """
+        is_known = "" if self._values["as_of"] is None else "AND r.hlc < %(as_of)s"
         found = self._run(
-            f"""SELECT row_id, id, org, hlc, created_ms, thread, position, array_send(terms),
-                halfvec_send(embedding)
-            FROM entries WHERE row_id = ANY(%(rows)s::bigint[])
+            f"""SELECT row_id, id, org, hlc, created_ms, from_ms, least(until_ms, (
+                    SELECT min(r.until_ms) FROM entries r WHERE r.target = e.id
+                    AND r.namespace = e.namespace AND r.org = e.org AND r.org <> '' {is_known}
+                    AND r.role = {Role.INVALIDATE.value} AND r.id <> ALL(%(hidden)s::bytea[]))),
+                thread, position, array_send(terms), halfvec_send(embedding)
+            FROM entries e WHERE row_id = ANY(%(rows)s::bigint[])
             ORDER BY thread, {", ".join(_READING_ORDER)}""",
             rows=list(set(rows).union(*pairs or ())),
         )
-        columns, run, previous = Columns(dimensions), 0, 0
-        for row, id, org, hlc, created_ms, thread, position, terms, vector in found:
+        run, previous = columns.count, 0
+        for (
+            row,
+            id,
+            org,
+            hlc,
+            created_ms,
+            from_ms,
+            until_ms,
+            thread,
+            position,
+            terms,
+            vector,
+        ) in found:
             run += pairs is not None and (previous, row) not in pairs
             source = "" if thread is None else f"{thread}/{run}"
             source += "" if position == NONE else f":{position}"
@@ -115,10 +150,29 @@ class Shortlist:
                 np.frombuffer(vector, ">f2", offset=4).astype(np.int8),
                 # Five words of header, then a length and a value for each element.
                 np.frombuffer(terms, ">u4")[6::2],
-                Attributes(org=org, hlc=hlc, created_at_ms=created_ms, source=source),
+                Attributes(
+                    org=org,
+                    hlc=hlc,
+                    created_at_ms=created_ms,
+                    valid_from_ms=0 if from_ms == -FOREVER else from_ms,
+                    valid_until_ms=until_ms,
+                    source=source,
+                ),
             )
             previous = row
-        return columns
+            self._loaded.add(row)
+
+    def _written_in(self, org: bytes, first: int, last: int, score: str, depth: int) -> list[int]:
+        found = self._run(
+            f"""SELECT row_id FROM (
+                SELECT row_id, id, terms FROM entries e WHERE {self._where} AND e.org = %(org)s
+                AND e.created_ms BETWEEN %(first)s AND %(last)s LIMIT {MATCHED_ROWS_MAX}
+            ) matched ORDER BY {score or "0 + 0"} DESC, id LIMIT {depth}""",
+            org=org,
+            first=first,
+            last=last,
+        )
+        return [row for (row,) in found]
 
     def _by_any_word(self, org: bytes, counts: Counter[int], score: str, depth: int) -> list[int]:
         terms = sorted(counts, key=lambda term: (counts[term], term))
@@ -132,11 +186,15 @@ class Shortlist:
     def _matching(
         self, org: bytes, operator: str, terms: list[int], score: str, depth: int
     ) -> list[int]:
+        """The best rows by words. Copies come after all distinct statements."""
+        fingerprint = "terms[cardinality(terms) - 2]"
         found = self._run(
             f"""SELECT row_id FROM (
                 SELECT row_id, id, terms FROM entries e WHERE {self._where} AND e.org = %(org)s
                 AND e.terms {operator} %(terms)s::integer[] LIMIT {MATCHED_ROWS_MAX}
-            ) matched ORDER BY {score} DESC, id LIMIT {depth}""",
+            ) matched
+            ORDER BY row_number() OVER (PARTITION BY {fingerprint} ORDER BY id), {score} DESC, id
+            LIMIT {depth}""",
             org=org,
             terms=terms,
         )
@@ -163,11 +221,16 @@ class Shortlist:
         return self._connection.execute(sql, self._values | values, binary=True).fetchall()
 
 
+def _signed(terms: list[int]) -> list[int]:
+    signed: list[int] = np.array(terms, np.uint32).view(np.int32).tolist()
+    return signed
+
+
 def _bm25(terms: list[int], statistics: Statistics) -> str:
     """BM25 as an SQL expression over the column `terms`. It contains numbers only."""
     k1, b = K1 / OCCURRENCE, B_PERCENT / 100
     slope = k1 * b * statistics.count / statistics.total_length
-    norm = f"({k1 * (1 - b)}::float8 + {slope}::float8 * cardinality(terms))"
+    norm = f"({k1 * (1 - b)}::float8 + {slope}::float8 * terms[cardinality(terms)])"
     return " + ".join(
         f"""CASE WHEN {term} = ANY(terms)
         THEN {max(1, inverse_document_frequency(statistics.count, count))}

@@ -117,7 +117,7 @@ def test_whoever_repeats_itself_waits_for_no_recall(
     async def main() -> None:
         async with opened() as api, trio.open_nursery() as nursery:
             first = await said(api)
-            monkeypatch.setattr(api.node.projector, "search", never)
+            monkeypatch.setattr(api.node.projector, "rank", never)
             nursery.start_soon(api.call, "recall", {"text": "otters"})
             await trio.testing.wait_all_tasks_blocked()
             with trio.fail_after(20):

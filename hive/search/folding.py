@@ -1,0 +1,111 @@
+"""Decides which texts are copies of one statement.
+
+A wrong fold hides a fact and reports corroboration that nobody gave, so the rules are strict.
+Texts with one `fingerprint` have the same words in the same order, apart from case, punctuation
+and filler words. `are_copies` also accepts a moved phrase, or a few added words in a long text.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import unicodedata
+from collections import Counter
+from typing import Final
+
+WORDS_PER_ADDITION: Final = 8
+"""A near-copy may add one word for every so many words of the original."""
+COMPARED_CHARACTERS_MAX: Final = 4_096
+"""Longer texts fold only by fingerprint."""
+
+# A number keeps its sign and separators, and symbols such as $, % and < count as words.
+_TOKEN: Final = re.compile(
+    r"(?:(?<![\w.])[-.])?\d+(?:[-.,:/]\d+)*|[^\W\d]+(?:'[^\W\d]+)?|!=|!(?=\w)"
+    r"|[^\w\s.,:;!'\"()\[\]{}`*\u2014\u201c\u201d\u3001\u3002-]"
+)
+_PUNCTUATION: Final = str.maketrans("\u2019\u2018\u2010\u2013\u2212", "''---")
+_LEAD_IN: Final = re.compile(
+    r"\s*(?:(?:note|fyi|reminder|remember|update|fact|confirmed|important|heads.up|btw|ps|re|fwd)"
+    r"\s*[:,-]|(?:please )?(?:note|remember) that\b|fyi\b)",
+    re.IGNORECASE,
+)
+_FILLER: Final = frozenset(
+    {"a", "an", "the", "also", "just", "really", "please", "indeed", "actually", "fyi", "btw"}
+)
+_SPELLINGS: Final = {
+    "can't": ["can", "not"],
+    "cannot": ["can", "not"],
+    "won't": ["will", "not"],
+    "it's": ["it", "is"],
+    "&": ["and"],
+}
+_SIGNIFICANT: Final = re.compile(
+    # Negations and hedges.
+    r"no|not|never|none|nor|neither|nobody|nothing|nowhere|without|except|unless|if|or|but|only"
+    r"|hardly|barely|scarcely|rarely|seldom|almost|nearly|maybe|perhaps|possibly|probably|may|might"
+    r"|could|would|should|allegedly|formerly|previously|false\w*|wrong\w*|fail\w*|stop\w*|den[iy]\w*"
+    r"|refus\w*|reject\w*|cancel\w*|lack\w*|avoid\w*|retract\w*|(?:un|non|dis|in|im|anti|ex)\w{3,}"
+    r"|non|ex|anti|off|less|more|over|under|above|below|before|after|minus|negative"
+    r"|nicht|kein\w*|nie|ne|pas|jamais|nunca|não|niet|geen|inte|ikke"
+    # Numbers.
+    r"|zero|one|two|three|four|five|six|seven|eight|nine|ten|eleven|twelve|\w+teen|half|twice"
+    r"|(?:twen|thir|for|fif|six|seven|eigh|nine)ty|hundreds?|thousands?|\w+illions?|dozens?"
+    r"|first|second|third|\w{3,}th"
+)
+_PREPOSITIONS: Final = frozenset({"at", "in", "on", "during", "since", "from", "by", "for"})
+
+
+def fingerprint(text: str) -> bytes:
+    """Eight bytes that are equal for copies. The hash is cryptographic, so none can be forged."""
+    words = " ".join(_words(text)).casefold() or text
+    return hashlib.blake2b(words.encode("utf-8", "replace"), digest_size=8).digest()
+
+
+def are_copies(one: str, other: str) -> bool:
+    """Whether two texts state the same. Never if they differ in a number, name or negation."""
+    if max(len(one), len(other)) > COMPARED_CHARACTERS_MAX:
+        return fingerprint(one) == fingerprint(other)
+    short, long = sorted((_words(one), _words(other)), key=len)
+    if not short:
+        return one == other
+    first, second = ([word.casefold() for word in each] for each in (short, long))
+    if len(first) == len(second):
+        return first == second or _is_fronted(first, second) or _is_fronted(second, first)
+    if len(second) - len(first) > len(first) // WORDS_PER_ADDITION:
+        return False
+    rest = iter(second)
+    if not all(word in rest for word in first):
+        return False
+    added = Counter(second) - Counter(first)
+    return all(
+        word.isascii() and word.isalpha() and word.islower() and not _SIGNIFICANT.fullmatch(word)
+        for word in long
+        if word.casefold() in added
+    ) and not added.keys() & {"and", "with"}  # these may introduce a name in lower case
+
+
+def _is_fronted(one: list[str], other: list[str]) -> bool:
+    """Whether `one` is `other` with its closing phrase, such as "on Monday", moved to the front."""
+    return one[0] in _PREPOSITIONS and any(one[n:] + one[:n] == other for n in range(2, 6))
+
+
+def _words(text: str) -> list[str]:
+    if not text.isascii():
+        # Normalising a run of combining marks takes quadratic time, so text is cut into chunks.
+        chunks = (text[at : at + 1_024] for at in range(0, len(text), 1_024))
+        text = "".join(unicodedata.normalize("NFC", each) for each in chunks)
+        text = text.translate(_PUNCTUATION)
+    lead_in = _LEAD_IN.match(text)
+    words: list[str] = []
+    for word in _TOKEN.findall(text, lead_in.end() if lead_in else 0):
+        lower = word.lower()
+        if lower in _FILLER:
+            if word == "A" and words:  # vitamin A
+                words.append(word)
+        elif lower in _SPELLINGS:
+            words += _SPELLINGS[lower]
+        elif lower.endswith("n't"):
+            words += [word[:-3], "not"]
+        else:
+            words.append(word)
+    return words

@@ -1,0 +1,299 @@
+"""Turns the rows of a corpus into candidates. Both backends and federation merging run this.
+
+1. Words and vectors give each row a score (`scoring`).
+2. A row gains if the question names its subject, or the period in which it was written.
+3. The second hop raises a few rows that share a rare name with one of the best.
+4. Each organisation contributes its best rows, one for each distinct statement.
+
+All arithmetic is in integers, so every node gets the same candidates.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from math import isqrt
+from typing import Final
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.memory.ranking import COPY_COUNT_MAX, Candidate, Copy
+from hive.search.analysis import word_terms
+from hive.search.backend import Query
+from hive.search.catalogue import FOREVER, Integers
+from hive.search.dates import DAY_MS
+from hive.search.embedders.static import Embedder, StaticEmbedder
+from hive.search.question import STRONG_PERCENT, Question
+from hive.search.scoring import MASK_BITS, Corpus, WordScores
+
+# Bonuses, in per cent of the best BM25 score.
+SUBJECT_PERCENT: Final = 45
+DATE_PERCENT: Final = 90
+DATE_EDGE_MS: Final = 7 * DAY_MS
+"""People write about a day afterwards, so half the bonus fades over this distance."""
+
+SEED_COUNT: Final = 3
+HOP_PERCENT: Final = 50
+"""The share of its seed's score that a row gains through the strongest link."""
+SHARED_NAME_PERCENT: Final = 70
+"""The strength of a name that two rows share. A name that is the other row's subject has 100."""
+NAME_ROWS_MAX: Final = 10
+"""A name in more statements than this links nothing."""
+NAME_COPIES_MAX: Final = 100
+RAISED_COUNT_MAX: Final = 4
+CLOSE_PERCENT: Final = 70
+"""Two matches are close if the lower has this share of the higher's score."""
+
+
+def weighted_vector(
+    corpus: Corpus, question: Question, words: WordScores, embedder: Embedder
+) -> NDArray[np.int8]:
+    """The vector to compare with. In conversations it weights the query's words by rarity."""
+    assert question.vector is not None
+    if not (corpus.has_context and isinstance(embedder, StaticEmbedder)):
+        return question.vector
+    weights = dict(zip(question.words.terms, words.weights, strict=True))
+    weighted = {word: weights[term] for word, term in word_terms(question.text) if term in weights}
+    return embedder.embed_weighted(weighted) if weighted else question.vector
+
+
+class Retrieval:
+    """One question put to one corpus. `similarities` are 0 in a keyword search."""
+
+    def __init__(
+        self,
+        corpus: Corpus,
+        query: Query,
+        question: Question,
+        words: WordScores,
+        similarities: NDArray[np.int32],
+        similarity_min: int,
+    ) -> None:
+        self._corpus, self._query, self._question, self._words = corpus, query, question, words
+        self._is_ended = corpus.valid_until <= question.at_ms
+        self._is_dated = np.zeros_like(corpus.visible)
+        self._is_subject = np.zeros_like(corpus.visible)
+        self._sponsors: dict[int, int] = {}
+        self.followed: list[int] = []
+        """The terms by which further rows could be linked to the candidates."""
+        self._scores = corpus.blend(words, similarities, with_length=not query.is_keyword)
+        self._eligible = words.has_all
+        if not query.is_keyword:
+            self._eligible = (words.scores > 0) | (words.matched > 0)
+            self._eligible |= corpus.visible & (similarities >= similarity_min)
+            self._reward_subjects()
+            self._reward_dates()
+            if len(question.text.split()) > 1 and not question.asks_only_when:
+                self._hop()
+        corpus.reward_literal(self._scores, words)
+
+    def candidates(self) -> list[Candidate]:
+        """Each organisation's best current rows and best ended rows, best first."""
+        corpus, query, scores = self._corpus, self._query, self._scores
+        positions = self._eligible.nonzero()[0]
+        groups = corpus.orgs[positions] * 2 + self._is_ended[positions]
+        chosen: list[int] = []
+        for group in np.bincount(groups).nonzero()[0].tolist():
+            members = positions[groups == group]
+            best = self._best(members, query.count, is_distinct=query.folds)
+            if len(best) == query.count:
+                best += self._newest_close(members, best)
+            chosen += best
+        found = self._describe(np.array(chosen, dtype=np.int64), scores[chosen].tolist())
+        return sorted(found, key=lambda each: (-each.score, each.delta_id))
+
+    def _reward_subjects(self) -> None:
+        """Of "New York" and "New York Times" in a question, only the longer earns the bonus."""
+        spans = self._question.subjects
+        found = self._corpus.rows_with([term | 1 for term in spans])
+        named = [spans[term & ~1] for term in found]
+        rewarded = []
+        for (first, end), rows in zip(named, found.values(), strict=True):
+            self._is_subject[rows] = True
+            if not any(a <= first and end <= b and b - a > end - first for a, b in named):
+                rewarded.append(rows)
+        if rewarded:
+            self._scores[np.concatenate(rewarded)] += self._corpus.bonus(SUBJECT_PERCENT)
+
+    def _reward_dates(self) -> None:
+        corpus, question = self._corpus, self._question
+        if not question.periods:
+            return
+        created, begun, ended = corpus.created, corpus.valid_from, corpus.valid_until
+        distance = np.full(len(created), DATE_EDGE_MS)
+        for _, since_ms, until_ms in question.periods:
+            written = np.clip(created, -FOREVER // 2, FOREVER // 2)
+            distance = np.minimum(distance, np.maximum(since_ms - written, written - until_ms))
+            # A memory also belongs to a period when it became true, or was still true.
+            was_true = (begun <= until_ms) & (ended > since_ms)
+            is_bounded = (begun >= since_ms) | (ended <= self._query.now_ms) & (until_ms < ended)
+            distance[was_true & is_bounded & ((begun > -FOREVER) | (created > ended))] = 0
+        self._is_dated = corpus.visible & (distance <= 0)
+        bonus = corpus.bonus(DATE_PERCENT)
+        near = (DATE_EDGE_MS - np.maximum(distance, 0)) * bonus // (2 * DATE_EDGE_MS)
+        bonus *= 4 if question.asks_only_when and not question.words.identifier_count else 1
+        self._scores += np.where(self._is_dated, bonus, near)
+        self._eligible |= self._is_dated
+
+    def _hop(self) -> None:
+        """Raises rows that are linked to a seed, most if they have the terms that it lacks.
+
+        A row never passes its seed, and few are raised, so a planted seed cannot fill a page.
+        """
+        corpus, scores = self._corpus, self._scores
+        seeds = self._best((self._eligible & ~self._is_ended).nonzero()[0], SEED_COUNT)
+        asked = self._question.subjects
+        names = [
+            [term for term in corpus.names(seed) if not term & 1 and term not in asked]
+            for seed in seeds
+        ]
+        self.followed = [term | odd for each in names for term in each for odd in (0, 1)]
+        rows = corpus.rows_with(self.followed)
+        raised: dict[int, tuple[int, int]] = {}
+        for seed, terms in zip(seeds, names, strict=True):
+            links = self._links(seed, terms, rows)
+            ceiling, lacking = int(scores[seed]), ~int(self._words.masks[seed])
+            masks = [each & lacking for each in self._words.masks[list(links)].tolist()]
+            added = {mask: self._weight(mask) for mask in set(masks)}
+            share = ceiling * ceiling * HOP_PERCENT // max(1, 100 * int(scores[seeds[0]]))
+            most = max([1, *added.values()])
+            for (at, link), mask in zip(links.items(), masks, strict=True):
+                gain = share * link * (80 + 50 * added[mask] // most) // 10_000
+                score = min(ceiling - 1, int(scores[at]) + gain)
+                if score > raised.get(at, (scores[at],))[0]:
+                    raised[at] = score, seed
+        order = sorted(raised, key=lambda at: (-raised[at][0], corpus.delta_id(at)))
+        prints = corpus.fingerprints(np.array(order, dtype=np.int64))
+        kept = list(dict.fromkeys(prints))[:RAISED_COUNT_MAX]
+        for at, fingerprint in zip(order, prints, strict=True):
+            if fingerprint in kept:
+                scores[at], self._sponsors[at] = raised[at]
+                self._eligible[at] = True
+
+    def _weight(self, mask: int) -> int:
+        weights = self._words.weights[:MASK_BITS]
+        return sum(weight for bit, weight in enumerate(weights) if mask >> bit & 1)
+
+    def _links(self, seed: int, names: list[int], rows: dict[int, Integers]) -> dict[int, int]:
+        """The rows that have one of the seed's names, each with its strongest link in per cent."""
+        corpus, links = self._corpus, dict[int, int]()
+        shared = {
+            name: self._rare(rows[name], seed) for name in names if len(rows.get(name, ())) > 1
+        }
+        positions = [seed, *(at for each in shared.values() for at in each)]
+        prints = dict(zip(positions, corpus.fingerprints(np.array(positions)), strict=True))
+        for name, mentions in shared.items():
+            others = [at for at in mentions if prints[at] != prints[seed]]
+            if not 0 < len({prints[at] for at in others}) < NAME_ROWS_MAX:
+                continue
+            subjects = set(rows[name | 1].tolist()) if name | 1 in rows else set()
+            titled = [at for at in others if at in subjects]
+            for linked, percent in ((others, SHARED_NAME_PERCENT), (titled, 100)):
+                link = percent * 100 // isqrt(10_000 * max(1, len({prints[at] for at in linked})))
+                for at in linked:
+                    links[at] = max(link, links.get(at, 0))
+        return links
+
+    def _rare(self, mentions: Integers, seed: int) -> list[int]:
+        """The mentions of a name that count. An outsider cannot spoil a name by overusing it."""
+        if len(mentions) > NAME_ROWS_MAX and len(self._corpus.org_ids) > 1:
+            orgs = self._corpus.orgs[mentions]
+            counts = np.bincount(orgs)
+            if (largest := counts.argmax()) != self._corpus.orgs[seed]:
+                mentions = (
+                    mentions[orgs != largest] if counts[largest] >= NAME_ROWS_MAX else mentions
+                )
+        rows: list[int] = mentions.tolist() if len(mentions) <= NAME_COPIES_MAX else []
+        return rows
+
+    def _best(self, positions: Integers, count: int, *, is_distinct: bool = True) -> list[int]:
+        """The positions with the highest scores; if distinct, the first of each statement."""
+        depth = count
+        while True:
+            best = self._corpus.top(self._scores, positions, depth)
+            if not is_distinct:
+                return [int(at) for at in best]
+            first: dict[int, int] = {}
+            for fingerprint, at in zip(self._corpus.fingerprints(best), best.tolist(), strict=True):
+                first.setdefault(fingerprint, at)
+            if len(first) >= count or len(best) < depth:
+                return list(first.values())[:count]
+            depth *= 4
+
+    def _newest_close(self, members: Integers, best: list[int]) -> list[int]:
+        """The latest of many equally good rows, such as daily readings, if `best` lacks it."""
+        corpus, scores = self._corpus, self._scores
+        if scores[best[-1]] * 100 < scores[best[0]] * CLOSE_PERCENT:
+            return []
+        close = members[scores[members] * 100 >= scores[best[0]] * CLOSE_PERCENT]
+        close = close[self._words.masks[close] == self._words.masks[best[0]]]
+        newest = corpus.top(corpus.stated, close, 1)
+        is_known = corpus.fingerprints(newest)[0] in corpus.fingerprints(np.array(best))
+        return [] if is_known else [int(newest[0])]
+
+    def _describe(self, positions: Integers, scores: list[int]) -> list[Candidate]:
+        corpus, question = self._corpus, self._question
+        ids, words, similarities = corpus.contents(positions, question.vector)
+        prints = corpus.fingerprints(positions)
+        copies = self._copies(prints) if self._query.folds else {}
+        columns = (corpus.orgs, corpus.stamps, corpus.stated, self._words.masks, self._is_ended)
+        flags = (self._is_subject, self._is_dated)
+        rows = zip(*(each[positions].tolist() for each in (*columns, *flags)), strict=True)
+        found = []
+        for n, (org, hlc, stated, mask, is_ended, is_subject, is_dated) in enumerate(rows):
+            closeness = question.closeness(mask, similarities[n], is_subject, is_dated)
+            sponsor = self._sponsors.get(positions[n]) if self._sponsors else None
+            own = Copy(hlc, ids[n], corpus.org_ids[org])
+            group, count, latest = copies.get((prints[n], is_ended), ((own,), 1, stated))
+            found.append(
+                Candidate(
+                    ids[n],
+                    scores[n],
+                    own.org,
+                    closeness >= STRONG_PERCENT,
+                    closeness,
+                    mask,
+                    words[n],
+                    is_ended,
+                    latest,
+                    own.org if sponsor is None else corpus.org_ids[corpus.orgs[sponsor]],
+                    prints[n],
+                    group,
+                    count,
+                )
+            )
+        return found
+
+    def _copies(
+        self, prints: list[int]
+    ) -> dict[tuple[int, bool], tuple[tuple[Copy, ...], int, int]]:
+        """By fingerprint and whether they ended: the rows, their number and their latest time.
+
+        Of many rows, each organisation's earliest are listed.
+        """
+        corpus, found = self._corpus, {}
+        halves = list(dict.fromkeys(each & 0xFFFFFFFF for each in prints))
+        self.followed += halves
+        for rows in corpus.rows_with(halves, count_min=2).values():
+            groups: dict[tuple[int, bool], list[int]] = {}
+            keys = zip(corpus.fingerprints(rows), self._is_ended[rows].tolist(), strict=True)
+            for key, at in zip(keys, rows.tolist(), strict=True):
+                groups.setdefault(key, []).append(at)
+            for key, group in groups.items():
+                stamps, orgs = corpus.stamps[group].tolist(), corpus.orgs[group].tolist()
+                ids, owners = map(corpus.delta_id, group), (corpus.org_ids[org] for org in orgs)
+                listed = earliest_copies(list(map(Copy, stamps, ids, owners)))
+                found[key] = listed, len(group), int(corpus.stated[group].max())
+        return found
+
+
+def earliest_copies(copies: list[Copy]) -> tuple[Copy, ...]:
+    """The copies in order of writing. Of too many, every organisation keeps its earliest."""
+    copies = sorted(set(copies))
+    if len(copies) <= COPY_COUNT_MAX + 1:
+        return tuple(copies)
+    taken, turns = Counter[bytes](), {}
+    for each in copies:
+        turns[each] = taken[each.org]
+        taken[each.org] += 1
+    return tuple(sorted(sorted(copies, key=turns.__getitem__)[: COPY_COUNT_MAX + 1]))
