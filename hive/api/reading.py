@@ -22,7 +22,7 @@ from hive.api.schema import Range
 from hive.api.versions import live_memories, mark_invalidated
 from hive.memory.log import Held
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
-from hive.node import clocks
+from hive.node import clocks, views
 from hive.node.monitoring.status import freshness_age_ms
 from hive.protocol import commands
 from hive.protocol.commands import Recall, Recalled
