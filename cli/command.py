@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from hive.errors import ConfigError, HiveError, NotYetDurable, StoreError
+from hive.errors import ConfigError, HiveError, NotYetDurable, ResourceError, StoreError
 
 from .flags import refuse_repeated, warn_ignored, warn_repeated
 from .inputs import NamedPath
@@ -57,6 +57,9 @@ class HiveCommand(click.Command):
             raise  # whoever read stdout has gone: click ends quietly
         except OSError as error:
             raise Failure(_disk_failed(error)) from None
+        except MemoryError:
+            hint = "split the input into smaller files, or give the process more memory"
+            raise Failure(ResourceError("out of memory", hint=hint)) from None
 
 
 def _disk_failed(error: OSError) -> StoreError:

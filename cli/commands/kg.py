@@ -194,15 +194,28 @@ def _write(session: Session, operation: str, arguments: Mapping[str, Any]) -> No
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
 @click.option("--encoding", help="The file's encoding, if it is not UTF-8 or UTF-16.")
 @click.option("--dry-run", is_flag=True, help="Check the file and write nothing.")
+@click.option("--strict", is_flag=True, help="Write nothing if any link is invalid.")
+@click.option(
+    "--inclusive-end",
+    is_flag=True,
+    help="A link lasts through the year, month or day in valid_until.",
+)
 @_writing
 def import_(
-    session: Session, file: Path, encoding: str | None, dry_run: bool, **where: Any
+    session: Session,
+    file: Path,
+    encoding: str | None,
+    dry_run: bool,
+    strict: bool = False,
+    inclusive_end: bool = False,
+    **where: Any,
 ) -> None:
     """Import links from a JSONL, JSON, CSV or TSV file.
 
     The fields are subject, relation and object, and optionally valid_from, valid_until and
-    observed_by. The whole file is checked first. Links that the agent already wrote in the
-    namespace are skipped, so an interrupted import can be repeated. FILE `-` reads stdin.
+    observed_by. The whole file is checked first; invalid links are reported and the rest are
+    imported. Links that the agent already wrote in the namespace are skipped, so an import can be
+    repeated. FILE `-` reads stdin.
     An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
     """
     from hive.importers.links import FILE_BYTES_MAX, LinkFile, MemoryExport
@@ -211,7 +224,13 @@ def import_(
 
     if dry_run and typed_flags("--namespace", "--agent", "--home"):
         session.call("destination", **where)
-    source = LinkFile(str(file), read_file_bounded(file, FILE_BYTES_MAX), encoding)
+    source = LinkFile(
+        str(file),
+        read_file_bounded(file, FILE_BYTES_MAX),
+        encoding,
+        skips_faults=not strict,
+        inclusive_end=inclusive_end,
+    )
     try:
         count, written = source.check(), 0
     except MemoryExport:
@@ -222,6 +241,10 @@ def import_(
     ignored = sorted(source.ignored_fields)
     if ignored:
         session.say(f"Ignoring these fields: {', '.join(map(repr, ignored))}")
+    for fault in source.faults:
+        session.say(f"Left out: {fault}")
+    for hint in dict.fromkeys(fault.hint for fault in source.faults):
+        session.say(f"Hint: {hint}")
     if not dry_run:
         with (
             session.client() as client,
@@ -231,7 +254,7 @@ def import_(
             for batch in source.batches():
                 written += client.call("link_many", links=batch, **where)["written"]
                 advance(len(batch))
-    _report_import(session, count, written, dry_run, ignored)
+    _report_import(session, count, written, dry_run, ignored, source.fault_count)
 
 
 def _import_export(
@@ -260,12 +283,24 @@ def _import_export(
 
 
 def _report_import(
-    session: Session, count: int, written: int, dry_run: bool, ignored: Sequence[str] = ()
+    session: Session,
+    count: int,
+    written: int,
+    dry_run: bool,
+    ignored: Sequence[str] = (),
+    invalid: int = 0,
 ) -> None:
     skipped = 0 if dry_run else count - written
     session.emit(
-        {"count": count, "written": written, "skipped": skipped, "ignored_fields": ignored},
-        f"Links: {count:,} read, {written:,} written, {skipped:,} skipped",
+        {
+            "count": count,
+            "written": written,
+            "skipped": skipped,
+            "invalid": invalid,
+            "ignored_fields": ignored,
+        },
+        f"Links: {count:,} read, {written:,} written, {skipped:,} skipped"
+        + (f"; {invalid:,} more are invalid" if invalid else ""),
     )
 
 

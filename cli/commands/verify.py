@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from hive.wire.ids import Digest
 
 FEDERATION_BYTES_MAX = 65_536
+ACKNOWLEDGEMENT_BYTES_MAX = 16 * 1_024 * 1_024
 _REFUSED_SHOWN = 5
 _AUTHORS_SHOWN = 20
 
@@ -92,6 +93,11 @@ def _acknowledgement(content: bytes) -> Any:
     """The JSON object in a file of any Unicode encoding; None if it does not start like one."""
     if not content.lstrip(b"\xef\xbb\xbf\xff\xfe\0 \t\r\n").startswith(b"{"):
         return None
+    if len(content) > ACKNOWLEDGEMENT_BYTES_MAX:
+        raise MalformedFrame(
+            f"this is not a hive bundle, and exceeds {ACKNOWLEDGEMENT_BYTES_MAX:,} bytes of JSON",
+            hint="use a file from `hive export` or `hive wait ID --json`",
+        )
     try:
         return json.loads(content)
     except (ValueError, RecursionError) as error:

@@ -31,16 +31,16 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
         with located(f"memory {number}"):
             _read_memory(document, memory)
     for number, link in enumerate(objects(record, "links"), 1):
-        with located(f"link {number}"):
+        with document.skipping(f"{document.name}: link {number}"):
             source, relation, target, start, end, observer = (
                 member(link, key, str) for key in _LINK_FIELDS
             )
             if not start and not end:
                 start = member(link, "created_at", str)
                 link.pop("created_at", None)
-            document.memory_links.append(
-                checked_fact(source, relation, target, start or None, end or None, observer)
-            )
+            first, last = (document.dates.period(each, "a link's date") for each in (start, end))
+            times = (first.start_ms if first else None, last.start_ms if last else None)
+            document.memory_links.append(checked_fact(source, relation, target, *times, observer))
         document.left_out.update(
             f"link field `{key}`" for key in link if link[key] and key not in _LINK_FIELDS
         )
@@ -53,6 +53,9 @@ def _read_memory(document: Document, memory: dict[str, Any]) -> None:
     metadata = values.setdefault("metadata", {})
     if id := others.pop("id", ""):
         metadata[IMPORT_ID] = f"ai-memory/{id}"
+    document.end_validity(values, others.get("expires_at"))
+    if "private" in (others.get("scope"), metadata.get("scope")):
+        document.left_out["`scope: private`, so all readers of the namespace can read it"] += 1
     if others:
         metadata["ai_memory"] = others
     document.add(values.pop("text", "") or values.get("title", ""), **values)

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.importers.conversations import Message, add_conversation
 from hive.importers.model import Document
-from hive.importers.values import member, time_of
+from hive.importers.values import member, nested
+
+_HIDDEN_TYPES: Final = ("thoughts", "reasoning_recap", "model_editable_context")
+_HIDDEN_FLAGS: Final = ("is_visually_hidden_from_conversation", "is_thinking_preamble_message")
+_MARKER: Final = re.compile(
+    "\ue200(?P<fields>[^\ue200\ue201]*)\ue201|[\ue200-\ue20f]|【[\\d:]+†[^【】]*】"
+)
 
 
 def matches(record: Mapping[str, Any]) -> bool:
@@ -31,11 +38,35 @@ def _messages(document: Document, record: Mapping[str, Any]) -> Iterator[Message
         message = member(nodes[id], "message", dict)
         role = member(member(message, "author", dict), "role", str)
         text = "\n\n".join(_texts(document, member(message, "content", dict)))
-        if role not in ("system", "tool"):
-            created = message.get("create_time") or record.get("create_time")
-            yield Message(id, role, text, time_of(created, "create_time"))
-        elif text.strip():
-            document.left_out[f"{role} message"] += 1
+        if role in ("system", "tool") or _is_hidden(message):
+            if text.strip():
+                kind = role if role in ("system", "tool") else "hidden"
+                document.left_out[f"{kind} message"] += 1
+            continue
+        created = document.time_of(
+            message.get("create_time") or record.get("create_time"), "create_time"
+        )
+        yield Message(id, role, _MARKER.sub(_displayed, text), created, text)
+
+
+def _is_hidden(message: Mapping[str, Any]) -> bool:
+    """Whether it is a tool call, reasoning or context that ChatGPT does not display."""
+    metadata = member(message, "metadata", dict)
+    return (
+        message.get("recipient") not in (None, "all")
+        or member(message, "content", dict).get("content_type") in _HIDDEN_TYPES
+        or any(metadata.get(flag) for flag in _HIDDEN_FLAGS)
+    )
+
+
+def _displayed(marker: re.Match[str]) -> str:
+    """What ChatGPT shows for a marker: a link's label, an entity's name, or nothing."""
+    kind, _, data = (marker["fields"] or "").partition("\ue202")
+    if kind == "url":
+        label, _, url = data.partition("\ue202")
+        return f"{label} ({url})"
+    entity = nested(data) if kind == "entity" else None
+    return str(entity[1]) if isinstance(entity, list) and len(entity) > 1 else ""
 
 
 def _branch(nodes: Mapping[str, Mapping[str, Any]], id: str) -> list[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from hive.api.drafts import normalised
 from hive.importers.model import IMPORT_ID, Document
 
 
@@ -13,6 +14,8 @@ class Message(NamedTuple):
     role: str
     text: str
     created_at_ms: int
+    raw_text: str = ""
+    """The text with its markers, as earlier releases imported it."""
 
 
 def add_conversation(
@@ -29,3 +32,5 @@ def add_conversation(
             created_at_ms=message.created_at_ms,
             metadata={IMPORT_ID: f"{name}/{message.id or number}"} if name else {},
         )
+        if message.raw_text not in ("", message.text):
+            document.earlier_texts[document.items[-1]] = normalised(message.raw_text.strip())

@@ -10,7 +10,8 @@ from typing import Final, NoReturn
 from hive.api.drafts import normalised
 from hive.errors import ConfigError, HiveError
 from hive.importers import json_files, markdown, tables
-from hive.importers.model import Document, Edits, Item, UnknownFormat, located
+from hive.importers.dates import DateReader
+from hive.importers.model import EXPANSION_MAX, Document, Edits, Item, UnknownFormat, located
 from hive.importers.text import decode, paragraphs, pieces, unfenced
 
 MARKDOWN: Final = (".md", ".markdown")
@@ -92,6 +93,8 @@ def read(path: Path, name: str, encoding: str | None = None) -> Document:
         text = decode(str(path), content, encoding)
     except ConfigError as error:
         raise UnknownFormat(str(error), hint=error.hint) from None
+    document.dates = DateReader(text)
+    document.room += EXPANSION_MAX * len(text)
     if suffix in TABLES:
         tables.read(document, unfenced(text))
     elif suffix in (*LINES, ".json"):
@@ -99,6 +102,7 @@ def read(path: Path, name: str, encoding: str | None = None) -> Document:
     else:
         document.edits = Edits.LOG if ".log" in map(str.lower, path.suffixes) else Edits.DOCUMENT
         (markdown.read if suffix in MARKDOWN else _read_text)(document, text)
+    document.dates = DateReader()  # releases the text
     return document
 
 

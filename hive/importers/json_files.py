@@ -3,33 +3,59 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator
+from itertools import chain, islice
 from typing import Any, Final
 
 from hive.errors import ConfigError
-from hive.importers import ai_memory, chatgpt, claude, mcp_memory, records
+from hive.importers import (
+    ai_memory,
+    chatgpt,
+    claude,
+    claude_code,
+    claude_projects,
+    mcp_memory,
+    mem0,
+    records,
+)
+from hive.importers.json_values import InvalidJson, values_of
 from hive.importers.model import Document, Edits, UnknownFormat, located
 
-_READERS: Final = (records, chatgpt, claude, ai_memory, mcp_memory)
+_READERS: Final = (mem0, records, chatgpt, claude, claude_projects, ai_memory, mcp_memory)
+_REWRITTEN: Final = (mcp_memory, claude_projects)
+"""Each export of these formats is complete, so what it lacks was edited or deleted."""
 _WRAPPERS: Final = ("memories", "items", "messages", "conversations", "results", "data", "hits")
-_SPACE: Final = re.compile(r"[\s\ufeff]*")
+_PREAMBLE_COUNT_MAX: Final = 16
+"""A transcript can start with entries that look like plain records."""
 _HINT: Final = (
     'use objects such as {"text": "…", "source": "…", "tags": ["…"]}, or an export of ai-memory, '
-    "ChatGPT, Claude or the MCP memory server; `hive kg import` reads links"
+    "ChatGPT, Claude, Claude Code, mem0 or the MCP memory server; `hive kg import` reads links"
 )
 
 
 def read(document: Document, text: str) -> None:
-    for place, value in _records(document, text):
+    found = _records(document, text)
+    first = list(islice(found, _PREAMBLE_COUNT_MAX))
+    is_transcript = any(isinstance(each, dict) and claude_code.matches(each) for _, each in first)
+    for place, value in chain(first, found):
         record = {"text": value} if isinstance(value, str) else value
-        reader = _reader_of(record)
+        reader = claude_code if is_transcript and isinstance(record, dict) else _reader_of(record)
+        if reader is None and _is_empty(document, record):
+            document.skip(place, "the text is empty")
+            continue
         if reader is None:
             raise _error(document, f"{place} has no `text` and is not a known export")
-        if reader is mcp_memory:
-            document.edits = Edits.DOCUMENT  # the server rewrites its whole graph
+        if reader in _REWRITTEN:
+            document.edits = Edits.DOCUMENT
         with located(place):
             reader.read(document, record, place)
+
+
+def _is_empty(document: Document, record: object) -> bool:
+    """Whether it is a record with null for its text, or nothing at all among real records."""
+    if isinstance(record, dict) and record:
+        return any(records.field_of(key) == "text" and record[key] is None for key in record)
+    return record in ({}, None) and bool(document.items)
 
 
 def _reader_of(value: object) -> Any:
@@ -40,21 +66,31 @@ def _reader_of(value: object) -> Any:
 
 def _records(document: Document, text: str) -> Iterator[tuple[str, object]]:
     """Each record with its place: its line, or its position in an array."""
-    decoder, start, end, line = json.JSONDecoder(), 0, 0, 1
-    while (space := _SPACE.match(text, end)) and space.end() < len(text):
-        line += text.count("\n", start, space.end())
-        start = space.end()
-        try:
-            value, end = decoder.raw_decode(text, start)
-        except (ValueError, RecursionError) as error:
-            raise _error(document, f"{document.name}:{line} is not JSON ({error})") from None
-        if isinstance(value, dict) and _reader_of(value) is None:
-            key = next((key for key in _WRAPPERS if isinstance(value.get(key), list)), None)
-            if key:
-                document.left_out.update(f"field `{each}`" for each in value if each != key)
-                value = value[key]
-        for number, each in enumerate(value, 1) if isinstance(value, list) else [(line, value)]:
-            yield f"{document.name}:{number}", each
+    is_known = False
+    try:
+        for value, line, position in values_of(text, json.JSONDecoder()):
+            wrapped = None if position else _wrapped(document, value)
+            numbered = [(position or line, value)] if wrapped is None else enumerate(wrapped, 1)
+            for number, each in numbered:
+                is_known = is_known or isinstance(each, str) or bool(_reader_of(each))
+                yield f"{document.name}:{number}", each
+    except InvalidJson as error:
+        message = f"{document.name}:{error.line} is not JSON ({error})"
+        raise (ConfigError if is_known else UnknownFormat)(message, hint=_HINT) from None
+
+
+def _wrapped(document: Document, value: object) -> list[object] | None:
+    """The records of an object such as `{"results": […]}`."""
+    if not isinstance(value, dict) or _reader_of(value):
+        return None
+    key = next((key for key in _WRAPPERS if isinstance(value.get(key), list)), None)
+    if key is None:
+        return None
+    relations = value.get("relations")
+    is_graph = isinstance(relations, list) and all(_reader_of(each) is mem0 for each in relations)
+    keys = [key, "relations"] if is_graph else [key]
+    document.left_out.update(f"field `{each}`" for each in value if each not in keys)
+    return [record for each in keys for record in value[each]]
 
 
 def _error(document: Document, message: str) -> ConfigError:

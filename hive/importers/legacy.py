@@ -9,7 +9,7 @@ from typing import Final
 from hive.api.drafts import normalised
 from hive.importers.files import LINES, MARKDOWN, read_bytes
 from hive.importers.model import Document, Item
-from hive.importers.text import lines_of, paragraphs
+from hive.importers.text import PIECE_CHARACTERS, lines_of, paragraphs
 
 _HEADING: Final = re.compile(r"(#{1,6})\s+(.*)")
 _FENCE: Final = re.compile(r"\s*(`{3,}+(?!.*`)|~{3,})")
@@ -45,6 +45,7 @@ def _markdown(text: str) -> Iterator[tuple[int, str]]:
             trail = [each for each in trail if each[0] < len(heading[1])]
             trail.append((len(heading[1]), heading[2].rstrip().rstrip("#").rstrip()))
             titles = " > ".join(title for _, title in trail if title)
+            titles = titles[:PIECE_CHARACTERS]  # every paragraph repeats it
             yield number, titles
     if lines:
         yield start, "\n".join(lines)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import codecs
 import csv
-import io
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,11 +14,15 @@ from typing import Final, Literal
 from hive.errors import ConfigError, LocalError
 from hive.graph.model import OPEN_END, OPEN_START, Fact, checked_fact, format_time, is_ambiguous_ms
 from hive.importers import ai_memory, mcp_memory
-from hive.importers.text import unfenced
-from hive.importers.values import MISSING, iso_date
+from hive.importers.dates import DateReader, Period
+from hive.importers.json_values import InvalidJson, values_of
+from hive.importers.text import lines_with_ends, unfenced
 
 FILE_BYTES_MAX: Final = 512 * 1_024 * 1_024
 BATCH_COUNT: Final = 4_096
+FAULTS_NAMED_MAX: Final = 20
+FAULT_RUN_MAX: Final = 100_000
+"""After this many invalid links in a row, the file is taken for something else."""
 HEADER_LINE_MAX: Final = 20
 """A table's header may follow a few title lines."""
 
@@ -38,16 +41,12 @@ _FIELDS_HINT: Final = (
     "each link needs subject, relation and object, and may have valid_from, valid_until and "
     "observed_by; a table names them in its first row"
 )
-_OPEN: Final = {
-    "valid_from": (*MISSING, "-infinity"),
-    "valid_until": (*MISSING, "infinity", "present", "ongoing"),
-}
-_FLOAT_YEAR: Final = re.compile(r"\d{4}\.0")
-"""How pandas writes a column of years that has gaps."""
-_SPACE: Final = re.compile(r"[\s\ufeff]*")
+_OPEN: Final = {"valid_from": ("-infinity",), "valid_until": ("infinity", "present", "ongoing")}
+_FIRST_CHARACTER: Final = re.compile(r"\S")
 
-_Row = tuple[str, Sequence[tuple[str, object]]]
-"""Where a record is, and its keys and values."""
+_Pairs = Sequence[tuple[str, object]] | ConfigError
+_Row = tuple[str, _Pairs]
+"""Where a record is, and its keys and values or why it has none."""
 
 
 class MemoryExport(ConfigError):
@@ -55,23 +54,51 @@ class MemoryExport(ConfigError):
 
 
 class LinkFile:
-    """The links in a file. Iterating raises `ConfigError`, naming the line, at the first fault."""
+    """The links in a file. Iterating raises `ConfigError`, naming the line, at the first fault.
 
-    def __init__(self, name: str, content: bytes, encoding: str | None = None) -> None:
+    With `skips_faults` an invalid link is only counted, unless the file has no valid one. With
+    `inclusive_end` a link lasts through the year, month or day that its end names.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        content: bytes,
+        encoding: str | None = None,
+        *,
+        skips_faults: bool = False,
+        inclusive_end: bool = False,
+    ) -> None:
         self._name = name
         self._text = unfenced(_decode(name, content, encoding))
+        self._dates = DateReader(self._text)
+        self._skips_faults, self._inclusive_end = skips_faults, inclusive_end
         self.ignored_fields: set[str] = set()
         """The keys or columns seen so far that are not part of a link."""
+        self.faults: list[ConfigError] = []
+        """The first of the `fault_count` faults that the last pass skipped."""
+        self.fault_count = 0
 
     def __iter__(self) -> Iterator[Fact]:
-        first = self._text.lstrip()[:1]
+        first = _FIRST_CHARACTER.search(self._text)
         if not first:
             return
-        for place, pairs in self._json_rows() if first in "{[" else self._table_rows():
+        self.faults, self.fault_count = [], 0
+        count = run = 0
+        for place, pairs in self._json_rows() if first[0] in "{[" else self._table_rows():
             try:
-                yield self._fact(pairs)
+                fact = self._fact(pairs)
             except LocalError as error:
-                raise self._error(place, str(error), error.hint) from None
+                fault, run = self._error(place, str(error), error.hint), run + 1
+                if not self._skips_faults or run > FAULT_RUN_MAX:
+                    raise (fault if count or not self.faults else self.faults[0]) from None
+                self.faults += [fault][: FAULTS_NAMED_MAX - len(self.faults)]
+                self.fault_count += 1
+            else:
+                count, run = count + 1, 0
+                yield fact
+        if self.faults and not count:
+            raise self.faults[0]
 
     def check(self) -> int:
         """Validates the whole file and returns its number of links."""
@@ -86,7 +113,9 @@ class LinkFile:
     def _error(self, place: str, message: str, hint: str = _FIELDS_HINT) -> ConfigError:
         return ConfigError(f"{self._name}, {place}: {message}", hint=hint)
 
-    def _fact(self, pairs: Sequence[tuple[str, object]]) -> Fact:
+    def _fact(self, pairs: _Pairs) -> Fact:
+        if isinstance(pairs, ConfigError):
+            raise pairs
         fields: dict[str, str] = {}
         for key, value in pairs:
             if (field := _field(key)) is None:
@@ -101,41 +130,47 @@ class LinkFile:
                 raise ConfigError(f"{field} must be text", hint=_FIELDS_HINT)
         if missing := [field for field in _REQUIRED if field not in fields]:
             raise ConfigError(f"{missing[0]} is missing", hint=_FIELDS_HINT)
-        for field, open_bounds in _OPEN.items():
-            time = fields.pop(field, "").removesuffix(" UTC")
-            if time.lower() not in open_bounds:
-                fields[field] = time[:4] if _FLOAT_YEAR.fullmatch(time) else iso_date(time)
-        return checked_fact(**fields)
+        start, end = (self._period(field, fields.get(field, "")) for field in _OPEN)
+        start_ms = start.start_ms if start else None
+        end_ms = None if end is None else end.end_ms if self._inclusive_end else end.start_ms
+        if start and start_ms == end_ms:
+            raise ConfigError(
+                "valid_until equals valid_from, and an interval excludes its end",
+                hint="pass --inclusive-end if the ends in this file are inclusive",
+            )
+        subject, relation, target = (fields[field] for field in _REQUIRED)
+        end_ms = None if end_ms == OPEN_END else end_ms
+        return checked_fact(
+            subject, relation, target, start_ms, end_ms, fields.get("observed_by", "")
+        )
+
+    def _period(self, field: str, text: str) -> Period | None:
+        return None if text.lower() in _OPEN[field] else self._dates.period(text, field)
 
     def _json_rows(self) -> Iterator[_Row]:
         """A sequence of JSON values: links, arrays of links, or `hive kg query --json` output."""
         decoder = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=lambda _: None)
-        text, start, end, line = self._text, 0, 0, 1
-        is_first = True
-        while (space := _SPACE.match(text, end)) and space.end() < len(text):
-            line += text.count("\n", start, space.end())
-            start = space.end()
-            try:
-                value, end = decoder.raw_decode(text, start)
-            except (json.JSONDecodeError, RecursionError) as error:
-                raise self._error(f"line {line}", f"invalid JSON ({error})") from None
-            if is_first and _is_export(value):
-                raise MemoryExport(
-                    f"{self._name} is an ai-memory or MCP memory export",
-                    hint="save it as a .json or .jsonl file and import that",
-                )
-            is_first = False
-            if isinstance(value, Mapping) and "subject" not in value:
-                value = value.get("links", value)
-            is_array = isinstance(value, list)
-            for number, item in enumerate(value if is_array else [value], 1):
-                place = f"link {number}" if is_array else f"line {line}"
-                if not isinstance(item, Mapping):
-                    raise self._error(place, "a link must be a JSON object")
-                yield place, list(item.items())
+        try:
+            for count, (value, line, position) in enumerate(values_of(self._text, decoder)):
+                if not count and _is_export(value):
+                    raise MemoryExport(
+                        f"{self._name} is an ai-memory or MCP memory export",
+                        hint="save it as a .json or .jsonl file and import that",
+                    )
+                if not position and isinstance(value, Mapping) and "subject" not in value:
+                    value = value.get("links", value)
+                is_wrapped = isinstance(value, list) and not position
+                for number, item in enumerate(value, 1) if is_wrapped else [(position, value)]:
+                    place = f"link {number}" if number else f"line {line}"
+                    if isinstance(item, Mapping):
+                        yield place, list(item.items())
+                    else:
+                        yield place, ConfigError("a link must be a JSON object", hint=_FIELDS_HINT)
+        except InvalidJson as error:
+            raise self._error(f"line {error.line}", f"invalid JSON ({error})") from None
 
     def _table_rows(self) -> Iterator[_Row]:
-        lines = io.StringIO(self._text, newline="")
+        lines = lines_with_ends(self._text)
         offset, delimiter, header = self._header(lines)
         # TSV is usually unquoted, so a stray quote must not swallow the lines after it.
         quoting: Literal[0, 3] = csv.QUOTE_NONE if delimiter == "\t" else csv.QUOTE_MINIMAL
@@ -148,10 +183,10 @@ class LinkFile:
             for cells in reader:
                 if delimiter == "\t":
                     cells = [_unquoted(cell) for cell in cells]
-                if "".join(cells[len(header) :]).strip():
-                    raise self._error(place, f"more than {len(header)} columns", hint)
                 is_comment = len(cells) == 1 and cells[0].startswith("# ")
-                if "".join(cells).strip() and cells != header and not is_comment:
+                if "".join(cells[len(header) :]).strip():
+                    yield place, ConfigError(f"more than {len(header)} columns", hint=hint)
+                elif "".join(cells).strip() and cells != header and not is_comment:
                     yield place, [pair for pair in zip(header, cells, strict=False) if any(pair)]
                 place = f"line {offset + reader.line_num + 1}"
         except csv.Error as error:
@@ -176,8 +211,7 @@ def link_argument(fact: Fact) -> dict[str, object]:
     }
 
 
-def _is_export(value: object) -> bool:
-    record = value[0] if isinstance(value, list) and value else value
+def _is_export(record: object) -> bool:
     return (
         isinstance(record, Mapping)
         and "subject" not in map(_field, record)

@@ -5,7 +5,7 @@ The parser only classifies lines. Text is copied from the file, so unknown synta
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import groupby, pairwise
 from typing import Any, Final
@@ -16,9 +16,12 @@ from markdown_it import MarkdownIt
 from hive.errors import ConfigError
 from hive.importers.model import Document, located
 from hive.importers.text import lines_of, pieces
-from hive.importers.values import tags_of, time_of
+from hive.importers.values import tags_of
+from hive.memory.metadata import METADATA_BYTES_MAX
 
 FRONT_MATTER_CHARACTERS_MAX: Final = 16_384
+HEADING_CHARACTERS_MAX: Final = 300
+"""A longer heading is a memory of its own, and only its start is repeated."""
 _PARSER: Final = MarkdownIt("commonmark").enable("table").disable("inline")
 _TIMES: Final = {
     "created_at": "created_at_ms",
@@ -36,6 +39,17 @@ def read(document: Document, text: str) -> None:
     parts = list(_parts([""] * end + lines[end:]))
     if end and (matter is None or not parts):
         parts.insert(0, (2, "", "\n".join(lines[1 : end - 1]).strip()))
+    _add_parts(document, parts, values)
+
+
+def add_paragraphs(document: Document, text: str, **values: Any) -> None:
+    """Adds Markdown that a record of another format contains."""
+    _add_parts(document, _parts([line.rstrip() for line in lines_of(text)]), values)
+
+
+def _add_parts(
+    document: Document, parts: Iterable[tuple[int, str, str]], values: Mapping[str, Any]
+) -> None:
     for number, heading, body in parts:
         for offset, piece in pieces(body, heading) if body else ():
             with located(source := f"{document.name}:{number + offset}"):
@@ -43,7 +57,7 @@ def read(document: Document, text: str) -> None:
 
 
 def _front_matter(lines: list[str]) -> tuple[int, dict[str, Any] | None]:
-    """Its number of lines and its keys; None for invalid YAML, which is imported as text."""
+    """Its number of lines and its keys; None for unusable YAML, which is imported as text."""
     start = next((at for at, line in enumerate(lines) if line), 0) + 1
     if len(lines) <= start or lines[start - 1] != "---" or not lines[start]:
         return 0, {}
@@ -55,7 +69,11 @@ def _front_matter(lines: list[str]) -> tuple[int, dict[str, Any] | None]:
         matter = yaml.load(source, yaml.BaseLoader)  # builds only strings, lists and dicts
     except (yaml.YAMLError, RecursionError, ValueError):
         return end + 1, None
-    return (end + 1, matter) if isinstance(matter, dict) else (0, {})
+    if not isinstance(matter, dict):
+        return 0, {}
+    lists = (value if isinstance(value, list) else [value] for value in matter.values())
+    size = sum(len(part) + 1 for parts in lists for part in parts if isinstance(part, str))
+    return end + 1, matter if size <= METADATA_BYTES_MAX else None  # aliases can multiply it
 
 
 def _fields(document: Document, matter: dict[str, Any]) -> dict[str, Any]:
@@ -71,7 +89,7 @@ def _fields(document: Document, matter: dict[str, Any]) -> dict[str, Any]:
         elif value:
             if name in _TIMES and _TIMES[name] not in values:
                 with suppress(ConfigError):  # a date such as "spring 2023" stays in the metadata
-                    values[_TIMES[name]] = time_of(value, key)
+                    values[_TIMES[name]] = document.time_of(value, key)
                     continue
             values["metadata"][key] = value
     return values
@@ -82,10 +100,13 @@ def _parts(lines: list[str]) -> Iterator[tuple[int, str, str]]:
     trail: list[tuple[int, str]] = []
     for (number, level, text), (_, following, _) in pairwise([*_blocks(lines), (0, 1, "")]):
         if level:
-            trail = [*(each for each in trail if each[0] < level), (level, text)]
+            start = text[:HEADING_CHARACTERS_MAX]
+            trail = [*(each for each in trail if each[0] < level), (level, start)]
         titles = " > ".join(title for _, title in trail if title)
         if not level:
             yield number, f"{titles}\n\n" if titles else "", text
+        elif len(text) > HEADING_CHARACTERS_MAX:
+            yield number, "", titles + text[HEADING_CHARACTERS_MAX:]
         elif text and 0 < following <= level:
             yield number, "", titles
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from hive.graph.model import checked_fact, checked_name
+from hive.importers import records
 from hive.importers.model import Document
-from hive.importers.values import member, objects, time_of, typed
+from hive.importers.values import member, objects, typed
+
+_ENTITY_FIELDS: Final = ("type", "_type", "name", "entityType", "observations", "createdAt")
 
 
 def matches(record: Mapping[str, Any]) -> bool:
@@ -19,11 +22,10 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     for each in _members(record):
         if _is_entity(each):
             _read_entity(document, each, place)
-            known = ("type", "name", "entityType", "observations", "createdAt")
-            document.left_out.update(f"field `{key}`" for key in each if key not in known)
         else:
             keys = ("from", "relationType", "to")
-            document.links.append(checked_fact(*(member(each, key, str) for key in keys)))
+            with document.skipping(place):
+                document.links.append(checked_fact(*(member(each, key, str) for key in keys)))
             document.left_out.update(f"field `{key}`" for key in each if key not in (*keys, "type"))
 
 
@@ -38,15 +40,24 @@ def _is_entity(record: Mapping[str, Any]) -> bool:
 
 
 def _read_entity(document: Document, entity: Mapping[str, Any], place: str) -> None:
-    name, kind = checked_name(member(entity, "name", str)), member(entity, "entityType", str)
-    document.entities.append(name)
-    observations = [
-        typed(each, str, "observations[]") for each in member(entity, "observations", list)
-    ]
-    for observation in [each for each in observations if each.strip()] or [kind]:
-        document.add(
-            f"{name}\n\n{observation}".strip(),
-            source=place,
-            tags=[kind] if kind else [],
-            created_at_ms=time_of(entity.get("createdAt"), "createdAt"),
-        )
+    name, kind = member(entity, "name", str), member(entity, "entityType", str)
+    with document.skipping(f"{place}: the entity"):
+        name = checked_name(name)
+        document.entities.append(name)
+    shared = {key: value for key, value in entity.items() if key not in _ENTITY_FIELDS}
+    created_at_ms = document.time_of(entity.get("createdAt"), "createdAt")
+    observations = [_observation(document, each) for each in member(entity, "observations", list)]
+    for values, others in [each for each in observations if each[0]["text"].strip()] or [
+        ({"text": kind}, {})
+    ]:
+        values["text"] = f"{name}\n\n{values['text']}".strip()
+        values["tags"] = [*([kind] if kind else []), *values.get("tags", ())]
+        values.pop("id", None)
+        records.add(document, {"created_at_ms": created_at_ms, **values}, shared | others, place)
+
+
+def _observation(document: Document, value: object) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Its memory fields and other members. Some forks of the server store objects, not text."""
+    if isinstance(value, dict) and records.matches(value):
+        return records.split(document, value)
+    return {"text": typed(value, str, "observations[]")}, {}

@@ -6,7 +6,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, fields
 from enum import Enum, auto
 from pathlib import Path
@@ -16,13 +16,22 @@ from hive.api import arguments
 from hive.api.drafts import checked_content
 from hive.errors import ConfigError, LocalError
 from hive.graph.model import Fact
+from hive.importers.dates import DateReader
+from hive.importers.limits import fit
 from hive.importers.text import pieces
+from hive.importers.values import time_of
 from hive.memory.bodies import Content
 from hive.memory.metadata import DEPTH_MAX, is_json_value, parse_metadata
 
 IMPORT_ID: Final = "import_id"
 """The metadata key of a memory's id in the product that exported it."""
 FIELDS: Final = tuple(each.name for each in fields(Content) if each.name != "supersedes")
+
+ITEM_COUNT_MAX: Final = 2_000_000
+OUTPUT_CHARACTERS_MIN: Final = 64 * 1_024 * 1_024
+EXPANSION_MAX: Final = 16
+"""Headings, titles and column names are repeated in each memory, so a file can expand."""
+PLACES_NAMED_MAX: Final = 100
 
 
 class UnknownFormat(ConfigError):
@@ -99,22 +108,68 @@ class Document:
     memory_links: list[Fact] = field(default_factory=list)
     """Links whose ends are keys of `ids`."""
     left_out: Counter[str] = field(default_factory=Counter)
+    earlier_texts: dict[Item, str] = field(default_factory=dict)
+    """What an earlier release stored for an item, by which it may have been forgotten."""
+    dates: DateReader = field(default_factory=DateReader)
+    room: int = OUTPUT_CHARACTERS_MIN
+    """How many more characters the items may hold."""
+    skipped_count: int = 0
 
     def add(self, text: str, id: str = "", **values: Any) -> None:
-        """Validates and appends a memory, in several pieces if its text is too long."""
+        """Appends a memory, in pieces if its text is too long. Reports what does not fit."""
         if not all(map(is_json_value, (text, *values.values()))):
             raise ConfigError(
                 "a value cannot be stored",
                 hint=f"use valid Unicode, finite numbers and at most {DEPTH_MAX} levels of nesting",
             )
+        if not text.strip():
+            self.skip(values.get("source") or self.name, "the text is empty")
+            return
         metadata = values.get("metadata", {})
         for number, (_, piece) in enumerate(pieces(text)):
             if number and IMPORT_ID in metadata:
                 values["metadata"] = metadata | {IMPORT_ID: f"{metadata[IMPORT_ID]}/{number}"}
+            self.left_out.update(fit(values))
             item = Item.of(checked_content(cast("arguments.Item", {"text": piece, **values})))
+            self._count(item)
             self.items.append(item)
             if id:
                 self.ids.setdefault(id, item)
+
+    def skip(self, place: str, reason: str) -> None:
+        """Reports a record that is not imported."""
+        self.skipped_count += 1
+        is_named = self.skipped_count <= PLACES_NAMED_MAX
+        self.left_out[f"{place}: {reason}" if is_named else f"more records of {self.name}"] += 1
+
+    @contextmanager
+    def skipping(self, place: str) -> Iterator[None]:
+        """Reports an invalid link or entity instead of failing the file."""
+        try:
+            yield
+        except LocalError as error:
+            self.skip(place, str(error))
+
+    def time_of(self, value: object, name: str) -> int:
+        """Unix milliseconds from a date of this file; 0 if it is absent."""
+        return time_of(value, name, self.dates)
+
+    def end_validity(self, values: dict[str, Any], expiry: object) -> None:
+        """Uses another product's expiry as the end of validity, unless the record has its own."""
+        with suppress(ConfigError):  # an unreadable expiry stays in the metadata
+            until_ms = self.time_of(expiry, "expiry")
+            if until_ms > values.get("valid_from_ms", 0) and not values.get("valid_until_ms"):
+                values["valid_until_ms"] = until_ms
+
+    def _count(self, item: Item) -> None:
+        self.room -= sum(map(len, (item.text, item.title, item.metadata, *item.tags)))
+        if len(self.items) >= ITEM_COUNT_MAX:
+            raise ConfigError(f"more than {ITEM_COUNT_MAX:,} memories", hint="split the file")
+        if self.room < 0:
+            raise ConfigError(
+                f"the memories are over {EXPANSION_MAX} times as large as the file",
+                hint="shorten the front matter, titles or column names, which each memory repeats",
+            )
 
 
 @contextmanager

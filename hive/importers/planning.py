@@ -12,12 +12,13 @@ import re
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from hive.importers.legacy import released_items
 from hive.importers.marks import Manifest, Marks, mark_of
 from hive.importers.model import FIELDS, Document, Edits, Item
+from hive.memory.metadata import parse_metadata
 
 SIMILARITY_MIN: Final = 0.4
 COMPARISON_COUNT_MAX: Final = 250_000
@@ -96,7 +97,12 @@ class Planner:
             keyed.setdefault(self._key(document, names, item), item)
         plan = Plan(document, Manifest(self._where, path, names, list(keyed)))
         released = released_items(document) if self._marks.taken and not before else []
-        self._classify(plan, keyed, set() if again else self._erased(document, released), again)
+        erased = self._erased(document, released) | {
+            item
+            for item, text in document.earlier_texts.items()
+            if replace(item, text=text).digest(self._where) in self._gone
+        }
+        self._classify(plan, keyed, set() if again else erased, again)
         if before:
             earlier = before.keys
             self._holders.subtract(earlier)
@@ -170,6 +176,12 @@ class Planner:
         ]
         by_source = {each.item.source: each for each in stale if _line(plan.document, each.item)}
         same_line = [(by_source[new.source], new) for new in plan.added if new.source in by_source]
+        by_place = {(each.item.source, each.item.text): each for each in stale}
+        pairs += [
+            (old, new)
+            for new in plan.added
+            if (old := by_place.get((new.source, new.text))) and _completes(old.item, new)
+        ]
         if edits is Edits.DOCUMENT:
             by_text = {each.item.text: each for each in stale}
             pairs += [(by_text[new.text], new) for new in plan.added if new.text in by_text]
@@ -194,6 +206,16 @@ def _line(document: Document, item: Item) -> int:
     """The line in the item's source; 0 if the file gave it a source of its own."""
     name, _, line = item.source.rpartition(":")
     return int(line) if name == document.name and line.isdecimal() else 0
+
+
+def _completes(old: Item, new: Item) -> bool:
+    """Whether `new` only adds fields, as when an earlier release left them out of its import."""
+    metadata = parse_metadata(new.metadata)
+    return (
+        set(old.tags) <= set(new.tags)
+        and old.created_at_ms in (0, new.created_at_ms)
+        and all(metadata.get(key) == value for key, value in parse_metadata(old.metadata).items())
+    )
 
 
 def _similar(stale: Sequence[Stored], added: Sequence[Item]) -> Iterable[tuple[Stored, Item]]:

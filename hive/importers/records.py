@@ -10,11 +10,12 @@ from typing import Any, Final
 from hive.errors import ConfigError
 from hive.graph.model import format_time
 from hive.importers.model import Document
-from hive.importers.values import is_missing, nested, number_of, tags_of, time_of, typed
+from hive.importers.values import is_missing, nested, number_of, tags_of, typed
 from hive.memory.bodies import PRIORITY_MAX
-from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata, is_json_value
+from hive.memory.metadata import is_json_value
 
 _PLAIN: Final = ("tags", "title", "kind", "priority", "metadata")
+_PROVENANCE: Final = ("id", "namespace", "author_name", "org_name")
 _FIELDS: Final = {
     **{name: name for name in ("id", "text", "source", "confidence", *_PLAIN)},
     **dict.fromkeys(("content", "memory", "body"), "text"),
@@ -36,8 +37,21 @@ def matches(record: Mapping[str, Any]) -> bool:
 
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     values, others = split(document, record)
-    document.left_out.update(f"field `{key}`" for key in others)
-    document.add(**{"text": "", "source": place, **values})
+    if all(name in record for name in _PROVENANCE):  # hive's own output
+        document.left_out.update(f"field `{key}`" for key in others)
+        others = {}
+    add(document, values, others, place)
+
+
+def add(document: Document, values: dict[str, Any], others: Mapping[str, Any], place: str) -> None:
+    """Adds the result of `split`, with the other members as metadata."""
+    metadata = dict(values.get("metadata", {}))
+    for key, value in others.items():
+        if key not in metadata and is_json_value({key: value}):
+            metadata[key] = value
+        elif metadata.get(key) != value:
+            document.left_out[f"field `{key}`"] += 1
+    document.add(**{"text": "", "source": place, **values, "metadata": metadata})
 
 
 def split(document: Document, record: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -57,7 +71,7 @@ def split(document: Document, record: Mapping[str, Any]) -> tuple[dict[str, Any]
             others[key] = value
             continue
         try:
-            values[field] = _converted(field, key, value)
+            values[field] = _converted(document, field, key, value)
         except ConfigError:
             if field in ("text", "source", "tags", "valid_from_ms", "valid_until_ms"):
                 raise
@@ -68,9 +82,9 @@ def split(document: Document, record: Mapping[str, Any]) -> tuple[dict[str, Any]
     return values, others
 
 
-def _converted(field: str, key: str, value: object) -> object:
+def _converted(document: Document, field: str, key: str, value: object) -> object:
     if field.endswith("_ms"):
-        return time_of(value, key)
+        return document.time_of(value, key)
     match field:
         case "id":
             return str(value)
@@ -82,8 +96,8 @@ def _converted(field: str, key: str, value: object) -> object:
             return None if is_missing(value) else number_of(value, key, 1)
         case "metadata":
             found = typed(nested(value), dict, key)
-            if not is_json_value(found) or len(encode_metadata(found)) > METADATA_BYTES_MAX:
-                raise ConfigError(f"`{key}` is too large", hint="shorten it")
+            if not is_json_value(found):
+                raise ConfigError(f"`{key}` is nested too deeply", hint="flatten it")
             return found
     return typed(value, str, key)
 
@@ -97,4 +111,4 @@ def record_of(memory: Mapping[str, Any]) -> dict[str, Any]:
     for name in ("created_at", "valid_from", "valid_until"):
         if time_ms := memory[f"{name}_ms"]:
             record[name] = format_time(time_ms)
-    return record | {name: memory[name] for name in ("id", "namespace", "author_name", "org_name")}
+    return record | {name: memory[name] for name in _PROVENANCE}

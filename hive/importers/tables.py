@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import csv
-import io
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Final
@@ -14,52 +13,65 @@ from typing import Final
 from hive.errors import ConfigError
 from hive.importers import records
 from hive.importers.model import Document, UnknownFormat, located
-from hive.importers.text import lines_of
+from hive.importers.text import lines_with_ends
+from hive.importers.values import is_missing
 
 HEADER_ROW_MAX: Final = 20
 """The header may follow a few title rows."""
 _QUOTE_HINT: Final = "put double quotes around a value that contains the delimiter or a line break"
-_SLASH_DATE: Final = re.compile(r"\b(\d\d?)/(\d\d?)/(\d{4})\b")
+UNIT_CHARACTERS_MAX: Final = 24
+_NUMBER: Final = re.compile(r"[-+$€£]?\.?\d[\d.,:/ TZ+%-]*")
+"""A number, date or time."""
+_MARKED_UNIT: Final = re.compile(r"\(.*\)|\[.*\]|units?|text|string|name|date", re.IGNORECASE)
 
 _Row = tuple[int, list[str]]
 
 
 def read(document: Document, text: str) -> None:
-    text = "\n".join(lines_of(text))
+    text = re.sub(r"\r\n?", "\n", text)
     if not text.strip():
         return
     csv.field_size_limit(max(csv.field_size_limit(), len(text)))
     delimiter, (first, header) = _header(document.name, text)
+    first_use = {name: at for at, name in reversed(list(enumerate(header)))}
     columns = [
-        name if name and name not in header[:at] else f"{name or 'column'} {at + 1}"
+        name if name and first_use[name] == at else f"{name or 'column'} {at + 1}"
         for at, name in enumerate(header)
     ]
-    order = _date_order(text)
-    times = [name for name in columns if (records.field_of(name) or "").endswith("_ms")]
+    below = (row for row in _rows(document.name, text, delimiter) if row[0] > first)
+    units = _units_line(list(islice(below, HEADER_ROW_MAX)))
     for number, cells in _rows(document.name, text, delimiter):
+        place = f"{document.name}:{number}"
         if number < first:
             document.left_out["row above the header"] += 1
+        elif number == units:
+            document.skip(place, f"a row of units ({', '.join(filter(None, cells))[:80]})")
         elif cells != header:
-            with located(place := f"{document.name}:{number}"):
+            with located(place):
                 if len(cells) > len(columns):
                     raise ConfigError(f"more than {len(columns)} columns", hint=_QUOTE_HINT)
                 row = {name: cell for name, cell in zip(columns, cells, strict=False) if cell}
-                dates = {name: _SLASH_DATE.sub(order, row[name]) for name in times if name in row}
-                values, others = records.split(document, row | dates)
+                values, others = records.split(document, row)
                 if "text" not in values:
                     values["text"] = "\n".join(f"{name}: {cell}" for name, cell in row.items())
-                elif others:
-                    values["metadata"] = others | values.get("metadata", {})
-                document.add(**{"source": place, **values})
+                    others = {}
+                records.add(document, values, others, place)
 
 
-def _date_order(text: str) -> str:
-    """The replacement that puts a slashed date's year first, if the file shows its day's place."""
-    dates = _SLASH_DATE.findall(text)
-    day_first, month_first = (any(int(date[at]) > 12 for date in dates) for at in (0, 1))
-    if day_first == month_first:
-        return r"\g<0>"
-    return r"\3/\2/\1" if day_first else r"\3/\1/\2"
+def _units_line(rows: Sequence[_Row]) -> int | None:
+    """The first row's line if it holds units: short words above numbers, and no data elsewhere."""
+    if len(rows) < 2:
+        return None
+    (line, first), rest = rows[0], [cells for _, cells in rows[1:]]
+    is_unit = []
+    for at, cell in enumerate(first):
+        if not is_missing(cell):
+            below = [each for cells in rest for each in cells[at : at + 1] if not is_missing(each)]
+            is_numeric = bool(below) and all(map(_NUMBER.fullmatch, below))
+            is_word = len(cell) <= UNIT_CHARACTERS_MAX and not _NUMBER.match(cell)
+            is_marked = _MARKED_UNIT.fullmatch(cell) and not any(map(_MARKED_UNIT.fullmatch, below))
+            is_unit.append(is_word and (is_numeric or is_marked))
+    return line if is_unit and all(is_unit) else None
 
 
 def _header(name: str, text: str) -> tuple[str, _Row]:
@@ -98,7 +110,9 @@ def _header(name: str, text: str) -> tuple[str, _Row]:
 
 def _rows(name: str, text: str, delimiter: str) -> Iterator[_Row]:
     """Non-empty rows with their line numbers, without trailing empty cells."""
-    reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
+    reader = csv.reader(
+        lines_with_ends(text), delimiter=delimiter, skipinitialspace=True, strict=True
+    )
     number = 1
     try:
         for row in reader:

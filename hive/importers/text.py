@@ -48,6 +48,16 @@ def lines_of(text: str) -> list[str]:
     return lines if lines[-1] else lines[:-1]
 
 
+def lines_with_ends(text: str) -> Iterator[str]:
+    """The same lines, one at a time and with their ends, for the `csv` module."""
+    start = 0
+    for end in _LINE_END.finditer(text):
+        yield text[start : end.end()]
+        start = end.end()
+    if start < len(text):
+        yield text[start:]
+
+
 def unfenced(text: str) -> str:
     """Data without the Markdown code fence that a chat puts around it; line numbers are kept."""
     found = re.fullmatch(r"(?s)```\w*([\r\n].*[\r\n])```\s*", text)
@@ -57,7 +67,7 @@ def unfenced(text: str) -> str:
 def paragraphs(text: str) -> Iterator[tuple[int, str]]:
     """Runs of non-blank lines, each with the number of its first line."""
     number = 1
-    for has_text, group in groupby(map(str.rstrip, lines_of(text)), bool):
+    for has_text, group in groupby(map(str.rstrip, lines_with_ends(text)), bool):
         lines = list(group)
         if has_text:
             yield number, "\n".join(lines)

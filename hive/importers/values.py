@@ -7,20 +7,16 @@ import re
 import unicodedata
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime
 from typing import Any, Final, TypeVar
 
-from hive.api.arguments import TIME_MS_MAX
 from hive.errors import ConfigError
-from hive.graph.model import parse_time
+from hive.importers.dates import MISSING as MISSING
+from hive.importers.dates import SECONDS_MAX as SECONDS_MAX
+from hive.importers.dates import DateReader
+from hive.importers.dates import iso_date as iso_date
 
 T = TypeVar("T")
 
-MISSING: Final = ("", "-", "null", "none", "n/a", "na", "nan", "nat", "\\n")
-"""How databases and spreadsheets write an absent date or number."""
-SECONDS_MAX: Final = 10**11
-"""A larger timestamp is in milliseconds."""
-_DATE_FORMATS: Final = ("%Y/%m/%d", "%d.%m.%Y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y")
 _TYPE_NAMES: Final[dict[type, str]] = {str: "text", list: "an array", dict: "an object"}
 
 
@@ -48,30 +44,14 @@ def is_missing(value: object) -> bool:
     )
 
 
-def iso_date(text: str) -> str:
-    """Converts the unambiguous date formats of spreadsheets, and leaves any other text as it is."""
-    for date in () if text.isdigit() or text[4:5] == "-" else _DATE_FORMATS:
-        for time in ("", " %H:%M", " %H:%M:%S"):
-            with suppress(ValueError):
-                return datetime.strptime(text, date + time).isoformat()
-    return text
-
-
-def time_of(value: object, name: str) -> int:
-    """Unix milliseconds from a date or a timestamp in seconds or milliseconds; 0 if absent."""
-    if is_missing(value) or value in (0, "0"):
-        return 0
-    text = str(value).strip()
-    is_ms = name.lower().endswith("ms") and text.isdecimal() and len(text) < 20
-    if is_ms or re.fullmatch(r"\d{9,19}(\.\d+)?", text):
-        found = round(float(text) * (1 if is_ms or float(text) > SECONDS_MAX else 1_000))
-    else:
-        found = parse_time(iso_date(text.removesuffix(" UTC")), name)
-    if not 0 <= found <= TIME_MS_MAX:
+def time_of(value: object, name: str, dates: DateReader | None = None) -> int:
+    """Unix milliseconds at the start of a date; 0 if it is absent."""
+    period = (dates or DateReader()).period(value, name)
+    if period and period.start_ms < 0:
         raise ConfigError(
-            f"`{name}` ({text}) is not between 1970 and 9999", hint="put the date in the text"
+            f"`{name}` ({value}) is not between 1970 and 9999", hint="put the date in the text"
         )
-    return found
+    return period.start_ms if period else 0
 
 
 def number_of(value: object, name: str, high: int) -> float:

@@ -80,9 +80,9 @@ def test_a_heading_that_says_all_is_a_memory(tmp_path: Path) -> None:
 def test_a_heading_with_many_spaces_is_read_at_once(tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text(f"# a{' ' * 20_000}b ## \n\nPumps hum.")
-    ((_, text),) = texts_of(path)
-    assert text.startswith("a ")
-    assert text.endswith("b\n\nPumps hum.")
+    (_, heading), (_, text) = texts_of(path)
+    assert heading.split() == ["a", "b"]
+    assert text.split() == ["a", "Pumps", "hum."]
 
 
 def test_text_is_cut_at_blank_lines(tmp_path: Path) -> None:
@@ -118,7 +118,6 @@ def test_what_is_null_is_not_said(tmp_path: Path) -> None:
         ("a.jsonl", b"{\n", ConfigError, "a.jsonl:1 is not JSON"),
         ("a.jsonl", b'{"text": "x", "n": %s}' % (b"1" * 5_000), ConfigError, "a.jsonl:1"),
         ("a.jsonl", b'{"text": "x", "tags": 5}', ConfigError, "a.jsonl:1"),
-        ("a.jsonl", b'{"text": " "}', ConfigError, "a.jsonl:1: the text is empty"),
         ("a.jsonl", b'{"text": "x", "source": "\\ud800"}', ConfigError, "a.jsonl:1"),
         ("a.jsonl", b'{"text": "x", "tags": ["\\udcff"]}', ConfigError, "a.jsonl:1"),
         ("a.txt", b"fine\n\n\xff\n", ConfigError, "a.txt:3 is not UTF-8"),

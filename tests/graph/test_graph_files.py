@@ -7,6 +7,7 @@ import pytest
 from hive.errors import ConfigError
 from hive.graph.graphml import EDGE_FIELDS, graphml_lines
 from hive.graph.model import Fact, checked_fact, fact_of, format_time
+from hive.importers import links
 from hive.importers.links import LinkFile
 from hive.memory.bodies import parse_body_untrusted
 from hive.memory.delta import Kind
@@ -53,7 +54,7 @@ def test_a_quote_in_tsv_is_text_and_unknown_columns_are_reported():
         ("a,r,b\n", "line 1: no header"),
         (HEADER + "a,r,b\na,r,b,2021,2020", "line 3: valid_until"),
         (HEADER + "a,r,b,01/02/2024", "line 2: valid_from"),
-        (HEADER + "a,r,b,1701010101010", "line 2: valid_from"),
+        (HEADER + "a,r,b,45000", "line 2: valid_from"),
         (HEADER + "a,r,b,,,c", "line 2: more than 5"),
         (HEADER + "a,,b", "line 2: relation"),
         (HEADER + 'a,r,"b\nc,r,d', "line 2: invalid CSV"),
@@ -90,3 +91,38 @@ def test_graphml_keeps_hostile_names_as_text():
     root = ElementTree.fromstring("".join(graphml_lines([link | {"object_entity": "\x1b\x9b"}])))
     assert [x.text for x in root.iterfind(".//{*}node/*")] == ['</data><a b="', "\ufffd\x9b"]
     assert {x.text for x in root.iterfind(".//{*}edge/*")} == {"]]>&"}
+
+
+@pytest.mark.parametrize(
+    ("date", "start", "end"),
+    [
+        ("1998-##-##", "1998-01-01", "1999-01-01"),
+        ("1998-12-##", "1998-12-01", "1999-01-01"),
+        ("19##-##-##", "1900-01-01", "2000-01-01"),
+        ("360", "0360-01-01", "0361-01-01"),
+        ("+1998-02-28T00:00:00Z", "1998-02-28", "1998-03-01"),
+        ("+1998-00-00T00:00:00Z", "1998-01-01", "1999-01-01"),
+        ("14/03/2021", "2021-03-14", "2021-03-15"),
+        ("9999", "9999-01-01", None),
+    ],
+)
+def test_an_inclusive_end_covers_the_period_that_it_names(date, start, end):
+    content = f"{HEADER}a,r,b,{date},{date}".encode()
+    assert list(LinkFile("f", content, inclusive_end=True)) == [
+        checked_fact("a", "r", "b", start, end)
+    ]
+    with pytest.raises(ConfigError) as refused:
+        LinkFile("f", content).check()
+    assert "--inclusive-end" in refused.value.hint
+
+
+def test_invalid_links_are_counted_and_the_rest_are_read(monkeypatch):
+    rows = "a,r,b,soon\nc,r,d,01/02/2024\ne,r,f,,,x\ng,r,h,13/02/2024\n"
+    file = LinkFile("f", (HEADER + rows).encode(), skips_faults=True)
+    assert [format_time(fact.valid_from_ms)[:10] for fact in file] == ["2024-02-01", "2024-02-13"]
+    assert [str(fault)[:9] for fault in file.faults] == ["f, line 2", "f, line 4"]
+    with pytest.raises(ConfigError, match="line 2"):
+        LinkFile("f", (HEADER + "a,r,b,soon").encode(), skips_faults=True).check()
+    monkeypatch.setattr(links, "FAULT_RUN_MAX", 2)
+    with pytest.raises(ConfigError, match="link 4"):
+        LinkFile("f", f"[{OBJECT},[],[],[],{OBJECT}]".encode(), skips_faults=True).check()

@@ -1,23 +1,10 @@
 """Each format is read completely, or rejected with its place named."""
 
-import json
-
 import pytest
 
 from hive.errors import ConfigError
-from hive.importers.files import read
 
 MAY = 1_714_521_600_000  # 2024-05-01
-
-
-@pytest.fixture
-def parsed(tmp_path):
-    def parsed(name, content, encoding="utf-8"):
-        text = content if isinstance(content, str) else json.dumps(content, indent=1)
-        (tmp_path / name).write_bytes(text.encode(encoding))
-        return read(tmp_path / name, name)
-
-    return parsed
 
 
 def texts(document):
@@ -63,10 +50,10 @@ def test_long_text_is_cut_without_loss(parsed, separator):
 
 
 @pytest.mark.parametrize("date", ["2024-05-01T02:00+02:00", "1 May 2024", MAY, MAY / 1_000])
-def test_records_keep_dates_and_name_other_fields(parsed, date):
+def test_records_keep_dates_and_other_fields(parsed, date):
     document = parsed("a.json", [{"content": "a", "createdAt": date, "valid_from": date, "x": 1}])
     assert [(item.created_at_ms, item.valid_from_ms) for item in document.items] == [(MAY, MAY)]
-    assert document.left_out == {"field `x`": 1}
+    assert (document.items[0].metadata, document.left_out) == ('{"x":1}', {})
 
 
 @pytest.mark.parametrize("delimiter", ",;\t|")
@@ -127,7 +114,6 @@ def test_claude_reads_blocks_and_attachments(parsed):
         pytest.param("a.json", "[" * 100_000, id="deep"),
         ("a.json", {"current_node": "a", "mapping": {"a": {"parent": "a"}}}),
         ("a.json", {"chat_messages": [3]}),
-        ("a.json", {"memories": [], "links": [{"source_id": "a"}]}),
         ("a.json", {"name": "\ud800", "observations": []}),
         ("a.json", {"text": "a", "valid_from": "2024-05-01", "valid_until": "2023-05-01"}),
         ("a.csv", "text,valid_from\na,01/02/2024"),
