@@ -97,6 +97,9 @@ class Log:
                 self.write(
                     "warning", "fork", author=author.hex(), namespace=namespace, sequence=sequence
                 )
+            case events.ForkHealed(author, namespace, sequence):
+                place = {"author": author.hex(), "namespace": namespace, "sequence": sequence}
+                self.write("warning", "fork_healed", reason="its writer was reverted", **place)
             case events.TrustNews(label, outcome, _) if outcome != "admitted":
                 self.write("info", "record_refused", label=label, reason=outcome)
             case _:

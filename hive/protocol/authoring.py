@@ -3,13 +3,16 @@
 Each log has one batch in progress, so a sequence number is used once. Writes that queue meanwhile
 share a signature, up to 64 deltas. `Stored` releases the reply and `StoreFailed` turns it into a
 refusal. Under a policy, a log without a lease is parked until the renewal succeeds or fails, and
-the lease is checked again before the reply (see `write_gate`).
+the lease is checked again before the reply (see `write_gate`). A write also waits while its log is
+being fetched or repaired after a revert (see `recovery`); only re-issued deltas pass then.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from itertools import takewhile
 from typing import Final
 
 from hive.errors import ConfigError
@@ -45,6 +48,15 @@ from hive.wire.ids import DeltaId, Inception, RecordId
 
 PARKED_US_MAX: Final = 6 * SECOND_US
 """How long a write waits for a lease."""
+_OVERTAKEN: Final = (
+    refusals.QUARANTINED,
+    refusals.WITHDRAWN,
+    refusals.LAW_CHANGED,
+    refusals.FORK,
+    refusals.BROKEN_CHAIN,
+    refusals.BEING_CUT,
+)
+_NOBODY: Final = RequestId(0)
 _SAMPLE: Final = Draft(Kind.MEMORY, MemoryBody(bytes(SALT_BYTES), "sample", "", (), 0, 0))
 
 
@@ -68,6 +80,7 @@ class _Request:
     durable_count: int = 0
     is_declined: bool = False
     has_lost_lease: bool = False
+    is_reissue: bool = False
 
 
 @dataclass(slots=True)
@@ -102,7 +115,10 @@ class Authoring:
         self._flying: dict[Token, _Job] = {}
         self._unsettled: dict[Token, list[tuple[_Request, int, Ticket]]] = {}
         self._parked: dict[tuple[Inception, str], _Job] = {}
+        self._delayed: dict[tuple[Inception, str], _Job] = {}
         self._queued = 0
+        self.delays: Callable[[Inception, str, Now], bool] = lambda author, namespace, now: False
+        """Whether a write to this log must wait; `resume_delayed` asks again."""
 
     @property
     def queued_count(self) -> int:
@@ -113,6 +129,34 @@ class Authoring:
     def has_parked(self) -> bool:
         """Whether writes wait for a lease."""
         return bool(self._parked)
+
+    @property
+    def has_delayed(self) -> bool:
+        """Whether writes wait for their log to be fetched or repaired."""
+        return bool(self._delayed)
+
+    def resume_delayed(self, now: Now) -> Effects:
+        """Retries the delayed logs."""
+        delayed, self._delayed = self._delayed, {}
+        return [effect for job in delayed.values() for effect in self._fly(job, now)]
+
+    def reissue(self, command: Author, now: Now) -> Effects:
+        """Writes copies of cut-off deltas ahead of the log's other writes. Nobody is answered:
+        the caller finds the outcome in the store once `is_reissuing` is false."""
+        key = (command.agent, command.namespace)
+        job = self._jobs.get(key) or _Job(*key)
+        if job.unsigned is not None or job.is_flying or self._command_refusal(command, now):
+            return []
+        self._jobs[key] = job
+        job.requests.appendleft(_Request(_NOBODY, deque(command.drafts), is_reissue=True))
+        self._queued += len(command.drafts)
+        return self._fly(job, now)
+
+    def is_reissuing(self, author: Inception, namespace: str) -> bool:
+        """Whether a `reissue` is queued or not yet durable."""
+        job = self._jobs.get((author, namespace))
+        storing = (request for each in self._unsettled.values() for request, _, _ in each)
+        return any(each.is_reissue for each in (*(job.requests if job else ()), *storing))
 
     def in_flight(self) -> list[Ticket]:
         """The writes that were admitted and are not yet durable."""
@@ -226,20 +270,29 @@ class Authoring:
         if job.unsigned is not None or job.is_flying:
             return []
         self._parked.pop((job.author, job.namespace), None)
+        self._delayed.pop((job.author, job.namespace), None)
         if not job.requests:
             self._jobs.pop((job.author, job.namespace), None)
             return []
         leaf = self._leaf(job.author, now)
         if leaf is None:
             return self._fail(job, Refusal(refusals.LEAF_NOT_VALID))
+        requests = list(takewhile(lambda each: each.is_reissue, job.requests))
+        if not requests and self.delays(job.author, job.namespace, now):
+            self._delayed[job.author, job.namespace] = job
+            return []
         if not self._core.gate.has_lease(job.namespace, now):
             return self._park(job, now)
         job.parked_until_us = 0
-        drafts = [draft for request in job.requests for draft in request.drafts][:BATCH_COUNT_MAX]
+        drafts = [draft for request in requests or job.requests for draft in request.drafts][
+            :BATCH_COUNT_MAX
+        ]
         newest, wall_us = self._time(now, drafts)
         head = self._head(job)
         if refusal := self._log_refusal(job, head, now):
             return self._fail(job, refusal)
+        chain = chain_digest(job.author, self._core.own.inception, job.namespace)
+        newest = Hlc(max(newest, self._core.quarantine.withdrawn.last_hlc(chain)))
         drafts = [self.citing(draft, job.namespace) for draft in drafts]
         job.unsigned = compose(self._pen(job, leaf), drafts, head, newest, wall_us)
         token = self._core.tokens.fresh()
@@ -328,8 +381,16 @@ class Authoring:
         job.is_flying = False
         effects = self._share(job, outcome.admitted, outcome.flight)
         if outcome.refused and outcome.refused[0].reason not in (refusals.GAP, refusals.NO_LEASE):
-            effects += self._fail(job, outcome.refused[0])
+            effects += self._refused(job, outcome.refused[0], now)
         return [*effects, *self._fly(job, now)]
+
+    def _refused(self, job: _Job, refusal: Refusal, now: Now) -> Effects:
+        """A refused re-issue fails alone. Writes that a fork overtook wait for its repair."""
+        if job.requests and job.requests[0].is_reissue:
+            return self._decline(job.requests.popleft(), refusal)
+        if refusal.reason in _OVERTAKEN and self.delays(job.author, job.namespace, now):
+            return []
+        return self._fail(job, refusal)
 
     def _share(self, job: _Job, admitted: tuple[Run, ...], flight: Token) -> Effects:
         """Gives each waiting request its deltas; those complete are answered behind the store."""

@@ -342,6 +342,15 @@ class ForkNews:
 
 
 @dataclass(frozen=True, slots=True)
+class ForkHealed:
+    """News: the writer node withdrew a branch of a forked log, and the log continues."""
+
+    author: Inception
+    namespace: str
+    sequence: int
+
+
+@dataclass(frozen=True, slots=True)
 class TrustNews:
     """News of a trust record: admitted, or refused with a reason."""
 
@@ -360,7 +369,9 @@ class ReconciledNews:
     sent: int
 
 
-News: TypeAlias = Admitted | RefusedNews | MemberNews | ForkNews | TrustNews | ReconciledNews
+News: TypeAlias = (
+    Admitted | RefusedNews | MemberNews | ForkNews | ForkHealed | TrustNews | ReconciledNews
+)
 
 Effect: TypeAlias = (
     Store

@@ -114,6 +114,7 @@ from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion
 from hive.protocol.reach.routing import Routing
 from hive.protocol.recall import RecallHandler
 from hive.protocol.reconciliation.events import Changed
+from hive.protocol.recovery.healing import Healing
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
 from hive.protocol.state.freshness import Freshness
@@ -216,6 +217,10 @@ class Peer:
             self.register(extension)
         for part in (self.receipts, self.receipts.signer, self.lag):
             self.register(part)
+        self.healing = Healing(self.core, self.consequences, placement.ranked)
+        self.authorship.delays = self.healing.delays
+        for recovery in (self.healing.withdrawals, self.healing, self.healing.branches):
+            self.register(recovery)
         reading = ReadAccess(self.core, lambda: self.replication.disseminator.interest)
         kinds = {RecallQuestion.LABEL: reading, GraphQuestion.LABEL: reading}
         routing = Routing(self.core, self.neighbours, self.replication)
@@ -289,6 +294,7 @@ class Peer:
         """
         self.core.recover()
         self.recordkeeping.recover(now)
+        self.healing.withdrawals.load()
         for kept in sorted(self.core.reader.forks(), key=lambda fork: -fork.sequence):
             proof = parse_fork_untrusted(kept.proof)
             org = self.core.trust.org_of(RecordId(proof.first.header.leaf)) or b""

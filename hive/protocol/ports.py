@@ -76,6 +76,7 @@ class CutOff:
     """A delta that was cut off its log. It is in no digest, answer or export, but is kept (P17).
 
     Once a forget or retention has erased the body, `row` is the erased row that tracks its bytes.
+    It is 0 for a delta that had no body when it was cut.
     """
 
     row: Row
@@ -167,7 +168,7 @@ class DropBody:
 class Truncate:
     """Takes every delta of a chain above `last_sequence` out of log and indexes.
 
-    With `keep_at_ms`, the time of the cut, those that have a body are kept as `CutOff` until they
+    With `keep_at_ms`, the time of the cut, they are kept as `CutOff` until they
     enter the log again. `WriteQueue` sets it on every cut but a residency handover's.
     """
 
@@ -178,7 +179,7 @@ class Truncate:
 
 @dataclass(frozen=True, slots=True)
 class PutCutOff:
-    """Keeps a cut-off delta of another store, unless it is in a log here or a forget binds it."""
+    """Keeps a cut-off delta of another store, unless it is in a log here; without its body if a forget binds it."""
 
     delta: Delta
     cut_at_ms: int

@@ -272,6 +272,13 @@ REVOKED = _reason(
     "key was rotated on another machine, recover the new key with `hive keys recover`. Repeat any "
     "forgets issued since the revocation.",
 )
+WITHDRAWN = _reason(
+    "withdrawn",
+    8,
+    Fault.NOBODY,
+    "The writer node withdrew this delta after its store was reverted.",
+    "Nothing is needed: the writer node issues it again under a new id.",
+)
 QUARANTINED = _reason(
     "quarantined",
     8,

@@ -103,6 +103,7 @@ class Replication:
             self._is_compared,
             Stream(seed, "reconciliation", own.peer),
             lambda peer, checks, now_us: core.budgets.charge(peer, 0, checks, now_us),
+            core.quarantine.knows,
         )
         self.reconciler.org_of = core.budgets.org_of
         self.reconciler.bodies.owner_of = self._owner_of

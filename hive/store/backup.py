@@ -38,6 +38,7 @@ from hive.protocol.ports import (
     Write,
     all_cut_offs,
 )
+from hive.protocol.state.withdrawn import stored_withdrawals
 from hive.store.errors import DAMAGED_HINT, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.consistency import check
@@ -248,6 +249,7 @@ def _what_stays(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
         yield PutForget(forget)
     for fork in newer.forks():
         yield PutFork(fork.id, fork.chain, fork.sequence, fork.generation, fork.proof)
+    yield from stored_withdrawals(newer)
     yield from regions_noted_in(newer, restored)
     for chain, end in _ends_in_forgets(newer, restored).items():
         yield from _continued(newer, restored, chain, end)

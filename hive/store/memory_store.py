@@ -238,8 +238,9 @@ class MemoryStore:
 
     def _put_cut_off(self, write: PutCutOff) -> None:
         held = self.delta(write.delta.id)
-        if (held is None or held.state is State.VOID) and not self._is_bound(write.delta):
-            self._cut_off.keep(write.delta, write.cut_at_ms)
+        if held is None or held.state is State.VOID:
+            delta = replace(write.delta, body=b"") if self._is_bound(write.delta) else write.delta
+            self._cut_off.keep(delta, write.cut_at_ms)
 
     def _put_record(self, write: PutRecord) -> None:
         if write.id in self._records:

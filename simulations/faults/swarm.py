@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, TypedDict
 
+from hive.memory.delta import Kind
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.randomness import Stream
 from hive.wire.version import OWN
@@ -44,6 +45,7 @@ from .catalogue import (
     TornRecord,
     Weather,
 )
+from .rollback import StoreRollback, WriteAroundRollback
 
 
 @dataclass(frozen=True, slots=True)
@@ -274,6 +276,35 @@ def _foreign(lot: Lot, node: int) -> Fault:
     return OtherDisk(name=lot.name, node=node, of=lot.node(), **lot.span(1, 10))
 
 
+def _rollbacks(lot: Lot) -> Iterator[Fault]:
+    """One node is rolled back once or twice. It writes after the snapshot and after the rollback.
+    Mostly only one witness hears the first writes, and is cut off when the second ones are made."""
+    node, ground = lot.node(), lot.ground
+    kinds = (Kind.MEMORY, Kind.MEMORY, Kind.MEMORY, Kind.LINK, Kind.SUPERSEDE, Kind.FORGET)
+    for _ in range(lot.between(1, 2)):
+        third_us = (ground.until_us - ground.from_us) // 3
+        at_us = ground.from_us + lot.between(0, third_us)
+        for_us = lot.between(third_us // 4, third_us)
+        yield StoreRollback(name=lot.name, node=node, at_us=at_us, for_us=for_us)
+        for start_us in (at_us, at_us + for_us) * lot.between(2, 6):
+            yield WriteAroundRollback(
+                name=lot.name,
+                node=node,
+                at_us=start_us + lot.between(1, for_us - 1),
+                delta_kind=int(kinds[lot.between(0, len(kinds) - 1)]),
+                is_common=lot.hits(700_000),
+            )
+        witness = lot.node()
+        if witness != node and lot.hits(900_000):
+            rest = lot.others((node, witness))
+            for ones, others, start_us, span_us in (
+                ((node, witness), rest, at_us, for_us),
+                ((witness,), (node, *rest), at_us + for_us, third_us),
+            ):
+                cut = Cut(sources=ones, destinations=others)
+                yield Weather(name=lot.name, at_us=start_us, for_us=span_us, disturbance=cut)
+
+
 DRAWS: Final[dict[str, Draw]] = {
     "partition": _partition,
     "one-way partition": _one_way,
@@ -328,6 +359,7 @@ DRAWS: Final[dict[str, Draw]] = {
         )
     ),
     "stale disk": _each_of_some(_stale, 1),
+    "store rollback": _rollbacks,
     "empty disk": _each_of_some(_empty, 1),
     "foreign disk": _each_of_some(_foreign, 1),
     "lying disk": _each_of_some(

@@ -97,10 +97,11 @@ class Convergence:
         proven = [fork for forks in standing for fork in forks]
         names = {fork.chain: _namespace_of(fork) for fork in proven}
         for node, forks in zip(self._nodes, standing, strict=True):
-            excluded = _exclusions(forks)
+            excluded, withdrawn = _exclusions(forks), node.machine.core.quarantine.withdrawn
             for fork in true:
                 if self._may_hold(node, fork.namespace):
                     from_on = [at for (chain, _), at in excluded.items() if chain == fork.chain]
+                    from_on += filter(None, [withdrawn.first_sequence(fork.chain)])
                     is_proven = min(from_on, default=fork.sequence + 1) <= fork.sequence
                     text = f"has no proof of the fork in {fork.namespace}"
                     yield Comparison("P5", is_proven, node, text)

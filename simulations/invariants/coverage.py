@@ -38,6 +38,7 @@ SITUATIONS: Final = (
     "dropped: unknown_sender",
     "dropped: wrong_boot",
     "fork found",
+    "fork healed",
     "fork of what is bound, carried out",
     "kept from whom liars surround",
     "in a ring of cells",
@@ -118,6 +119,8 @@ class Coverage:
                 note("suspicion refuted")
             case ev.MemberNews():
                 note(f"member {news.state}")
+            case ev.ForkHealed():
+                note("fork healed")
             case ev.ForkNews():
                 note("fork found")
             case ev.ReconciledNews() if news.received:

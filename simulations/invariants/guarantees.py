@@ -25,6 +25,7 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 
 from ..faults.catalogue import ClockFault, Fault, LyingDisk, OtherDisk, TornRecord
+from ..faults.rollback import StoreRollback
 from ..world.federation import COMMONS, START_US
 from ..world.nodes import Node
 from ..world.simulation import World
@@ -33,6 +34,7 @@ from .ground_truth import GroundTruth
 from .holders import Ownership
 from .kept_text import KeptText
 from .residency import Residency, Table
+from .rollback import RolledBackWrites
 from .table_sizes import ENTRY_COUNT_MAX, largest_table
 
 FRESHNESS_MS_MAX: Final = 50_000
@@ -99,6 +101,7 @@ class Guarantees:
         self._convergence = Convergence(
             world, self.honest, self.truth, self.residency, self.ownership
         )
+        self._rollbacks = RolledBackWrites(self.honest, self.truth)
         for node in world.nodes:
             self.truth.learn(node)
 
@@ -130,6 +133,9 @@ class Guarantees:
         """A fault is over; what a lying disk took was never safe, and a torn one is replaced."""
         if isinstance(fault, LyingDisk):
             self.begun(fault)
+        if isinstance(fault, StoreRollback):
+            self.truth.lost(fault.node)
+            self._rollbacks.roll_back(self._world.nodes[fault.node])
         if isinstance(fault, TornRecord):
             self._is_other(fault.node)
 
@@ -172,6 +178,7 @@ class Guarantees:
                     self.expect("P8", held is not None, node, text)
                     if held is not None:
                         self._is_fresh(node, held.delta)
+                        self._rollbacks.acknowledged(node, held.delta)
             case Recalled():
                 for hit in answer.hits:
                     self._forgotten(node, hit.held.delta.id)
@@ -335,7 +342,8 @@ class Guarantees:
 
     def unconverged(self) -> str:
         """What keeps the honest nodes from being one hive; "" when nothing does."""
-        return self._convergence.obstacle()
+        unhealed = (each.text for each in self._rollbacks.comparisons() if not each.holds)
+        return self._convergence.obstacle() or next(unhealed, "")
 
     def expect_revocations(self) -> None:
         """P4's bound has passed since the last fault ended."""
@@ -358,7 +366,9 @@ class Guarantees:
             if node.changed_count or node.number in self._met_hostile:
                 self._remembers_little(node)
         for (number, id), at_us in self._acknowledged.items():
-            self._survives(self._world.nodes[number], id, at_us)
+            if number not in self._rollbacks.rolled_back:
+                self._survives(self._world.nodes[number], id, at_us)
+        self._expect_all(self._rollbacks.comparisons())
 
     def _may_hold(self, node: Node, namespace: str) -> bool:
         return self.residency.may_be_in(node.identity.region, namespace)

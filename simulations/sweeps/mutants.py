@@ -456,6 +456,13 @@ MUTANTS: Final = (
         around=DestroysWhatItCuts,
         scenario_name="operations",
     ),
+    Mutant(
+        name="does not re-issue after a rollback",
+        promises=("P8",),
+        around=returning([], "authorship.reissue"),
+        settings=(("faults.store rollback", "1"),),
+        scenario_name="operations",
+    ),
     *_GOVERNANCE,
     *(
         Mutant(name=name, promises=("P8",), around=around, scenario_name="durability")

@@ -137,6 +137,7 @@ class Disk:
         "is_failing",
         "is_full",
         "slowness",
+        "snapshots",
         "store",
         "unsafe_from",
         "waiting",
@@ -146,6 +147,7 @@ class Disk:
         self.store = Platter()
         self.flipped: dict[DeltaId, None] = {}
         self.history: list[Batch] = []
+        self.snapshots: dict[str, list[Batch]] = {}
         self.waiting: deque[Waiting] = deque()
         self.is_full = False
         self.is_failing = False

@@ -419,6 +419,7 @@ class Driver:
                 | ev.RefusedNews()
                 | ev.MemberNews()
                 | ev.ForkNews()
+                | ev.ForkHealed()
                 | ev.TrustNews()
                 | ev.ReconciledNews()
             ):

@@ -3,8 +3,8 @@
 A proof with unknown signing records waits for them, because it may be sent only once. A peer's
 proofs displace only its own earlier ones; the longest-silent sender makes room for new senders.
 
-A proof is void if a revocation removes one of its deltas: overwriting what a thief signed is not a
-fork. Revocations are permanent, so peers agree whichever arrives first.
+A proof is void if a revocation or a withdrawal removes one of its deltas: overwriting what a thief
+signed is not a fork. Both are permanent, so peers agree whichever arrives first.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from hive.errors import MalformedFrame
+from hive.memory.delta import Delta, Header
 from hive.memory.fork import ForkProof, parse_fork_untrusted
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import ForkNews, SendFrame
@@ -100,35 +101,69 @@ class ForkProofs:
             return []
         if not self._may(self._core.own.peer, proof):
             return []
-        checks, generations, org = [], [], b""
         for delta in (proof.first, proof.second):
-            leaf = self._core.trust.chain_of(RecordId(delta.header.leaf))
-            subject = delta.signed_subject()
-            if leaf is None:
+            if (leaf := self._core.trust.chain_of(RecordId(delta.header.leaf))) is None:
                 return self._wait(proof, RecordId(delta.header.leaf), sender)
-            if subject is None or leaf.identity != delta.header.author:
-                return []
-            key = leaf.key
-            checks.append(Check(key.algorithm, key.octets, *subject, delta.proof.signature))
-            generations.append(leaf.generation)
-            org = leaf.org
-        if generations[0] != generations[1]:
+        assert leaf is not None
+        if not (checks := self.signature_checks(proof)) or self.is_void(proof):
             return []
-        if self.is_void(proof) or not self._core.quarantine.is_news(proof, generations[0], org):
+        if not self._core.quarantine.is_news(proof, leaf.generation, leaf.org):
             return []
         token = self._core.tokens.fresh()
         teller = self._core.budgets.org_of(sender)
-        self._checks.put(teller, token, (proof, generations[0], org))
-        return [Verify(self._core.tokens.route("fork", token), tuple(checks))]
+        self._checks.put(teller, token, (proof, leaf.generation, leaf.org))
+        return [Verify(self._core.tokens.route("fork", token), checks)]
+
+    def signature_checks(self, proof: ForkProof) -> tuple[Check, ...]:
+        """Both signatures; none unless the leaves are known and one generation of the author's."""
+        checks, generations = [], []
+        for delta in (proof.first, proof.second):
+            leaf = self._core.trust.chain_of(RecordId(delta.header.leaf))
+            subject = delta.signed_subject()
+            if leaf is None or subject is None or leaf.identity != delta.header.author:
+                return ()
+            key = leaf.key
+            checks.append(Check(key.algorithm, key.octets, *subject, delta.proof.signature))
+            generations.append(leaf.generation)
+        return tuple(checks) if generations[0] == generations[1] else ()
+
+    def is_withdrawn(self, header: Header) -> bool:
+        """Whether the writer node gave this delta up after a fork."""
+        withdrawn = self._core.quarantine.withdrawn
+        if header.chain not in withdrawn:
+            return False
+        leaf = self._core.trust.chain_of(RecordId(header.leaf))
+        return leaf is not None and withdrawn.covers(header, leaf.generation)
+
+    def is_excluded(self, header: Header) -> bool:
+        """Whether a fork or a withdrawal keeps this delta out of its log."""
+        leaf = self._core.trust.chain_of(RecordId(header.leaf))
+        if leaf is None or self.is_withdrawn(header):
+            return True
+        return self._core.quarantine.excludes(header.chain, header.sequence, leaf.generation)
+
+    def is_healed(self, proof: ForkProof) -> bool:
+        """Whether one of the two deltas is withdrawn."""
+        return self.is_withdrawn(proof.first.header) or self.is_withdrawn(proof.second.header)
+
+    def lift_void(self) -> None:
+        """Ends the quarantines whose proofs have become void. Deltas in ingress are judged anew."""
+        self._core.quarantine.lift(self.is_void)
+        self._core.quarantine.version += 1
+
+    def delta_at(self, chain: Digest, sequence: int) -> Delta | None:
+        """The delta that this node holds at a position."""
+        id = self._core.pending.at(chain, sequence)
+        return self._core.pending.delta(id) if id else None
 
     def is_void(self, proof: ForkProof) -> bool:
-        """Whether a revocation takes away one of the two deltas."""
+        """Whether a revocation or a withdrawal takes away one of the two deltas."""
         trust = self._core.trust
         for delta in (proof.first, proof.second):
             leaf = trust.chain_of(RecordId(delta.header.leaf))
             if leaf and not trust.standing(leaf, proof.chain, proof.sequence, delta.id).is_good:
                 return True
-        return False
+        return self.is_healed(proof)
 
     def _wait(self, proof: ForkProof, leaf: RecordId, sender: PeerId) -> Effects:
         told = self._waiting.get(sender) or BoundedMap(WAITING_OF_PEER_MAX)
@@ -172,8 +207,7 @@ class ForkProofs:
         pending, chain = self._core.pending, proof.chain
         head = pending.head(chain)
         for sequence in range(proof.sequence, min(end, head.sequence + 1 if head else 0)):
-            id = pending.at(chain, sequence)
-            held = pending.delta(id) if id else None
+            held = self.delta_at(chain, sequence)
             leaf = self._core.trust.chain_of(RecordId(held.header.leaf)) if held else None
             if leaf is None or self._core.quarantine.excludes(chain, sequence, leaf.generation):
                 return sequence

@@ -403,6 +403,10 @@ def is_not_quarantined(judgement: Judgement, view: View) -> Verdict | None:
     if judgement.is_own and view.quarantine.has_author(leaf.identity, leaf.generation):
         return Refusal(refusals.QUARANTINED)
     excludes, generation = view.quarantine.excludes, leaf.generation
+    if run.chain in (withdrawn := view.quarantine.withdrawn):
+        found = [withdrawn.covers(delta.header, generation) for delta in run.deltas]
+        if any(found):
+            return Refusal(refusals.WITHDRAWN) if all(found) else PARTED
     if not excludes(run.chain, run.last_sequence, generation):
         return None
     if excludes(run.chain, run.first.sequence, generation):

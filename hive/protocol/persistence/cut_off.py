@@ -113,6 +113,11 @@ class CutOffKeeper:
             return cut
         return replace(cut, keep_at_ms=max(1, self._expiry.wall_us // MILLISECOND_US))
 
+    @property
+    def keep_ms(self) -> int:
+        """The length of the keep period."""
+        return self._config.cut_off_keep_ms
+
     def kept_until_ms(self, kept: CutOff) -> int:
         """When the keep period ends. A clock that was behind at the cut does not shorten it."""
         return max(kept.cut_at_ms, kept.delta.header.hlc >> 16) + self._config.cut_off_keep_ms
@@ -146,7 +151,7 @@ class CutOffKeeper:
         held, kept = self._core.reader.delta(id), self._core.reader.cut_off(id)
         if held is not None and held.state is State.FORGOTTEN:
             return _are_peers(self._core, of, held.delta.header)
-        if kept is None:
+        if kept is None or not (kept.delta.body or kept.row):
             forgets = self._core.reader.forgets_of(id)
             return held is None and any(each.binds(of, self._core.trust.org_of) for each in forgets)
         is_erased = id in erased or not kept.delta.body
@@ -210,7 +215,7 @@ class CutOffKeeper:
         if (held := self._core.reader.delta(id)) is not None:
             return held.delta.header if held.state is State.FORGOTTEN else None
         kept = self._core.reader.cut_off(id)
-        return kept.delta.header if kept and not kept.delta.body else None
+        return kept.delta.header if kept and kept.row and not kept.delta.body else None
 
     def _erasure_of_predecessors(self, forgotten: Header) -> Iterator[Write]:
         ids, seen = _predecessors(forgotten), dict[DeltaId, None]()

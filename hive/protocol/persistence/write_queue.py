@@ -38,6 +38,7 @@ from hive.protocol.ports import (
 )
 from hive.protocol.reconciliation.digests import leaf_of
 from hive.protocol.state.log_cuts import BIT_COUNT, CUTS_META
+from hive.protocol.state.withdrawn import WITHDRAWAL_META
 from hive.wire.clock import SECOND_US, Hlc, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
 
@@ -348,7 +349,7 @@ def _headers_in(writes: Sequence[Write]) -> Iterator[Header]:
 
 def _is_duty(write: Write) -> bool:
     if isinstance(write, PutMeta):
-        return write.name in (REGIONS_META, CUTS_META)
+        return write.name in (REGIONS_META, CUTS_META) or write.name.startswith(WITHDRAWAL_META)
     return isinstance(write, PutRecord | PutFork)
 
 

@@ -187,6 +187,14 @@ class Fetcher:
         fetch.waiting.append(gap)
         return True
 
+    def is_fetching(self, chain: Digest) -> bool:
+        """Whether a peer has shown more of this chain, and it is being asked for."""
+        return chain in self._claims
+
+    def reconsider(self, chain: Digest) -> None:
+        """Deltas of this chain that were refused may be accepted now."""
+        self._fruitless = {k: v for k, v in self._fruitless.items() if not k.endswith(chain)}
+
     def _doubt(self, peer: PeerId, now_us: MonotonicUs) -> None:
         """What it offers may come to nothing: others are asked for it too."""
         self._note_fruitless(peer, b"", now_us)

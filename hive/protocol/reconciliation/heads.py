@@ -171,4 +171,4 @@ class HeadsStep:
     def _may_know(self, peer: PeerId, fork: KeptFork) -> bool:
         """A proof carries two headers, so it is bound as their namespace is (P7)."""
         namespace = parse_fork_untrusted(fork.proof).first.header.namespace
-        return self._replica.admissible(peer, namespace)
+        return self._replica.is_standing(fork.id) and self._replica.admissible(peer, namespace)

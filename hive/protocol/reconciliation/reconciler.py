@@ -96,6 +96,7 @@ class Reconciler:
         admissible: Admissible,
         stream: Stream,
         charge: Charge = lambda peer, checks, now_us: True,
+        is_standing: Callable[[Digest], bool] = lambda proof: True,
     ) -> None:
         self._config = config
         self._charge = charge
@@ -106,7 +107,7 @@ class Reconciler:
         self._stream = stream
         self._digests = Digests(reader, config.namespaces_cached_max, config.leaves_cached_max)
         self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us)
-        self._replica = Replica(reader, admissible, self._digests)
+        self._replica = Replica(reader, admissible, self._digests, is_standing)
         self._fetcher = Fetcher(config, reader)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream)
         self._server = Server(config, self._replica)
@@ -127,6 +128,10 @@ class Reconciler:
         """The next round, probe, or timeout."""
         self._now_us = MonotonicUs(0)
         self._out: list[Effect] = []
+        self.first_met_us: MonotonicUs | None = None
+        self.uncompared: dict[PeerId, None] = {}
+        """Peers with which no session has ended since they connected."""
+        self.is_fetching, self.reconsider = self._fetcher.is_fetching, self._fetcher.reconsider
         self.malformed_count = 0
         self.ignored_count = 0
         self.unpaid_count = 0
@@ -200,7 +205,9 @@ class Reconciler:
     def _meet(self, peer: PeerId, now_us: MonotonicUs) -> None:
         if peer in self._peers or len(self._peers) >= self._config.peers_max:
             return
-        self._peers[peer] = now_us
+        self._peers[peer], self.uncompared[peer] = now_us, None
+        if self.first_met_us is None:
+            self.first_met_us = now_us
         self._due[peer] = MonotonicUs(now_us + self._stream.below(self._config.greeting_us))
         if self._round_at is None:
             self._plan_round(now_us)
@@ -208,6 +215,7 @@ class Reconciler:
 
     def _part(self, peer: PeerId) -> None:
         self._peers.pop(peer, None)
+        self.uncompared.pop(peer, None)
         self._due.pop(peer, None)
         self._settled.forget(peer)
         self._dialogue.forget(peer)
@@ -416,6 +424,8 @@ class Reconciler:
         session.is_busy = False
 
     def _conclude(self, session: Session, message: SessionMessage) -> None:
+        if session.is_over or isinstance(message, Done | Same):
+            self.uncompared.pop(session.peer, None)
         if isinstance(message, Done):
             if session.is_own:
                 self._end(session)
@@ -457,6 +467,7 @@ class Reconciler:
         self._flush(session.peer)
 
     def _agree(self, peer: PeerId) -> None:
+        self.uncompared.pop(peer, None)
         if self._due.pop(peer, None):  # it need not be asked as well, but for lost bodies
             self._want_bodies(peer, self._now_us)
         self._flush(peer)

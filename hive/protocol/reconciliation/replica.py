@@ -27,7 +27,15 @@ Admissible = Callable[[PeerId, str], bool]
 class Replica:
     """Reads with the eyes of a peer; nothing inadmissible is named, counted or digested."""
 
-    def __init__(self, reader: StoreReader, admissible: Admissible, digests: Digests) -> None:
+    def __init__(
+        self,
+        reader: StoreReader,
+        admissible: Admissible,
+        digests: Digests,
+        is_standing: Callable[[Digest], bool] = lambda proof: True,
+    ) -> None:
+        self.is_standing = is_standing
+        """Whether a stored fork proof, by its id, is not void."""
         self.reader = reader
         self.admissible = admissible
         self.digests = digests

@@ -2,7 +2,7 @@
 
 Every peer serves a forked log only below the fork, whichever branch arrived first. The exclusion
 covers key generations up to the one that signed the fork. The author's other logs remain, but no
-node admits new writes for it.
+node admits new writes for it. A withdrawal by the writer node lifts all this (see `withdrawn`).
 
 Only proofs that lower an exclusion are kept, with a limit per author and organisation, because a
 hostile author can sign any number of forks.
@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Final
 
 from hive.memory.fork import ForkProof
+from hive.protocol.state.withdrawn import WithdrawnBranches
 from hive.wire.ids import Digest, Inception
 
 PROOFS_OF_AUTHOR_MAX: Final = 1_024
@@ -33,6 +34,7 @@ class Quarantine:
         self._proofs: dict[Digest, tuple[ForkProof, int, bytes]] = {}
         self._counts: dict[bytes, int] = {}
         self.version = 0
+        self.withdrawn = WithdrawnBranches()
 
     def is_news(self, proof: ForkProof, generation: int, org: bytes) -> bool:
         """Whether the proof, once verified, would exclude more than is excluded already.
@@ -60,7 +62,7 @@ class Quarantine:
         return True
 
     def lift(self, is_void: Callable[[ForkProof], bool]) -> None:
-        """Forgets the proofs that a revocation made void, with all that they alone excluded."""
+        """Forgets the proofs that have become void, with all that they alone excluded."""
         kept = [each for each in self._proofs.values() if not is_void(each[0])]
         if len(kept) == len(self._proofs):
             return

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple, assert_never
 
@@ -385,8 +386,9 @@ class WriteTransaction:
 
     def _put_cut_off(self, write: PutCutOff) -> None:
         row = self._get(write.delta.id, self._tables.ids)
-        if (row is None or self._state_of(row) is State.VOID) and not self._is_bound(write.delta):
-            self._cut_off.keep(write.delta, write.cut_at_ms)
+        if row is None or self._state_of(row) is State.VOID:
+            delta = replace(write.delta, body=b"") if self._is_bound(write.delta) else write.delta
+            self._cut_off.keep(delta, write.cut_at_ms)
             self._has_cut_offs = True
 
     def _drop(self, row: bytes, found: _Entry | None) -> None:

@@ -1,0 +1,14 @@
+"""Heals the logs of a node whose store was reverted to an earlier state (P5, P8).
+
+Such a node has forgotten the ends of its own logs. `catch_up` delays a write while a peer is known
+to hold more of the log. If the node writes all the same, the log forks, and every holder cuts both
+branches off and keeps them. Then:
+
+1. `branches`: the writer fetches the branch that it forgot, and checks its own receipts on it.
+2. `healing`: the writer signs a `Withdrawal` of the younger branch, which voids the fork proof.
+3. `withdrawals`: every holder learns of the withdrawal.
+4. `replay`: holders put the older branch back through ingress, with its ids. The writer re-issues
+   the younger branch behind it.
+
+Each step is derived from the store, so a crash or a second revert repeats it without duplicates.
+"""

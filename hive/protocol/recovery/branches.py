@@ -1,0 +1,221 @@
+"""Returns to a writer node the deltas of its forked logs that its peers have cut off.
+
+The writer keeps a delta only if it carries the writer's own receipt, which shows that it passed
+ingress there before the revert. It stays hidden until `replay` puts it through ingress again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Annotated, Final
+
+from hive.errors import MalformedFrame
+from hive.memory.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
+from hive.memory.receipt import Receipt, parse_receipt_untrusted
+from hive.protocol.core import Core, Effects
+from hive.protocol.extension import Extension
+from hive.protocol.limits.bounded import SharedMap
+from hive.protocol.machine import Check, Token, Verify, earliest
+from hive.protocol.messages import WantRecords
+from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.ports import Position, PutCutOff
+from hive.protocol.state.quarantine import NOWHERE
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+from hive.wire.codec import Array, Flag, Integer, Octets
+from hive.wire.ids import DIGEST_BYTES, Digest, PeerId, RecordId
+from hive.wire.schema import Record, record
+from hive.wire.version import RECOVERY
+
+PAGE_COUNT: Final = 128
+PAGE_BYTES: Final = 256 * 1_024
+ANSWER_US: Final = 3 * SECOND_US
+"""How long healing waits for a peer that does not answer."""
+PAUSE_US: Final = SECOND_US // 2
+PAUSE_US_MAX: Final = 64 * SECOND_US
+"""A peer may cut its log later than it is first asked, so passes repeat, ever more slowly."""
+CHECKS_MAX: Final = 64
+
+_START: Final[Position] = (0, b"")
+
+
+@record("want-branches", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class WantBranches(Record):
+    """Asks for the cut-off deltas that the sender wrote, after a position (hlc, id)."""
+
+    hlc: Annotated[int, Integer()]
+    id: Annotated[bytes, Octets(0, DIGEST_BYTES)]
+
+
+@record("branches", 1, bytes_max=PAGE_BYTES + DELTA_BYTES_MAX + 4_096)
+@dataclass(frozen=True, slots=True)
+class Branches(Record):
+    """One page, and the position at which the next one starts."""
+
+    envelopes: Annotated[tuple[bytes, ...], Array(Octets(1, DELTA_BYTES_MAX), PAGE_COUNT)]
+    hlc: Annotated[int, Integer()]
+    id: Annotated[bytes, Octets(0, DIGEST_BYTES)]
+    is_last: Annotated[bool, Flag()]
+
+
+@dataclass(slots=True)
+class _Pass:
+    """The progress of reading one peer's pages."""
+
+    ask_at_us: int | None
+    after: Position = _START
+    pause_us: int = PAUSE_US
+    is_asked: bool = False
+
+
+class BranchFetcher(Extension):
+    """Both sides of the exchange. `found` decides on a verified delta that this store lacks."""
+
+    name = "branches"
+    frames = (WantBranches, Branches)
+    version = RECOVERY
+
+    def __init__(self, core: Core, stores: WriteQueue, found: Callable[[Delta, Now], bool]) -> None:
+        super().__init__(core)
+        self._stores, self._found = stores, found
+        self._passes: dict[PeerId, _Pass] = {}
+        self._checks: SharedMap[Token, list[tuple[Delta, Check]]] = SharedMap(CHECKS_MAX, 1)
+        self._awaited: dict[PeerId, int] = {}
+        """Peers whose first pass is incomplete, and until when they are waited for."""
+        self._is_wanted = False
+
+    def start(self, now: Now) -> None:
+        """Asks every peer anew, also those that connect later."""
+        self._is_wanted = True
+        for peer in self.core.connected:
+            if self.core.speaks(peer, self.version):
+                self.connected(peer, now)
+
+    def is_busy(self, now: Now) -> bool:
+        """Whether more deltas are likely to arrive soon."""
+        return bool(self._checks) or any(now.monotonic_us < at for at in self._awaited.values())
+
+    # The writer.
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        if self._is_wanted:
+            self._passes[peer] = _Pass(now.monotonic_us)
+            self._awaited[peer] = now.monotonic_us + ANSWER_US
+        return []
+
+    def disconnected(self, peer: PeerId, now: Now) -> Effects:
+        self._passes.pop(peer, None)
+        self._awaited.pop(peer, None)
+        return []
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return earliest(*[each.ask_at_us for each in self._passes.values()])
+
+    def ticked(self, now: Now) -> Effects:
+        effects: Effects = []
+        for peer, each in self._passes.items():
+            if each.ask_at_us is not None and each.ask_at_us <= now.monotonic_us:
+                each.pause_us = min(each.pause_us * (2 if each.is_asked else 1), PAUSE_US_MAX)
+                each.ask_at_us, each.is_asked = now.monotonic_us + ANSWER_US + each.pause_us, True
+                effects += self.send(peer, WantBranches(*each.after))
+        return effects
+
+    def _take(self, page: Branches, sender: PeerId, now: Now) -> Effects:
+        each = self._passes.get(sender)
+        if each is None or not each.is_asked:
+            return []
+        try:
+            deltas = [parse_delta_untrusted(untrusted) for untrusted in page.envelopes]
+            effects = self._verify([one for one in deltas if self._is_lacking(one)], sender)
+        except MalformedFrame:
+            self.core.budgets.blame(sender, now.monotonic_us)
+            return []
+        each.is_asked = False
+        if not page.is_last:
+            each.after, each.ask_at_us = (page.hlc, page.id), now.monotonic_us + PAUSE_US // 10
+            return effects
+        self._awaited.pop(sender, None)
+        each.after, each.pause_us = _START, 2 * each.pause_us
+        each.ask_at_us = now.monotonic_us + each.pause_us if each.pause_us <= PAUSE_US_MAX else None
+        return effects
+
+    def _is_lacking(self, delta: Delta) -> bool:
+        core, header = self.core, delta.header
+        if header.writer != core.own.inception or not _has_forked(core, header.chain):
+            return False
+        if core.reader.has(delta.id) or not core.may_hold(core.own.peer, header.namespace):
+            return False
+        kept = core.reader.cut_off(delta.id)
+        return kept is None or bool(delta.body and not kept.delta.body and not kept.row)
+
+    def _verify(self, deltas: list[Delta], sender: PeerId) -> Effects:
+        """Raises `MalformedFrame` for a receipt that does not decode."""
+        core, missing, claims = self.core, dict[RecordId, None](), list[tuple[Delta, Check]]()
+        for delta in deltas:
+            proof = parse_receipt_untrusted(delta.receipt)
+            records = RecordId(proof.receipt.node_record), RecordId(delta.header.leaf)
+            missing |= {id: None for id in records if core.trust.chain_of(id) is None}
+            writer, leaf = map(core.trust.chain_of, records)
+            if not writer or not leaf or writer.identity != core.own.inception:
+                continue
+            fits = not delta.body or commitment_of(delta.body) == delta.header.commitment
+            if fits and proof.covers(delta.id):
+                key, subject = writer.key, proof.subject
+                check = Check(key.algorithm, key.octets, Receipt.LABEL, subject, proof.signature)
+                claims.append((delta, check))
+        effects = self.send(sender, WantRecords(tuple(missing)[:64])) if missing else []
+        if not claims:
+            return effects
+        token = core.tokens.fresh()
+        self._checks.put(core.budgets.org_of(sender), token, claims)
+        checks = tuple(dict.fromkeys(check for _, check in claims))
+        return [*effects, Verify(core.tokens.route(self.name, token), checks)]
+
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        claims = self._checks.pop(token) or []
+        is_good = dict(zip(dict.fromkeys(check for _, check in claims), verdicts, strict=False))
+        genuine = [delta for delta, check in claims if is_good[check] and self._is_lacking(delta)]
+        at_ms = now.wall_us // MILLISECOND_US
+        writes = tuple(PutCutOff(delta, at_ms) for delta in genuine if self._found(delta, now))
+        if not writes:
+            return []
+        for peer in self._awaited:  # only genuine deltas prolong the wait
+            self._awaited[peer] = now.monotonic_us + ANSWER_US
+        return [self._stores.store(self.core.tokens.fresh(), writes)]
+
+    # A holder.
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        return (1 + len(message.envelopes) // 4, 0) if isinstance(message, Branches) else (16, 1)
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if isinstance(message, Branches):
+            return self._take(message, sender, now)
+        assert isinstance(message, WantBranches)
+        return self.send(sender, self._page(sender, (message.hlc, message.id)))
+
+    def _page(self, asker: PeerId, after: Position) -> Branches:
+        """The position is that of a delta that is sent, or a bare stamp: no other id leaves."""
+        core, contact = self.core, self.core.contact(asker)
+        page = core.reader.cut_offs(PAGE_COUNT, after)
+        envelopes, size = list[bytes](), 0
+        for kept in page:
+            header = kept.delta.header
+            is_askers = contact is not None and header.writer == contact.chain.identity
+            if not is_askers or not core.may_hold(asker, header.namespace, header.residency):
+                after = (header.hlc, b"") if header.hlc > after[0] else after
+                continue
+            after = kept.position
+            if _has_forked(core, header.chain):
+                envelopes.append(kept.delta.to_bytes())
+                if (size := size + len(envelopes[-1])) >= PAGE_BYTES:
+                    return Branches(tuple(envelopes), *after, False)
+        if len(page) == PAGE_COUNT and page[0].position[0] == page[-1].position[0] and not size:
+            after = (after[0] + 1, b"")  # a whole page of others' deltas with one stamp
+        return Branches(tuple(envelopes), *after, len(page) < PAGE_COUNT and not core.pending.cuts)
+
+
+def _has_forked(core: Core, chain: Digest) -> bool:
+    return chain in core.quarantine.withdrawn or core.quarantine.begins(chain, 0) != NOWHERE

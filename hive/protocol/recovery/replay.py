@@ -1,0 +1,166 @@
+"""Brings the cut-off deltas of a log back once its fork is withdrawn.
+
+A pass walks the cut-off deltas in order of (hlc, id), so a delta follows whatever it names. It has
+two phases. Every holder submits the deltas that continue their logs to ingress. Then the writer
+re-issues whatever is still missing of its own logs. A copy names its original, so each delta is
+re-issued once, whichever restart or revert intervenes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Final, TypeAlias
+
+from hive.errors import MalformedFrame
+from hive.memory.authoring import Draft
+from hive.memory.delta import BATCH_COUNT_MAX, Delta, Header, Kind
+from hive.memory.log import Continuation, Head, continuation, head_after
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.reissue import origins_of, references, reissue_draft
+from hive.protocol.commands import Author
+from hive.protocol.core import Core, Effects
+from hive.protocol.dispatch import Dispatcher
+from hive.protocol.ingress.verdicts import Arrival
+from hive.protocol.persistence.cut_off import current_id, restored_copies
+from hive.protocol.ports import CutOff, Position
+from hive.wire.clock import Now
+from hive.wire.ids import DeltaId, Digest, Inception, RecordId
+
+PAGE_COUNT: Final = 256
+
+Step: TypeAlias = Callable[[Now], Effects]
+"""One bounded piece of a pass. The next one starts when `Replay.is_ready`."""
+
+
+class Replay:
+    """`must_wait` says whether more of an own log may still arrive, or its fork stands."""
+
+    def __init__(self, core: Core, parts: Dispatcher, must_wait: Callable[[Header], bool]) -> None:
+        self._core, self._parts, self._must_wait = core, parts, must_wait
+        self._writing: Author | None = None
+        self.unfinished: dict[Digest, None] = {}
+        """The logs for which the current pass found work."""
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the previous step is durable."""
+        core, command = self._core, self._writing
+        if command and self._parts.authorship.is_reissuing(command.agent, command.namespace):
+            return False
+        return not core.pending.cuts and not self._parts.intake.is_judging(core.own.peer)
+
+    def steps(self) -> Iterator[Step]:
+        """One pass."""
+        self.unfinished = {}
+        for page in self._pages():
+            yield self._readmit(page)
+        for page in self._pages():
+            own = [each for each in page if each.delta.header.writer == self._core.own.inception]
+            while own:
+                yield self._reissue(own)
+            yield _nothing
+
+    def _pages(self) -> Iterator[list[CutOff]]:
+        after: Position | None = None
+        while page := self._core.reader.cut_offs(PAGE_COUNT, after):
+            yield [each for each in page if self._is_of_healed_fork(each.delta)]
+            after = page[-1].position
+
+    def _is_of_healed_fork(self, delta: Delta) -> bool:
+        """What a revocation cut off stays cut off."""
+        trust, header = self._core.trust, delta.header
+        first = self._core.quarantine.withdrawn.first_sequence(header.chain)
+        if first is None or header.sequence < first:
+            return False
+        records = header.leaf, parse_receipt_untrusted(delta.receipt).receipt.node_record
+        return all(
+            chain and trust.standing(chain, header.chain, header.sequence, delta.id).is_good
+            for chain in (trust.chain_of(RecordId(each)) for each in records)
+        )
+
+    # Every holder.
+
+    def _readmit(self, page: list[CutOff]) -> Step:
+        core, heads, arrivals = self._core, dict[Digest, Head](), list[Arrival]()
+        for delta in (each.delta for each in page):
+            header = delta.header
+            head = heads.get(header.chain) or core.pending.head(header.chain)
+            is_next = continuation(delta.id, header, head, None) is Continuation.NEXT
+            if is_next and not self._parts.accusations.is_excluded(header):
+                heads[header.chain], self.unfinished[header.chain] = head_after(delta), None
+                arrivals.append(Arrival(delta.to_bytes(), core.own.peer, is_charged=True))
+        if not arrivals:
+            return _nothing
+        return lambda now: self._parts.of(self._parts.intake.arrive(arrivals, now), now)
+
+    # The writer.
+
+    def _reissue(self, queue: list[CutOff]) -> Step:
+        """Takes one batch off the queue: deltas of one log and kind that do not name each other."""
+        batch: list[Draft] = []
+        taken: dict[DeltaId, None] = {}
+        first: Header | None = None
+        while queue and len(batch) < BATCH_COUNT_MAX:
+            delta = queue[0].delta
+            header = delta.header
+            named = _references(delta) if self._is_missing(queue[0]) else None
+            if named is not None:
+                is_alike = not first or (first.chain, first.kind) == (header.chain, header.kind)
+                if not is_alike or any(id in taken for id in (*named, *_lineage(delta))):
+                    break
+                self.unfinished[header.chain] = None
+                if not self._must_wait(header) and not self._awaits_any(named, header):
+                    first = first or header
+                    batch.append(reissue_draft(delta, partial(self._current_id, like=header)))
+                    taken |= dict.fromkeys(_lineage(delta))
+            queue.pop(0)
+        if first is None:
+            return _nothing
+        self._writing = command = Author(Inception(first.author), first.namespace, tuple(batch))
+        return lambda now: self._parts.authorship.reissue(command, now)
+
+    def _current_id(self, id: DeltaId, like: Header) -> DeltaId:
+        """A copy that was itself withdrawn is replaced by whatever stands for its original."""
+        kept = self._core.reader.cut_off(id)
+        found = (
+            current_id(self._core, each, like) for each in (_lineage(kept.delta) if kept else [id])
+        )
+        return next(filter(self._core.pending.has, found), id)
+
+    def _is_missing(self, kept: CutOff) -> bool:
+        """Whether no log has this delta, its original or a copy of either, and none is erased."""
+        core, header = self._core, kept.delta.header
+        lineage = _lineage(kept.delta)
+        if any(core.pending.has(id) or restored_copies(core, id, header) for id in lineage):
+            return False
+        return self._parts.stores.cut_off.is_restorable(kept)
+
+    def _awaits_any(self, named: list[DeltaId], header: Header) -> bool:
+        """Whether a named delta will get a new id first. A forget reaches later copies anyway."""
+        if header.kind == Kind.FORGET:
+            return False
+        own = self._core.own.inception
+        found = filter(None, map(self._core.reader.cut_off, named))
+        return any(
+            (self._is_of_healed_fork(kept.delta) or self._must_wait(kept.delta.header))
+            and self._is_missing(kept)
+            for kept in found
+            if kept.delta.header.writer == own
+        )
+
+
+def _lineage(delta: Delta) -> list[DeltaId]:
+    return [delta.id, *(each.id for each in origins_of(delta.header))]
+
+
+def _references(delta: Delta) -> list[DeltaId] | None:
+    """None if the body does not parse; such a delta says nothing, and stays cut off."""
+    try:
+        return list(references(delta))
+    except MalformedFrame:
+        return None
+
+
+def _nothing(now: Now) -> Effects:
+    return []

@@ -1,0 +1,241 @@
+"""Verifies, stores and spreads withdrawals.
+
+A node offers the ids of its withdrawals to each peer that may hold their namespaces, until the peer
+answers that it lacks none. So a lost frame or a trust record that was still unknown only delays.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cache, partial
+from typing import Annotated, Final
+
+from hive.errors import MalformedFrame
+from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
+from hive.protocol.attestation.fork_proofs import ForkProofs
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import ForkHealed
+from hive.protocol.extension import Extension
+from hive.protocol.limits.bounded import SharedMap
+from hive.protocol.machine import Check, Token, Verify, earliest
+from hive.protocol.messages import IDS_PER_CHECK, WantRecords
+from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.ports import PutMeta, Truncate, Write
+from hive.protocol.state.withdrawn import WITHDRAWAL_META, stored_withdrawals
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
+from hive.wire.codec import Array, Integer, Octets
+from hive.wire.ids import DIGEST_BYTES, Digest, Inception, PeerId, RecordId
+from hive.wire.schema import Record, record
+from hive.wire.version import RECOVERY
+
+OFFERED_COUNT_MAX: Final = 256
+WANTED_COUNT_MAX: Final = 32
+CHECKS_MAX: Final = 1_024
+RETRY_US: Final = SECOND_US
+RETRY_US_MAX: Final = 60 * SECOND_US
+REVIEW_US: Final = 10 * SECOND_US
+"""How often a node checks whether a peer has become a holder of more namespaces."""
+
+_Id = Octets(DIGEST_BYTES, DIGEST_BYTES)
+
+
+@record("withdrawal-ids", 1, bytes_max=16_384)
+@dataclass(frozen=True, slots=True)
+class WithdrawalIds(Record):
+    """One page of an offer. `number` identifies it in the answer."""
+
+    number: Annotated[int, Integer()]
+    ids: Annotated[tuple[Digest, ...], Array(_Id, OFFERED_COUNT_MAX)]
+
+
+@record("want-withdrawals", 1, bytes_max=2_048)
+@dataclass(frozen=True, slots=True)
+class WantWithdrawals(Record):
+    """Some offered ids that the sender lacks; none if it has the whole page."""
+
+    number: Annotated[int, Integer()]
+    ids: Annotated[tuple[Digest, ...], Array(_Id, WANTED_COUNT_MAX)]
+
+
+@dataclass(slots=True)
+class _Offer:
+    """What one peer has confirmed, and the page that awaits its answer."""
+
+    confirmed: dict[Digest, None]
+    number: int = 0
+    page: tuple[Digest, ...] = ()
+    wanted: tuple[Digest, ...] = ()
+    retry_at_us: int | None = 0
+    pause_us: int = RETRY_US
+
+
+class Withdrawals(Extension):
+    """`applied` is called after each new withdrawal."""
+
+    name = "withdrawals"
+    frames = (WithdrawalIds, WantWithdrawals, SignedWithdrawal)
+    version = RECOVERY
+
+    def __init__(
+        self,
+        core: Core,
+        stores: WriteQueue,
+        proofs: ForkProofs,
+        applied: Callable[[Withdrawn, Now], Effects],
+    ) -> None:
+        super().__init__(core)
+        self._stores, self._proofs, self._applied = stores, proofs, applied
+        self._table = core.quarantine.withdrawn
+        self._offers: dict[PeerId, _Offer] = {}
+        self._checks: SharedMap[Token, Withdrawn] = SharedMap(CHECKS_MAX, 1)
+        self._stored_count = 0
+        self._review_at_us = 0
+
+    def load(self) -> None:
+        """Call it before the fork proofs are loaded. Peers offer a damaged entry again."""
+        for entry in stored_withdrawals(self.core.reader):
+            self._stored_count += 1
+            try:
+                withdrawn = Withdrawn.of_untrusted(
+                    SignedWithdrawal.from_body_untrusted(entry.value)
+                )
+            except MalformedFrame:
+                continue
+            if self._add(withdrawn):
+                self._stores.owe(self._cut(withdrawn))  # a restored backup may hold the branch
+
+    # Taking one.
+
+    def apply(self, withdrawn: Withdrawn, now: Now) -> Effects:
+        """Puts a verified withdrawal into effect."""
+        if not self._add(withdrawn):
+            return []
+        entry = PutMeta(f"{WITHDRAWAL_META}{self._stored_count}", withdrawn.signed.to_body())
+        self._stored_count += 1
+        store = self._stores.store(self.core.tokens.fresh(), (entry, *self._cut(withdrawn)))
+        for offer in self._offers.values():
+            offer.retry_at_us, offer.pause_us = 0, RETRY_US
+        header = withdrawn.header
+        news = ForkHealed(Inception(header.author), header.namespace, header.sequence)
+        return [store, *self.ticked(now), *self._applied(withdrawn, now), news]
+
+    def _add(self, withdrawn: Withdrawn) -> bool:
+        trust = self.core.trust
+        leaf = trust.chain_of(RecordId(withdrawn.header.leaf))
+        org = trust.org_of(withdrawn.node_record) or b""
+        if leaf is None or not self._table.add(withdrawn, leaf.generation, org):
+            return False
+        self._proofs.lift_void()
+        return True
+
+    def _cut(self, withdrawn: Withdrawn) -> list[Write]:
+        """Cuts the branch if this node holds it. Stamps rise along a log, so it bisects."""
+        pending, chain = self.core.pending, withdrawn.proof.chain
+        head = pending.head(chain)
+        positions = range(withdrawn.proof.sequence, head.sequence + 1 if head else 0)
+
+        def is_late(sequence: int) -> bool:
+            delta = self._proofs.delta_at(chain, sequence)
+            return delta is not None and delta.header.hlc >= withdrawn.first_hlc
+
+        for sequence in positions[bisect_left(positions, True, key=is_late) :][:1]:
+            delta = self._proofs.delta_at(chain, sequence)
+            if delta is not None and self._proofs.is_withdrawn(delta.header):
+                pending.truncate(chain, sequence - 1)
+                return [Truncate(chain, sequence - 1)]
+        return []
+
+    def _check(self, signed: SignedWithdrawal, sender: PeerId, now: Now) -> Effects:
+        core = self.core
+        try:
+            withdrawn = Withdrawn.of_untrusted(signed)
+        except MalformedFrame:
+            core.budgets.blame(sender, now.monotonic_us)
+            return []
+        header, proof = withdrawn.header, withdrawn.proof
+        if withdrawn.id in self._table.by_id or header.federation != core.federation:
+            return []
+        if not core.may_hold(core.own.peer, header.namespace, header.residency):
+            return []
+        needed = (withdrawn.node_record, RecordId(header.leaf), RecordId(proof.second.header.leaf))
+        if missing := tuple(id for id in dict.fromkeys(needed) if not core.trust.chain_of(id)):
+            return self.send(sender, WantRecords(missing))
+        writer = core.trust.chain_of(withdrawn.node_record)
+        checks = self._proofs.signature_checks(proof)
+        if not checks or not writer or (writer.kind, writer.identity) != ("node", header.writer):
+            return []
+        key, token = writer.key, core.tokens.fresh()
+        own = Check(key.algorithm, key.octets, Withdrawal.LABEL, withdrawn.id, signed.signature)
+        self._checks.put(core.budgets.org_of(sender), token, withdrawn)
+        return [Verify(core.tokens.route(self.name, token), (own, *checks))]
+
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        withdrawn = self._checks.pop(token)
+        return self.apply(withdrawn, now) if withdrawn and all(verdicts) else []
+
+    # Offering.
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        if not self._table.by_id:
+            return None
+        return earliest(*[each.retry_at_us for each in self._offers.values()])
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        self._offers[peer] = _Offer({})
+        return self._offer(peer, now) if self._table.by_id else []
+
+    def disconnected(self, peer: PeerId, now: Now) -> Effects:
+        self._offers.pop(peer, None)
+        return []
+
+    def ticked(self, now: Now) -> Effects:
+        if not self._table.by_id:
+            return []
+        now_us, effects = now.monotonic_us, Effects()
+        if is_review := now_us >= self._review_at_us:
+            self._review_at_us = now_us + REVIEW_US
+        for peer, offer in self._offers.items():
+            if is_review if offer.retry_at_us is None else offer.retry_at_us <= now_us:
+                effects += self._offer(peer, now)
+        return effects
+
+    def _offer(self, peer: PeerId, now: Now) -> Effects:
+        offer, may_hold = self._offers[peer], cache(partial(self.core.may_hold, peer))
+        ids = [
+            id
+            for id, each in self._table.by_id.items()
+            if id not in offer.confirmed and may_hold(each.header.namespace, each.header.residency)
+        ]
+        offer.number, offer.page = offer.number + 1, tuple(ids[:OFFERED_COUNT_MAX])
+        offer.retry_at_us = now.monotonic_us + offer.pause_us if ids else None
+        offer.pause_us = min(2 * offer.pause_us, RETRY_US_MAX) if ids else RETRY_US
+        return self.send(peer, WithdrawalIds(offer.number, offer.page)) if ids else []
+
+    def cost(self, message: Record) -> tuple[int, int]:
+        if isinstance(message, WithdrawalIds | WantWithdrawals):
+            return 1 + len(message.ids) // IDS_PER_CHECK, 1
+        return 3, 0
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        if isinstance(message, SignedWithdrawal):
+            return self._check(message, sender, now)
+        if isinstance(message, WithdrawalIds):
+            lacking = [id for id in message.ids if id not in self._table.by_id]
+            wanted = WantWithdrawals(message.number, tuple(lacking[:WANTED_COUNT_MAX]))
+            return self.send(sender, wanted)
+        assert isinstance(message, WantWithdrawals)
+        offer = self._offers.get(sender)
+        if offer is None or message.number != offer.number:
+            return []
+        page, offer.page = offer.page, ()
+        if not message.ids:
+            offer.confirmed |= dict.fromkeys(page)
+            offer.pause_us = RETRY_US
+            return self._offer(sender, now) if page else []
+        if message.ids != offer.wanted:  # the peer makes progress
+            offer.wanted, offer.pause_us = message.ids, RETRY_US
+        found = [self._table.by_id[id] for id in dict.fromkeys(message.ids) if id in page]
+        return [effect for each in found for effect in self.send(sender, each.signed)]
