@@ -89,6 +89,9 @@ class KeptText:
         id, namespace = delta.id, delta.header.namespace
         if id in self._forgotten or self._first(id) in self._forgotten or id in node.disk.flipped:
             return True
+        replaced = delta.header.parents[:1] if delta.header.kind == Kind.SUPERSEDE else ()
+        if any(self._first(DeltaId(each)) in self._forgotten for each in replaced):
+            return True  # a forget reaches the versions that were cut off
         if not node.is_up:  # its policies are in its memory
             return node.disk.store.meta("handed-over") is not None
         core = node.machine.core

@@ -9,11 +9,13 @@ re-issued once, whichever restart or revert intervenes.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import partial
 from typing import Final, TypeAlias
 
 from hive.errors import MalformedFrame
 from hive.memory.authoring import Draft
+from hive.memory.bodies import TARGET_COUNT_MAX, ForgetBody
 from hive.memory.delta import BATCH_COUNT_MAX, Delta, Header, Kind
 from hive.memory.log import Continuation, Head, continuation, head_after
 from hive.memory.receipt import parse_receipt_untrusted
@@ -39,6 +41,7 @@ class Replay:
     def __init__(self, core: Core, parts: Dispatcher, must_wait: Callable[[Header], bool]) -> None:
         self._core, self._parts, self._must_wait = core, parts, must_wait
         self._writing: Author | None = None
+        self._updates: dict[str, list[tuple[DeltaId, bytes]]] = {}
         self.unfinished: dict[Digest, None] = {}
         """The logs for which the current pass found work."""
 
@@ -52,7 +55,7 @@ class Replay:
 
     def steps(self) -> Iterator[Step]:
         """One pass."""
-        self.unfinished = {}
+        self.unfinished, self._updates = {}, {}
         for page in self._pages():
             yield self._readmit(page)
         for page in self._pages():
@@ -112,13 +115,42 @@ class Replay:
                 self.unfinished[header.chain] = None
                 if not self._must_wait(header) and not self._awaits_any(named, header):
                     first = first or header
-                    batch.append(reissue_draft(delta, partial(self._current_id, like=header)))
+                    batch.append(self._draft(delta))
                     taken |= dict.fromkeys(_lineage(delta))
             queue.pop(0)
         if first is None:
             return _nothing
         self._writing = command = Author(Inception(first.author), first.namespace, tuple(batch))
         return lambda now: self._parts.authorship.reissue(command, now)
+
+    def _draft(self, delta: Delta) -> Draft:
+        """A forget also covers the versions that the revert had hidden from its author."""
+        draft = reissue_draft(delta, partial(self._current_id, like=delta.header))
+        if not isinstance(draft.body, ForgetBody):
+            return draft
+        targets = dict.fromkeys(draft.body.targets)
+        for update, replaced in self._updates_in(delta.header.namespace):
+            if replaced in targets:
+                targets[update] = None
+        return replace(draft, body=replace(draft.body, targets=tuple(targets)[:TARGET_COUNT_MAX]))
+
+    def _updates_in(self, namespace: str) -> list[tuple[DeltaId, bytes]]:
+        """The updates in this node's healed logs with what they replace, oldest first."""
+        if namespace not in self._updates:
+            core, found = self._core, list[tuple[int, DeltaId, bytes]]()
+            for head in core.reader.heads(namespace):
+                first = core.quarantine.withdrawn.first_sequence(head.chain)
+                if first is None or head.writer != core.own.inception:
+                    continue
+                for start in range(first, head.sequence + 1, PAGE_COUNT):
+                    page = core.reader.chain_slice(head.chain, start, PAGE_COUNT)
+                    found += [
+                        (each.header.hlc, each.id, each.header.parents[0])
+                        for each in (held.delta for held in page)
+                        if each.header.kind == Kind.SUPERSEDE and each.header.parents
+                    ]
+            self._updates[namespace] = [(id, replaced) for _, id, replaced in sorted(found)]
+        return self._updates[namespace]
 
     def _current_id(self, id: DeltaId, like: Header) -> DeltaId:
         """A copy that was itself withdrawn is replaced by whatever stands for its original."""
