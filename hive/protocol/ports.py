@@ -179,7 +179,7 @@ class Truncate:
 
 @dataclass(frozen=True, slots=True)
 class PutCutOff:
-    """Keeps a cut-off delta of another store, unless it is in a log here; without its body if a forget binds it."""
+    """Keeps a cut-off delta of another store, unless it is in a log here. Forgets reach it."""
 
     delta: Delta
     cut_at_ms: int

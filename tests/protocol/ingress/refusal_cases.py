@@ -15,8 +15,10 @@ import msgpack
 from ingress_gate import ADMITTED_MS, SENDER, START_MS, Gate, Pen, with_step, without
 
 from hive.memory.delta import Delta, Header, Proof, Undecoded
+from hive.memory.fork import fork_proof
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import Alone, UndecodedRun
+from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
 from hive.policy import document
 from hive.policy.table import Version
 from hive.protocol.ingress.verdicts import Judgement, Step, View
@@ -532,6 +534,17 @@ def a_branch_of_a_proven_fork(gate: Gate) -> bool:
     assert "fork" in gate.refused
     gate.admitted.clear()
     _cut(gate, one)
+    return succeeds(gate, other)
+
+
+@case("withdrawn", "quarantine")
+def a_branch_that_its_writer_withdrew(gate: Gate) -> bool:
+    pen = gate.pen()
+    one, other = pen.write("to one"), pen.write("to the other")
+    last_hlc = max(one.header.hlc, other.header.hlc)
+    body = Withdrawal(fork_proof(one, other).to_bytes(), last_hlc, bytes(32)).to_body()
+    withdrawn = Withdrawn.of_untrusted(SignedWithdrawal(body, bytes(64)))
+    gate.view.quarantine.withdrawn.add(withdrawn, 0, b"")
     return succeeds(gate, other)
 
 
