@@ -181,15 +181,16 @@ NEW_FILE: Final = NamedPath(path_type=Path, dir_okay=False)
 OLD_FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True, readable=True)
 
 
-def read_text(argument: str) -> str:
+def read_text(argument: str, *, verbatim: bool = False) -> str:
     """The text to remember: the argument, or stdin where it is `-`; checked."""
     if argument != "-":
-        return checked_text(argument, "the text")
+        return argument if verbatim else checked_text(argument, "the text")
     untrusted = sys.stdin.buffer.read(TEXT_BYTES_MAX + 1)
     if len(untrusted) > TEXT_BYTES_MAX:
         raise too_large("the text on stdin")
     try:
-        return checked_text(untrusted.decode("utf-8"), "the text on stdin")
+        text = untrusted.decode("utf-8")
+        return text if verbatim else checked_text(text, "the text on stdin")
     except UnicodeDecodeError as error:
         raise ConfigError(
             f"the text on stdin is not UTF-8 at byte {error.start}",

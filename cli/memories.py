@@ -43,14 +43,35 @@ viewing_agent = click.option("-a", "--agent", help="Show only what this agent ma
 prefix_option = click.option(
     "-p", "--prefix", "-n", "--namespace", "prefix", help="Only this namespace and its children."
 )
+scope_option = click.option(
+    "--scope-id",
+    multiple=True,
+    metavar="ID",
+    help="Any user or session id; it selects a child of the namespace (repeat to nest).",
+)
+offset_option = click.option("--offset", type=click.IntRange(min=0), help="Results to skip.")
+key_options = _combined(
+    click.option("-k", "--key", help="The memory's key, instead of an id."),
+    click.option("-n", "--namespace", help="The key's namespace.  [default: the home's namespace]"),
+    scope_option,
+    click.option("--org", help="The key's organisation.  [default: this node's]"),
+)
 cursor_option = click.option("--cursor", help="Continue where an earlier command stopped.")
 filter_options = _combined(
     prefix_option,
+    scope_option,
     click.option("--org", help="Only memories of this organisation."),
     click.option("--author", help="Only memories of agents with this name or hex inception."),
     click.option("-t", "--tag", "tags", multiple=True, help="Require this tag (repeatable)."),
     click.option("--kind", "kinds", multiple=True, help="Only this kind (repeat for any of them)."),
     click.option("--source", help="Only memories from this source."),
+    click.option(
+        "--where",
+        metavar="JSON",
+        callback=_json_object,
+        help='Only with this metadata, such as {"row": {"$gte": 3}}.',
+    ),
+    click.option("--key-prefix", help="Only memories whose key starts with this."),
     click.option("--since", metavar="TIME", help="Created at or after this ISO 8601 time."),
     click.option("--until", metavar="TIME", help="Created at or before this ISO 8601 time."),
     click.option("--on", metavar="DATE", help="Created on this day, month or year (UTC)."),
@@ -73,6 +94,14 @@ field_options = _combined(
         "--valid-until", "valid_until_ms", type=MOMENT, help="When it stopped being true."
     ),
     click.option("--created-at", "created_at_ms", type=MOMENT, help="Its original date."),
+    click.option("--expires-at", "expires_at_ms", type=MOMENT, help="Erase it at this time."),
+    click.option(
+        "--ttl",
+        "ttl_s",
+        type=click.FloatRange(min=0.001),
+        metavar="SECONDS",
+        help="Erase it after this many seconds.",
+    ),
 )
 
 
@@ -117,6 +146,6 @@ def _span(hit: Mapping[str, Any]) -> str:
     ends = {"from": hit.get("valid_from_ms"), "until": hit.get("valid_until_ms")}
     told = "".join(f" {word} {moment(at_ms)}" for word, at_ms in ends.items() if at_ms)
     ended_ms = hit.get("invalidated_from_ms")
-    return (told and f"; true{told}") + (
-        f"; invalidated from {moment(ended_ms)}" if ended_ms else ""
-    )
+    told = told and f"; true{told}"
+    told += f"; expires {moment(hit['expires_at_ms'])}" if "expires_at_ms" in hit else ""
+    return told + (f"; invalidated from {moment(ended_ms)}" if ended_ms else "")

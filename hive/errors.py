@@ -44,6 +44,10 @@ class NotPermitted(LocalError):
     """No capability of the caller covers the request; nothing was written."""
 
 
+class Conflict(StateError):
+    """A compare-and-set failed: the key is absent, present or at another version."""
+
+
 class NotFound(StateError):
     """The named item does not exist here, or the caller may not read it."""
 
@@ -122,6 +126,7 @@ FAMILY = (
     DeltaTooLarge,
     NotPermitted,
     NotFound,
+    Conflict,
     Unauthenticated,
     BudgetSpent,
     RemoteError,

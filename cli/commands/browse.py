@@ -17,6 +17,8 @@ from ..memories import (
     filter_options,
     given,
     history_options,
+    key_options,
+    offset_option,
     prefix_option,
     shown,
     viewing_agent,
@@ -33,6 +35,7 @@ SUMMARY_WIDTH: Final = 60
 @viewing_agent
 @count_option(20)
 @cursor_option
+@offset_option
 @filter_options
 @history_options
 def list_(session: Session, **options: Any) -> None:
@@ -53,12 +56,14 @@ def list_(session: Session, **options: Any) -> None:
 
 
 @command("get", example="hive get 3f9a1c77")
-@click.argument("id", type=DELTA_ID)
+@click.argument("id", type=DELTA_ID, required=False)
+@key_options
 @viewing_agent
 def get(session: Session, **options: Any) -> None:
-    """Show the current version of a memory, given the id of any version."""
-    memory = session.call("get", **given(options))
+    """Show the current version of a memory, given its key or the id of any version."""
+    memory = session.call("get", **_named(options))
     fields = {name: memory[name] or None for name in ("tags", "kind", "priority", "supersedes")}
+    fields["key"] = memory.get("key")
     fields["confidence"] = memory["confidence"]
     if memory["metadata"]:
         fields["metadata"] = json.dumps(memory["metadata"], ensure_ascii=False)
@@ -66,13 +71,14 @@ def get(session: Session, **options: Any) -> None:
 
 
 @command("history", example="hive history 3f9a1c77")
-@click.argument("id", type=DELTA_ID)
+@click.argument("id", type=DELTA_ID, required=False)
+@key_options
 @viewing_agent
 @count_option(100)
 @cursor_option
 def history(session: Session, **options: Any) -> None:
     """Show the versions of a memory, the current one first."""
-    page = session.call("history", **given(options))
+    page = session.call("history", **_named(options))
     _emit_page(session, page, "\n\n".join(map(shown, page["memories"])), "No more versions.")
 
 
@@ -101,6 +107,12 @@ def changes(session: Session, **options: Any) -> None:
         warn_ignored("with --cursor", "--from-start")
     page = session.call("changes", **given(options))
     _emit_page(session, page, log_table({"entries": page["changes"], "forks": []}), "No changes.")
+
+
+def _named(options: Mapping[str, Any]) -> dict[str, Any]:
+    if (options["id"] is None) == (options.get("key") is None):
+        raise click.UsageError("give either an ID or --key")
+    return given(options)
 
 
 def _emit_page(session: Session, page: Mapping[str, Any], text: str, if_empty: str) -> None:

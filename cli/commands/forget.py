@@ -34,6 +34,8 @@ UNCONFIRMED = {
 @click.option(
     "--dry-run", is_flag=True, help="Show what would be forgotten without changing anything."
 )
+@click.option("-k", "--key", help="Forget the memory that has this key in --namespace.")
+@click.option("--if-version", type=DELTA_ID, help="Fail unless this is the key's current version.")
 @filter_options
 @click.option("--contains", help="Only memories with this in their text or title, in any case.")
 @click.option("-y", "--yes", is_flag=True, help="Forget by filter without asking.")
@@ -50,7 +52,7 @@ def forget(
 ) -> None:
     """Permanently forget memories on every node.
 
-    Give IDS or filters. Every version of each memory is forgotten.
+    Give IDS, --key or filters. Every version of each memory is forgotten.
 
     This cannot be undone, even by importing an old copy. Nodes stop returning the text and keep
     only the proof that it was forgotten. Its bytes leave each node's files within
@@ -66,9 +68,18 @@ def forget(
     call, filters = partial(session.call, agent=agent, reason=label), given(filters)
     if bool(ids) == bool(filters):
         raise click.UsageError("give either ids or filters such as --tag")
-    if "" in filters.values():
+    key, version = filters.pop("key", None), filters.pop("if_version", None)
+    if version and key is None:
+        raise click.UsageError("--if-version needs --key")
+    if "" in filters.values() or filters.get("where") == {}:
         raise click.UsageError("a filter is empty: is a variable not set?")
-    if ids:
+    if key is not None:
+        namespace, scope_id = filters.pop("prefix", None), filters.pop("scope_id", None)
+        if filters:
+            raise click.UsageError("--key takes no filter but --namespace and --scope-id")
+        place = {"namespace": namespace, "scope_id": scope_id}
+        done = call("forget", key=key, if_version=version, dry_run=dry_run, **place)
+    elif ids:
         done = call("forget", ids=list(ids), dry_run=dry_run)
     else:
         done = call("forget_matching", dry_run=dry_run or not yes, **filters)
@@ -77,7 +88,7 @@ def forget(
             confirmed = [each["id"] for each in done["targets"]]
             session.confirm(f"Permanently forget {len(confirmed)} memories and versions?")
             done |= call("forget", ids=confirmed)
-    session.emit(done, outline(done))
+    session.emit(done, outline({name: done[name] for name in done if name != "memory"}))
     if done["dry_run"]:
         session.say("Nothing was changed.")
     if done.get("more"):

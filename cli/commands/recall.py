@@ -8,7 +8,15 @@ import click
 
 from ..command import command
 from ..inputs import checked_prefix, checked_text
-from ..memories import acting_agent, count_option, filter_options, given, history_options, shown
+from ..memories import (
+    acting_agent,
+    count_option,
+    filter_options,
+    given,
+    history_options,
+    offset_option,
+    shown,
+)
 from ..reach import check_reach, reach_options, say_reach
 from ..session import Session
 
@@ -32,6 +40,7 @@ _no_fold = click.option("--no-fold", is_flag=True, help="Show each copy of a sta
 @click.argument("text")
 @acting_agent
 @count_option(10)
+@offset_option
 @click.option(
     "--exact", is_flag=True, help="Use exhaustive search, which ranks the same on every node."
 )
@@ -52,6 +61,7 @@ def recall(session: Session, text: str, **options: Any) -> None:
 @click.argument("text")
 @acting_agent
 @count_option(10)
+@offset_option
 @_budget
 @_no_fold
 @reach_options

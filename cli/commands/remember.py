@@ -16,12 +16,13 @@ from ..inputs import (
     checked_tags,
     read_text,
 )
-from ..memories import acting_agent, field_options, given
+from ..memories import acting_agent, field_options, given, scope_option
 from ..output import outline
 from ..session import Session
 
 _CLEARED: Final[dict[str, dict[str, Any]]] = {
     "tags": {"tags": []},
+    "expiry": {"expires_at_ms": 0},
     "confidence": {"confidence": None},
     "validity": {"valid_from_ms": 0, "valid_until_ms": 0},
 }
@@ -49,7 +50,13 @@ _timeout = click.option(
     type=NAMESPACE,
     help="The namespace to write to.  [default: the home's namespace]",
 )
+@scope_option
 @acting_agent
+@click.option("-k", "--key", help="Any string. The memory replaces the one that has this key.")
+@click.option("--if-absent", is_flag=True, help="Fail if the key already has a memory.")
+@click.option("--if-version", type=DELTA_ID, help="Fail unless this is the key's current version.")
+@click.option("--unindexed", is_flag=True, help="Keep it out of recall and search.")
+@click.option("--verbatim", is_flag=True, help="Keep the text exactly, even if it is empty.")
 @field_options
 @click.option(
     "--parent",
@@ -72,7 +79,9 @@ def remember(session: Session, text: str, **options: Any) -> None:
     The memory is durable when the command returns. TEXT is limited to 64 KiB; use `-` to read it
     from stdin.
     """
-    done = session.call("remember", **_checked(options), text=read_text(text))
+    hidden = {"indexed": False} if options.pop("unindexed", False) else {}
+    text = read_text(text, verbatim=options.get("verbatim", False))
+    done = session.call("remember", **_checked(options), **hidden, text=text)
     session.warn(done)
     session.emit(done, done["id"])
 

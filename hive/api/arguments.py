@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from datetime import date, timedelta
 from typing import Annotated, Any, Final, Required, TypedDict
 
 from hive.api.schema import ECHO_MAX, Pattern, Range
@@ -21,7 +22,7 @@ Id = Annotated[str, Pattern("^[0-9A-Fa-f]{6,64}$"), "An id, or its first 6 or mo
 Namespace = Annotated[str | None, "A full path: ORGANISATION/TOPIC. Default: the agent's own."]
 Prefix = Annotated[str, "Only this namespace and its children."]
 Time = Annotated[
-    str | Annotated[int, Range(0, TIME_MS_MAX)],
+    str | Annotated[int, Range(0, TIME_MS_MAX)] | date,
     "ISO 8601 (UTC without an offset), 'now', or milliseconds since 1970.",
 ]
 Cursor = Annotated[str, Range(0, 1_024), "The `cursor` of the previous result, to continue."]
@@ -39,9 +40,26 @@ Priority = Annotated[int, Range(0, PRIORITY_MAX), "1 (lowest) to 10; 0 for none.
 Confidence = Annotated[float, Range(0, 1), "How sure the author is, 0 to 1."]
 Metadata = Annotated[Mapping[str, Any], "Any JSON object, at most 32 KiB."]
 Parents = Annotated[Sequence[Id], Range(0, 32), "Memories that informed this one."]
-ValidFrom = Annotated[int, "When it became true, in milliseconds since 1970; 0 for open."]
-ValidUntil = Annotated[int, "When it stops being true, in milliseconds since 1970; 0 for open."]
-CreatedAt = Annotated[int, Range(0, TIME_MS_MAX), "The original date of an imported memory, in ms."]
+_Moment = Annotated[int, Range(0, TIME_MS_MAX)] | str | date
+ValidFrom = Annotated[int | str | date, "When it became true: ISO 8601 or Unix ms; 0 for open."]
+ValidUntil = Annotated[int | str | date, "When it stops being true, in the same form; 0 for open."]
+CreatedAt = Annotated[_Moment, "Its original date: ISO 8601 or Unix milliseconds."]
+ExpiresAt = Annotated[_Moment, "Erase it then: ISO 8601 or Unix milliseconds; 0 for never."]
+Ttl = Annotated[
+    Annotated[float, Range(0.001, 10**10)] | timedelta | None, "Erase it after this many seconds."
+]
+Indexed = Annotated[bool, "If false, get and list find it, but recall and search do not."]
+Verbatim = Annotated[bool, "Keep the text exactly: not normalised, and possibly empty."]
+Key = Annotated[str, "Any string that names one memory of a namespace and organisation."]
+KeyNamespace = Annotated[str | None, "The namespace of `key`. Default: the agent's own."]
+KeyOrg = Annotated[str | None, "The organisation of `key`. Default: the agent's own."]
+IfAbsent = Annotated[bool, "Fail if `key` already has a memory."]
+IfVersion = Annotated[Id | None, "Fail unless this id is the current version of `key`."]
+Offset = Annotated[int, Range(0, 1_000_000), "Results to skip."]
+ScopeId = Annotated[
+    str | Annotated[Sequence[str], Range(0, 7)] | None,
+    "Any user or session id, or a list of ids; each selects a child of the namespace.",
+]
 
 
 class MemoryFields(TypedDict, total=False):
@@ -57,6 +75,10 @@ class MemoryFields(TypedDict, total=False):
     confidence: Confidence | None
     metadata: Metadata | None
     created_at_ms: CreatedAt
+    expires_at_ms: ExpiresAt
+    ttl_s: Ttl
+    indexed: Indexed
+    verbatim: Verbatim
 
 
 class Item(MemoryFields, total=False):
@@ -64,6 +86,9 @@ class Item(MemoryFields, total=False):
 
     text: Required[Text]
     parents: Parents
+    key: Key | None
+    if_absent: IfAbsent
+    if_version: IfVersion
 
 
 class MemoryChanges(MemoryFields, total=False):
@@ -80,6 +105,12 @@ class Filters(TypedDict, total=False):
     tags: Annotated[Sequence[str], Range(0, 32), "Only memories with all of these tags."]
     kinds: Annotated[Sequence[str], Range(0, 32), "Only memories of one of these kinds."]
     source: Annotated[str, Range(0, 1_024), "Only memories from this source."]
+    where: Annotated[
+        Mapping[str, Any] | None,
+        'Only with this metadata, as in {"user": "ann", "row": {"$gte": 3}}. '
+        "Operators: $eq $ne $gt $gte $lt $lte $in $nin $contains.",
+    ]
+    key_prefix: Annotated[str, "Only memories whose key starts with this."]
     since: Annotated[Time | None, "Only memories created at or after this time."]
     until: Annotated[Time | None, "Only memories created at or before this time."]
     on: Annotated[str | None, "Only memories created on this day, month or year, such as 2026-05."]

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Sequence
+from datetime import date
 
-from hive.api.arguments import Item
+from hive.api.arguments import TIME_MS_MAX, Item
 from hive.api.results import Written
 from hive.errors import ConfigError, DeltaTooLarge, MalformedFrame, NotPermitted, Refused
+from hive.graph.model import format_time, is_ambiguous_ms, parse_time
 from hive.memory.authoring import Draft
 from hive.memory.authority import has_authority
 from hive.memory.bodies import (
+    KEY_BYTES_MAX,
     NAME_TEXT_BYTES_MAX,
     PPM,
     TAG_BYTES_MAX,
@@ -22,6 +25,7 @@ from hive.memory.bodies import (
     body_for,
 )
 from hive.memory.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
+from hive.memory.expiry import expiry_marker
 from hive.memory.log import Held
 from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata
 from hive.node import clocks
@@ -39,7 +43,15 @@ def normalised(text: str) -> str:
 
 def bounded_text(what: str, text: str, bytes_max: int, hint: str = "shorten it") -> str:
     """The text in NFC; raises `DeltaTooLarge`."""
-    text = normalised(text)
+    return _bounded(what, normalised(text), bytes_max, hint)
+
+
+def checked_key(key: str) -> str:
+    """Keys are compared exactly, so this normalises nothing; raises `DeltaTooLarge`."""
+    return _bounded("the key", key, KEY_BYTES_MAX, "use a hash of it")
+
+
+def _bounded(what: str, text: str, bytes_max: int, hint: str) -> str:
     if (size := len(text.encode("utf-8", "replace"))) > bytes_max:
         raise DeltaTooLarge(f"{what} is {size} bytes; the limit is {bytes_max}", hint=hint)
     return text
@@ -47,22 +59,23 @@ def bounded_text(what: str, text: str, bytes_max: int, hint: str = "shorten it")
 
 def checked_content(item: Item) -> Content:
     """A memory's fields as they will be stored; raises `ConfigError` or `DeltaTooLarge`."""
-    if not item["text"].strip():
+    is_verbatim, key = item.get("verbatim", False), item.get("key")
+    if not (is_verbatim or item["text"].strip()):
         raise ConfigError("the text is empty", hint="provide the text to remember")
     tags, confidence = item.get("tags", ()), item.get("confidence")
     if len(tags) > TAG_COUNT_MAX:
         raise DeltaTooLarge("there are too many tags", hint=f"use at most {TAG_COUNT_MAX}")
-    valid_from_ms, valid_until_ms = item.get("valid_from_ms", 0), item.get("valid_until_ms", 0)
-    if valid_from_ms < 0 or valid_until_ms < 0:
-        raise ConfigError("times before 1970 cannot be stored", hint="omit the time")
+    valid_from_ms = _time_ms(item.get("valid_from_ms", 0), "valid_from_ms")
+    valid_until_ms = _time_ms(item.get("valid_until_ms", 0), "valid_until_ms")
     if valid_until_ms and valid_until_ms <= valid_from_ms:
         raise ConfigError(
             "the validity period ends before it starts",
             hint="valid_until_ms must be later than valid_from_ms",
         )
     metadata = encode_metadata(item.get("metadata") or {})
+    text = item["text"] if is_verbatim else normalised(item["text"])
     return Content(
-        text=bounded_text("the text", item["text"], TEXT_BYTES_MAX, "split it with `hive import`"),
+        text=_bounded("the text", text, TEXT_BYTES_MAX, "split it with `hive import`"),
         source=bounded_text("the source", item.get("source", ""), NAME_TEXT_BYTES_MAX),
         tags=tuple(bounded_text("a tag", tag, TAG_BYTES_MAX) for tag in tags),
         valid_from_ms=valid_from_ms,
@@ -72,16 +85,53 @@ def checked_content(item: Item) -> Content:
         priority=item.get("priority", 0),
         confidence=None if confidence is None else round(confidence * PPM) / PPM,
         metadata=bounded_text("the metadata", metadata, METADATA_BYTES_MAX),
-        created_at_ms=item.get("created_at_ms", 0),
+        created_at_ms=_time_ms(item.get("created_at_ms", 0), "created_at_ms"),
+        key=None if key is None else checked_key(key),
+        expires_at_ms=_expiry_ms(item),
+        indexed=item.get("indexed", True),
+        verbatim=is_verbatim,
     )
 
 
-def memory_draft(content: Content, parents: Sequence[DeltaId] = ()) -> Draft:
-    """The draft of a memory, or of a new version, whose first parent is the one it replaces."""
+def _time_ms(value: int | str | date, field: str) -> int:
+    assert not isinstance(value, date)  # clients send it as text
+    if value == "now":
+        return clocks.read().wall_us // 1_000
+    # 0 means open, so the first moment of 1970 is stored as the next one.
+    if (at_ms := (parse_time(value, field) or 1) if isinstance(value, str) else value) < 0:
+        raise ConfigError("times before 1970 cannot be stored", hint="omit the time")
+    return at_ms
+
+
+def _expiry_ms(item: Item) -> int:
+    given, ttl_s = item.get("expires_at_ms", 0), item.get("ttl_s")
+    if not (given or ttl_s):
+        return 0
+    if given and ttl_s:
+        raise ConfigError("`expires_at_ms` and `ttl_s` exclude each other", hint="give one of them")
+    now_ms = clocks.read().wall_us // 1_000
+    if isinstance(ttl_s, int | float):
+        return min(now_ms + round(ttl_s * 1_000), TIME_MS_MAX)
+    if (at_ms := _time_ms(given, "expires_at_ms")) <= now_ms:
+        unit = "; a number counts milliseconds" if is_ambiguous_ms(at_ms) else ""
+        raise ConfigError(
+            f"the expiry {format_time(at_ms)} has passed{unit}",
+            hint="give a future ISO 8601 time, or `ttl_s`; to erase a memory now, forget it",
+        )
+    return at_ms
+
+
+def memory_draft(
+    content: Content, parents: Sequence[DeltaId] = (), concurrent: Sequence[DeltaId] = ()
+) -> Draft:
+    """The draft of a memory, or of a new version, whose first parent is the one it replaces.
+
+    `concurrent` are further versions that its expiry erases.
+    """
     body = body_for(content, clocks.entropy(SALT_BYTES))
-    if content.supersedes:
-        return Draft(Kind.SUPERSEDE, body, (content.supersedes, *parents))
-    return Draft(Kind.MEMORY, body, tuple(parents))
+    replaced = [content.supersedes, *concurrent] if content.supersedes else []
+    marker = [expiry_marker(content.expires_at_ms, len(replaced))] if content.expires_at_ms else []
+    return Draft(Kind.SUPERSEDE if replaced else Kind.MEMORY, body, (*replaced, *parents, *marker))
 
 
 def question(text: str) -> str:
@@ -106,7 +156,10 @@ def forgetting(targets: Sequence[Held], reason: str) -> list[tuple[str, Draft]]:
 def require_sayable(draft: Draft) -> None:
     """Raises `ConfigError` where the format has no room for a draft."""
     if len(draft.parents) > PARENT_COUNT_MAX:
-        raise ConfigError("too many parents", hint=f"at most {PARENT_COUNT_MAX}")
+        raise ConfigError(
+            "too many parents",
+            hint=f"at most {PARENT_COUNT_MAX}, counting a replaced version and an expiry",
+        )
     try:
         draft.body.to_body()
     except MalformedFrame as error:

@@ -14,6 +14,7 @@ _CLASSES: Final[dict[str, type[HiveError]]] = {
 }
 _COARSE: Final = {
     "NotFound": "StateError",
+    "Conflict": "StateError",
     "Unauthenticated": "NotPermitted",
     "BudgetSpent": "NotPermitted",
     "CustodyUnavailable": "ResourceError",

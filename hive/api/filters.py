@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import date
 from typing import Any
 
 from hive.api.arguments import HistoryFilters
 from hive.api.call import Call
-from hive.api.drafts import normalised
+from hive.api.drafts import checked_key, normalised
 from hive.api.graph.arguments import time_of
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, NotFound
 from hive.memory.filters import RecallFilter
+from hive.memory.where import compile_where
 from hive.node import clocks, views
 from hive.search.dates import named_period
 from hive.trust.records import OrgRecord
@@ -43,11 +45,13 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
         until_ms = period[1] if until_ms is None else min(until_ms, period[1])
     org, author = given.get("org"), given.get("author")
     return RecallFilter(
-        orgs=_orgs(call, org) if org else (),
+        orgs=orgs_named(call, org) if org else (),
         authors=tuple(sorted(views.authors(call.core.trust, author))) if author else (),
         tags=tuple(map(normalised, given.get("tags", ()))),
         kinds=tuple(map(normalised, given.get("kinds", ()))),
         source=normalised(given.get("source", "")) or None,
+        where=compile_where(given.get("where") or {}),
+        key_prefix=checked_key(given.get("key_prefix", "")),
         since_ms=since_ms,
         until_ms=until_ms,
         as_of_ms=_time_ms(given.get("as_of"), "as_of"),
@@ -60,7 +64,8 @@ def _period(text: str) -> tuple[int, int] | None:
     return named_period(text, clocks.read().wall_us // 1_000)
 
 
-def _time_ms(value: str | int | None, field: str) -> int | None:
+def _time_ms(value: str | int | date | None, field: str) -> int | None:
+    assert not isinstance(value, date)  # clients send it as text
     return time_of(value, field) if isinstance(value, str) else value
 
 
@@ -71,7 +76,8 @@ def cursor_scope(given: HistoryFilters, parsed: RecallFilter) -> RecallFilter:
     return replace(parsed, **moving)
 
 
-def _orgs(call: Call, name: str) -> tuple[Inception, ...]:
+def orgs_named(call: Call, name: str) -> tuple[Inception, ...]:
+    """The organisations with this name or hex inception; raises `NotFound`."""
     records = (signed.record for signed in call.core.trust.records_of(OrgRecord))
     known = {
         Inception(each.inception): each.name for each in records if isinstance(each, OrgRecord)

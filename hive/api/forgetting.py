@@ -9,16 +9,26 @@ from functools import partial
 from itertools import compress
 from typing import Annotated, Final, Unpack
 
-from hive.api.arguments import ITEM_COUNT_MAX, DryRun, Filters, Id, Prefix
+from hive.api.arguments import (
+    ITEM_COUNT_MAX,
+    DryRun,
+    Filters,
+    Id,
+    IfVersion,
+    Key,
+    KeyNamespace,
+    Prefix,
+)
 from hive.api.call import Call
 from hive.api.drafts import forgetting, normalised, require_forgettable
 from hive.api.filters import parse_filter
 from hive.api.log import entry
+from hive.api.memories.keys import current_of, require_version, require_within, versions_by_key
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Forgotten, ForgottenMatches, Written
 from hive.api.schema import Range
-from hive.api.versions import version_ids
+from hive.api.versions import live_memory, version_ids
 from hive.errors import ConfigError, NotPermitted, Refused
 from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
@@ -34,15 +44,44 @@ Reason = Annotated[str, "Why. It is kept permanently, so do not repeat the conte
 
 @operation(agents=True, destructive=True, tool="memory_delete", needs=FORGET_OWN | FORGET_ANY)
 async def forget(
-    call: Call, ids: Sequence[Id], reason: Reason = "", dry_run: DryRun = False
+    call: Call,
+    ids: Sequence[Id] | None = None,
+    reason: Reason = "",
+    dry_run: DryRun = False,
+    key: Key | None = None,
+    namespace: KeyNamespace = None,
+    if_version: IfVersion = None,
 ) -> Forgotten:
-    """Erase memories by id, with all their versions, on every node. It cannot be undone."""
-    named = await paced_map(call.find, dict.fromkeys(ids))
+    """Erase memories by id or key, with all their versions, on every node. It cannot be undone."""
+    if key is not None and not ids:
+        return await _forget_key(call, call.namespace(namespace), key, if_version, reason, dry_run)
+    if ids is None or key is not None or if_version:
+        raise ConfigError(
+            "forget: the argument 'ids' is missing" if ids is None else "ids and key are mixed",
+            hint="give either ids, or `key` with its namespace and `if_version`",
+        )
+    named = await paced_map(lambda id: require_within(call.find(id), namespace), dict.fromkeys(ids))
     async with call.shared.editing:
         targets = [
             each for held in named for each in _forgettable(call, await _versions(call, held))
         ]
         return await _erase(call, targets, reason, dry_run)
+
+
+async def _forget_key(
+    call: Call, namespace: str, key: str, if_version: str | None, reason: str, dry_run: bool
+) -> Forgotten:
+    """A key without a memory is no error, so that a retry succeeds."""
+    async with call.shared.editing:
+        await call.node.driver.settled()
+        (ids,) = await versions_by_key(call, namespace, [key])
+        current = current_of(call, ids)
+        if if_version is not None:
+            require_version(key, current, if_version)
+        memory = live_memory(call, current)
+        versions = await _versions(call, current) if current else []
+        done = await _erase(call, _forgettable(call, versions), reason, dry_run)
+    return {**done, "memory": memory} if memory else done
 
 
 @operation(agents=True, destructive=True, tool="memory_forget", needs=FORGET_OWN | FORGET_ANY)
@@ -107,6 +146,8 @@ async def _versions(call: Call, held: Held) -> list[Held]:
 async def _outdated(versions: Sequence[Held]) -> set[DeltaId]:
     """The versions that filters ignore. The last text of a removed memory still counts."""
     contents = await paced_map(lambda held: views.content_in(held.delta), versions)
+    if any(each and each.key is not None for each in contents):
+        return {held.delta.id for held in versions[:-1]}
     replaced = {each.supersedes for each in contents if each and each.supersedes}
     return replaced - {
         content.supersedes

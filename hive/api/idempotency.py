@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 from weakref import WeakValueDictionary
@@ -9,18 +10,24 @@ from weakref import WeakValueDictionary
 import trio
 
 from hive.memory.authoring import Draft
+from hive.memory.bodies import Content, content_of
+from hive.memory.expiry import without_marker
 from hive.memory.log import Held, State
-from hive.node.views import as_of_now, body_of
+from hive.node.views import as_of_now, content_in
 from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import Digest
 
 LOOK_BACK_COUNT: Final = 256
 """Deltas of a log among which a memory is found again; each costs some 10 microseconds."""
+BATCH_LOOK_BACK_COUNT: Final = 16_384
+"""The same for a batch: four of the largest."""
+
+Statement = tuple[Content, tuple[bytes, ...]]
 
 
 class LogLocks:
-    """Who says the same at once says it one after the other, log by log."""
+    """Serialises the writes to one log that first look for an equal memory."""
 
     def __init__(self) -> None:
         self._locks: WeakValueDictionary[Digest, trio.Lock] = WeakValueDictionary()
@@ -30,18 +37,25 @@ class LogLocks:
         return self._locks.setdefault(log, trio.Lock())
 
 
-def said_before(reader: StoreReader, expiry: Expiry, log: Digest, draft: Draft) -> Held | None:
-    """The same memory among the newest of a log, if it lives on: equal in all but its salt."""
+def statement_of(content: Content, parents: Sequence[bytes]) -> Statement:
+    """What makes two memories equal, except for the time of their expiry."""
+    return replace(content, expires_at_ms=0), without_marker(parents)
+
+
+def recent_memories(
+    reader: StoreReader, expiry: Expiry, log: Digest, count: int
+) -> dict[Statement, Held]:
+    """The live memories among the last `count` deltas of a log; of equal ones, the newest."""
     head = reader.head(log)
-    if head is None:
-        return None
-    first = max(1, head.sequence - LOOK_BACK_COUNT + 1)
-    newest = [as_of_now(expiry, held) for held in reader.chain_slice(log, first, LOOK_BACK_COUNT)]
-    return next((held for held in reversed(newest) if _says(held, draft)), None)
+    newest = reader.chain_slice(log, max(1, head.sequence - count + 1), count) if head else ()
+    return {
+        statement_of(content, held.delta.header.parents): held
+        for held in newest
+        if held.state is State.LIVE and (content := content_in(as_of_now(expiry, held).delta))
+    }
 
 
-def _says(held: Held, draft: Draft) -> bool:
-    if held.state is not State.LIVE or held.delta.header.parents != draft.parents:
-        return False
-    said = body_of(held.delta)
-    return said is not None and replace(said, salt=draft.body.salt) == draft.body
+def said_before(reader: StoreReader, expiry: Expiry, log: Digest, draft: Draft) -> Held | None:
+    """The memory among the newest of a log that equals the draft, superseded or not."""
+    content, recent = content_of(draft.body), recent_memories(reader, expiry, log, LOOK_BACK_COUNT)
+    return recent.get(statement_of(content, draft.parents)) if content else None

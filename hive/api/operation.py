@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
 
+from hive.api.arguments import ScopeId
 from hive.api.schema import Invalid, JsonType, Schema, compile_type, object_type
 from hive.errors import ConfigError
 
@@ -45,6 +46,12 @@ class Operation:
         return tuple(inspect.signature(self.handler).parameters.values())[1:]
 
     @cached_property
+    def place(self) -> str:
+        """The parameter that says where an agent's operation works: `prefix`, `namespace` or ""."""
+        names = {each.name for each in self.parameters} & {"prefix", "namespace"}
+        return names.pop() if self.agents and len(names) == 1 else ""
+
+    @cached_property
     def request(self) -> JsonType:
         """The type of the arguments object."""
         hints = get_type_hints(self.handler, include_extras=True)
@@ -61,6 +68,10 @@ class Operation:
             elif each.default not in (None, ()):
                 field = replace(field, schema=field.schema | {"default": each.default})
             fields[each.name] = field
+        if self.place == "prefix":
+            fields["namespace"] = compile_type(Annotated[str | None, "Another name for `prefix`."])
+        if self.place:
+            fields["scope_id"] = compile_type(ScopeId)
         return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
 
     @cached_property

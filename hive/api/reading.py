@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Annotated, Final, Unpack, cast
 
-from hive.api.arguments import Cursor, HistoryFilters, Prefix, require_namespace
+from hive.api.arguments import Cursor, HistoryFilters, Offset, Prefix, require_namespace
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import question, refused
@@ -17,11 +17,21 @@ from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.reach.recall import recall_everywhere
-from hive.api.results import DateRead, Hit, MemoryList, Recollection, Statement, Taxonomy
+from hive.api.results import (
+    DateRead,
+    Hit,
+    MemoryList,
+    NamespaceCount,
+    Recollection,
+    Statement,
+    Taxonomy,
+)
 from hive.api.schema import Range
 from hive.api.versions import live_memories, mark_invalidated
+from hive.errors import ConfigError
 from hive.memory.log import Held
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
+from hive.memory.scopes import id_of
 from hive.node import clocks, views
 from hive.node.monitoring.status import freshness_age_ms
 from hive.protocol import commands
@@ -49,12 +59,13 @@ async def recall(
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
     fold: Fold = True,
+    offset: Offset = 0,
     **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories by meaning and by words, best first, each with its provenance."""
     wanted = parse_filter(call, filters, is_read=True)
     command = Recall(call.agent, question(text), prefix, count, exact, wanted, folds=fold)
-    return await _ranked(call, command, budget_tokens, reach, timeout_s)
+    return await _ranked(call, command, budget_tokens, reach, timeout_s, offset)
 
 
 @operation(agents=True, read_only=True, tool="memory_search", needs=RECALL)
@@ -67,6 +78,7 @@ async def search(
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
     fold: Fold = True,
+    offset: Offset = 0,
     **filters: Unpack[HistoryFilters],
 ) -> Recollection:
     """Find memories that contain every word of the query, best first."""
@@ -74,17 +86,29 @@ async def search(
     command = Recall(
         call.agent, question(text), prefix, count, filter=wanted, is_keyword=True, folds=fold
     )
-    return await _ranked(call, command, budget_tokens, reach, timeout_s)
+    return await _ranked(call, command, budget_tokens, reach, timeout_s, offset)
 
 
 async def _ranked(
-    call: Call, command: Recall, budget_tokens: int | None, reach: Reach, timeout_s: float
+    call: Call,
+    command: Recall,
+    budget_tokens: int | None,
+    reach: Reach,
+    timeout_s: float,
+    offset: int,
 ) -> Recollection:
+    command = replace(command, count=offset + command.count)
+    if command.count > RECALL_COUNT_MAX:
+        raise ConfigError(
+            f"`offset` and `count` add up to more than {RECALL_COUNT_MAX}",
+            hint="narrow the query with filters, or use `list`",
+        )
     # Versions of one memory often have the same text, and the caller asked to see each.
     folds = command.folds and not command.filter.include_superseded
     command = replace(command, folds=folds, now_ms=clocks.read().wall_us // 1_000)
     if reach == "federation":
         recalled, report = await recall_everywhere(call, command, timeout_s)
+        recalled = replace(recalled, hits=recalled.hits[offset:])
         return {
             **await _recollection(call, recalled, command, budget_tokens, final=False),
             "reach": report,
@@ -97,6 +121,7 @@ async def _ranked(
     answer = await call.node.driver.ask(command)
     if not isinstance(answer, Recalled):
         raise refused(answer)
+    answer = replace(answer, hits=answer.hits[offset:])
     return await _recollection(call, answer, command, budget_tokens, final=then.final)
 
 
@@ -179,6 +204,7 @@ async def list_memories(
     prefix: Prefix = "",
     count: Count = 20,
     cursor: Cursor = "",
+    offset: Offset = 0,
     **filters: Unpack[HistoryFilters],
 ) -> MemoryList:
     """List memories, most recently written first, a page at a time."""
@@ -193,8 +219,9 @@ async def list_memories(
         position = open_cursor(key, cursor)
         before = int.from_bytes(position[:8]), DeltaId(position[8:])
     ids = await node.indexer.select(
-        namespaces, replace(wanted, hidden=then.hidden), count + 1, before
+        namespaces, replace(wanted, hidden=then.hidden), offset + count + 1, before
     )
+    ids = ids[offset:]
     last = next(filter(None, map(call.get, reversed(ids[:count]))), None)
     following = ""
     if last and len(ids) > count:
@@ -221,8 +248,16 @@ async def taxonomy(
             subtree[each] += counts[name]
     return {
         "namespaces": [
-            {"namespace": name, "count": counts[name], "subtree_count": subtree[name]}
+            _namespace_count(name, counts[name], subtree[name])
             for name in sorted(subtree, key=lambda name: name.split("/"))
         ],
         "total": counts.total(),
     }
+
+
+def _namespace_count(name: str, count: int, subtree_count: int) -> NamespaceCount:
+    found = NamespaceCount(namespace=name, count=count, subtree_count=subtree_count)
+    segment = name.rpartition("/")[2]
+    if (id := id_of(segment)) is not None and id != segment:
+        found["scope_id"] = id
+    return found

@@ -44,6 +44,14 @@ class Written(Acknowledged):
     hlc_ms: int
 
 
+class Remembered(Written, total=False):
+    """A stored memory. A write with a key also says what it did."""
+
+    key: str
+    supersedes: Annotated[str | None, "The version that it replaced, if any."]
+    changed: Annotated[bool, "False if nothing was written and `id` is the existing version."]
+
+
 class Updated(Written):
     """The current version after an update."""
 
@@ -92,6 +100,10 @@ class Memory(Provenance):
     metadata: dict[str, Any]
     created_at_ms: Annotated[int, "The date that its author gave, otherwise `hlc_ms`."]
     supersedes: Annotated[str | None, "The id of the previous version."]
+    key: NotRequired[str]
+    expires_at_ms: NotRequired[Annotated[int, "It is erased at this time."]]
+    indexed: NotRequired[Annotated[bool, "False if recall and search leave it out."]]
+    verbatim: NotRequired[Annotated[bool, "True if the text was not normalised."]]
     invalidated_from_ms: NotRequired[Annotated[int, "No longer true from this time."]]
 
 
@@ -193,6 +205,7 @@ class NamespaceCount(TypedDict):
     namespace: str
     count: Annotated[int, "Memories in this namespace."]
     subtree_count: Annotated[int, "Memories in it and below it."]
+    scope_id: NotRequired[Annotated[str, "The id that its last segment encodes."]]
 
 
 class Taxonomy(Warned):
@@ -224,6 +237,7 @@ class Forgotten(Acknowledged):
     dry_run: bool
     targets: list[Entry]
     forgets: list[Written]
+    memory: NotRequired[Annotated[Memory, "What the key held, for a forget by key."]]
 
 
 class ForgottenMatches(Forgotten):

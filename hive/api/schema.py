@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import date, timedelta
 from types import NoneType, UnionType
 from typing import (
     Annotated,
@@ -30,6 +31,8 @@ Schema = dict[str, Any]
 
 ECHO_MAX: Final = 64
 """Characters of a caller's input that an error message repeats."""
+_CLIENT_ONLY: Final = (date, timedelta)
+"""Members of a union that the Python clients convert to another member before sending."""
 
 
 class Invalid(Exception):
@@ -102,7 +105,7 @@ def compile_type(hint: Any) -> JsonType:
     if origin in (Required, NotRequired):
         return compile_type(inner[0])
     if origin in (Union, UnionType):
-        return _union([compile_type(each) for each in inner])
+        return _union([compile_type(each) for each in inner if each not in _CLIENT_ONLY])
     if origin is Literal:
         base = _SCALARS[type(inner[0])]
         name, schema = f"one of {', '.join(map(str, inner))}", base.schema | {"enum": list(inner)}

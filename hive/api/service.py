@@ -9,6 +9,7 @@ from weakref import WeakKeyDictionary
 
 from hive.api.call import OPERATOR, Call, Caller, SharedState, find_agent
 from hive.api.durability import acknowledge
+from hive.api.memories.scoping import resolve_scope
 from hive.api.operation import Operation
 from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
@@ -77,7 +78,7 @@ class Api:
         agent = named.pop("agent", None) if found.agents else None
         call = Call(self.node, self._shared, caller, agent, found.read_only)
         try:
-            result = cast("View", await found.handler(call, **named))
+            result = cast("View", await found.handler(call, **resolve_scope(call, found, named)))
         except (ConfigError, DeltaTooLarge) as error:  # both promise that nothing was written
             if not call.stored:
                 raise

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import Annotated, Unpack, cast
 
-from hive.api.arguments import Cursor, Id, Item, MemoryChanges
+from hive.api.arguments import Cursor, Id, Item, Key, KeyNamespace, KeyOrg, MemoryChanges
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
-from hive.api.drafts import checked_content, memory_draft, require_authority, written
+from hive.api.drafts import checked_content, require_authority, written
+from hive.api.memories.keys import current_of, find_memory
+from hive.api.memories.succession import given_date_ms, next_version
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Memory, Page, Updated
@@ -60,10 +61,10 @@ async def version_ids(call: Call, held: Held) -> list[DeltaId]:
     return await call.node.indexer.versions(held.delta.id) or [held.delta.id]
 
 
-async def _current(call: Call, named: Held) -> tuple[Held, Memory]:
-    for held in map(call.get, reversed(await version_ids(call, named))):
-        if held and (memory := live_memory(call, held)):
-            return held, memory
+async def _current(call: Call, named: Held, *, is_current: bool = False) -> tuple[Held, Memory]:
+    held = current_of(call, [named.delta.id] if is_current else await version_ids(call, named))
+    if held and (memory := live_memory(call, held)):
+        return held, memory
     raise NotFound(
         f"{named.delta.id.hex()[:12]} is not a live memory",
         hint="it is forgotten, expired or another kind of delta: see `hive show`",
@@ -71,9 +72,16 @@ async def _current(call: Call, named: Held) -> tuple[Held, Memory]:
 
 
 @operation(agents=True, read_only=True, tool="memory_get", needs=RECALL)
-async def get(call: Call, id: Id) -> Memory:
-    """Get the current version of a memory by the id of any of its versions."""
-    _, memory = await _current(call, call.find(id))
+async def get(
+    call: Call,
+    id: Id | None = None,
+    key: Key | None = None,
+    namespace: KeyNamespace = None,
+    org: KeyOrg = None,
+) -> Memory:
+    """Get the current version of a memory by its key, or by the id of any of its versions."""
+    named = await find_memory(call, id, key, namespace, org)
+    _, memory = await _current(call, named, is_current=key is not None)
     with suppress(StoreError):  # `get` must outlast the index; the indexer reports the failure
         await mark_invalidated(call, [memory])
     return memory
@@ -81,18 +89,25 @@ async def get(call: Call, id: Id) -> Memory:
 
 @operation(agents=True, read_only=True, tool="memory_history", needs=RECALL)
 async def history(
-    call: Call, id: Id, count: Annotated[int, Range(1, 1_000)] = 100, cursor: Cursor = ""
+    call: Call,
+    id: Id | None = None,
+    count: Annotated[int, Range(1, 1_000)] = 100,
+    cursor: Cursor = "",
+    key: Key | None = None,
+    namespace: KeyNamespace = None,
+    org: KeyOrg = None,
 ) -> Page:
     """List the versions of a memory, the current one first."""
-    named = call.find(id)
+    named = await find_memory(call, id, key, namespace, org)
     await _current(call, named)
     ids = await version_ids(call, named)
-    key = await call.shared.cursors.key(call.node, "history", call.caller.agent, named.delta.id)
-    end = int.from_bytes(open_cursor(key, cursor)) if cursor else len(ids)
+    subject = named.delta.id if key is None else (named.delta.header.namespace, org, key)
+    secret = await call.shared.cursors.key(call.node, "history", call.caller.agent, subject)
+    end = int.from_bytes(open_cursor(secret, cursor)) if cursor else len(ids)
     first = max(0, end - count)
     return {
         "memories": await live_memories(call, reversed(ids[first:end])),
-        "cursor": seal_cursor(key, first.to_bytes(8)) if first else "",
+        "cursor": seal_cursor(secret, first.to_bytes(8)) if first else "",
     }
 
 
@@ -117,13 +132,12 @@ async def update(
                 f"{named.delta.id.hex()[:12]} was superseded by {memory['id'][:12]}",
                 hint="read the current version and update that",
             )
-        old = views.content_in(held.delta)
-        assert old is not None
-        new = checked_content(
-            cast("Item", {**memory, "created_at_ms": old.created_at_ms, **changes})
-        )
-        if new == replace(old, supersedes=None):
+        kept = {**memory, "created_at_ms": given_date_ms(call, held)}
+        if changes.get("ttl_s"):
+            kept["expires_at_ms"] = 0
+        new = checked_content(cast("Item", {**kept, **changes}))
+        draft = await next_version(call, await version_ids(call, held), held, new)
+        if draft is None:
             return {**written(held.delta), "supersedes": None}
-        draft = memory_draft(replace(new, supersedes=held.delta.id))
         (made,) = await call.write(memory["namespace"], (draft,))
     return {**call.written(made), "supersedes": memory["id"]}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import fields
-from typing import Annotated, Any, Final, NotRequired, TypedDict
+from typing import Annotated, Any, Final, NotRequired, TypedDict, cast
 
 import trio
 
@@ -15,7 +15,12 @@ from hive.api.arguments import (
     CreatedAt,
     Cursor,
     Durability,
+    ExpiresAt,
+    IfAbsent,
+    IfVersion,
+    Indexed,
     Item,
+    Key,
     MemoryKind,
     Metadata,
     Namespace,
@@ -26,23 +31,23 @@ from hive.api.arguments import (
     Text,
     Timeout,
     Title,
+    Ttl,
     ValidFrom,
     ValidUntil,
+    Verbatim,
 )
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
-from hive.api.drafts import checked_content, memory_draft, written
-from hive.api.idempotency import said_before
+from hive.api.idempotency import BATCH_LOOK_BACK_COUNT
+from hive.api.memories.upserts import Batch
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
-from hive.api.results import Written, WrittenIds
-from hive.errors import DeltaTooLarge, HiveError
-from hive.memory.authoring import Draft
+from hive.api.results import Remembered, WrittenIds
+from hive.errors import DeltaTooLarge
 from hive.memory.log import Held, State
 from hive.node import views
 from hive.protocol.durability.placement import required_classes
 from hive.trust.capability import RECALL, REMEMBER
-from hive.trust.records import chain_digest
 
 AUTHORED_PAGE_COUNT: Final = 128
 
@@ -87,8 +92,15 @@ async def remember(
     created_at_ms: CreatedAt = 0,
     durability: Durability = "",
     timeout_s: Timeout = DURABILITY_TIMEOUT_S,
-) -> Written:
-    """Store one signed memory. It is durable when the call returns."""
+    key: Key | None = None,
+    if_absent: IfAbsent = False,
+    if_version: IfVersion = None,
+    expires_at_ms: ExpiresAt = 0,
+    ttl_s: Ttl = None,
+    indexed: Indexed = True,
+    verbatim: Verbatim = False,
+) -> Remembered:
+    """Store one signed memory, durably. With `key`, it replaces the memory that has this key."""
     call.require_durability(durability, timeout_s)
     item = Item(
         text=text,
@@ -103,16 +115,20 @@ async def remember(
         confidence=confidence,
         metadata=metadata,
         created_at_ms=created_at_ms,
+        key=key,
+        if_absent=if_absent,
+        if_version=if_version,
+        expires_at_ms=expires_at_ms,
+        ttl_s=ttl_s,
+        indexed=indexed,
+        verbatim=verbatim,
     )
-    draft, where, node = _draft(call, item), call.namespace(namespace), call.node
-    if not once:
-        return await _write_one(call, where, draft)
-    log = chain_digest(call.agent, call.core.own.inception, where)
-    async with call.shared.locks.of(log):
-        await node.driver.settled()
-        signed, expiry = node.peer.authorship.citing(draft, where), node.peer.stores.expiry
-        earlier = await trio.to_thread.run_sync(said_before, node.store, expiry, log, signed)
-        return written(earlier.delta) if earlier else await _write_one(call, where, draft)
+    (put,) = await Batch(call, namespace, once=once, numbered=False).store([item])
+    done = cast("Remembered", call.written(put.id))
+    if key is not None:
+        replaced = put.replaces.hex() if put.replaces else None
+        done.update({"key": key, "supersedes": replaced, "changed": put.draft is not None})
+    return done
 
 
 @operation(agents=True, needs=REMEMBER)
@@ -122,22 +138,16 @@ async def remember_many(
     namespace: Namespace = None,
     durability: Durability = "",
     timeout_s: Timeout = DURABILITY_TIMEOUT_S,
+    once: Annotated[bool, "Store only the items that are not stored yet."] = False,
 ) -> WrittenIds:
-    """Store up to 4,096 memories. If any item is invalid, none is written."""
+    """Store up to 4,096 memories. If one is invalid or fails its condition, none is written."""
     call.require_durability(durability, timeout_s)
     if len(items) > ITEM_COUNT_MAX:
         raise DeltaTooLarge(
             f"{len(items)} items", hint=f"at most {ITEM_COUNT_MAX} items per request"
         )
-
-    def draft_at(position: int) -> Draft:
-        try:
-            return _draft(call, items[position])
-        except HiveError as error:
-            raise type(error)(f"item {position}: {error}", hint=error.hint) from None
-
-    drafts = await paced_map(draft_at, range(len(items)))
-    return {"ids": [id.hex() for id in await call.write(call.namespace(namespace), drafts)]}
+    batch = Batch(call, namespace, once=once, numbered=True)
+    return {"ids": [put.id.hex() for put in await batch.store(items, BATCH_LOOK_BACK_COUNT)]}
 
 
 @operation(agents=True, read_only=True)
@@ -193,13 +203,3 @@ def _version(call: Call, held: Held) -> dict[str, Any] | None:
         if (value := getattr(content, field.name)) != field.default
     }
     return values | {"id": held.delta.id.hex(), "tags": list(content.tags)}
-
-
-def _draft(call: Call, item: Item) -> Draft:
-    content = checked_content(item)
-    return memory_draft(content, [call.find(id).delta.id for id in item.get("parents", ())])
-
-
-async def _write_one(call: Call, namespace: str, draft: Draft) -> Written:
-    (id,) = await call.write(namespace, (draft,))
-    return call.written(id)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 from hive.errors import (
     BudgetSpent,
     ConfigError,
+    Conflict,
     CustodyUnavailable,
     DeltaTooLarge,
     HiveError,
@@ -35,6 +36,7 @@ __all__ = [
     "BudgetSpent",
     "Client",
     "ConfigError",
+    "Conflict",
     "CustodyUnavailable",
     "DeltaTooLarge",
     "HiveError",

@@ -126,16 +126,16 @@ class AsyncClient(AsyncGraphMethods):
             return await link.call(verb, arguments)
         raise silent()
 
-    async def remember(self, text: str, **more: Unpack[shapes.MemoryOptions]) -> results.Written:
-        """Stores a memory; it is durable on return."""
-        return cast("results.Written", await self.call("remember", text=text, **more))
+    async def remember(self, text: str, **more: Unpack[shapes.MemoryOptions]) -> results.Remembered:
+        """Stores a memory, or replaces the one with the same `key`; it is durable on return."""
+        return cast("results.Remembered", await self.call("remember", text=text, **more))
 
     async def remember_many(
-        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.WriteOptions]
+        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.BatchOptions]
     ) -> list[str]:
         """Stores up to 4,096 memories and returns their ids in order.
 
-        After a `TransportError` some may be stored; the `remembered` operation tells which.
+        After a `TransportError` some may be stored. With `once=True` the call is safe to repeat.
         """
         done = await self.call("remember_many", items=list(items), **more)
         return list(done["ids"])
@@ -154,23 +154,25 @@ class AsyncClient(AsyncGraphMethods):
         """Finds memories that contain every word of the query."""
         return cast("results.Recollection", await self.call("search", text=text, **more))
 
-    async def get(self, id: str, **more: Unpack[shapes.Acting]) -> results.Memory:
-        """The current version of a memory."""
+    async def get(self, id: str | None = None, **more: Unpack[shapes.KeyOptions]) -> results.Memory:
+        """The current version of a memory, by id or `key`; raises `NotFound`."""
         return cast("results.Memory", await self.call("get", id=id, **more))
 
     async def update(self, id: str, **more: Unpack[shapes.UpdateOptions]) -> results.Updated:
         """Writes a new version with the given fields replaced."""
         return cast("results.Updated", await self.call("update", id=id, **more))
 
-    async def history(self, id: str, **more: Unpack[shapes.PageOptions]) -> results.Page:
+    async def history(
+        self, id: str | None = None, **more: Unpack[shapes.HistoryOptions]
+    ) -> results.Page:
         """One page of a memory's versions, the current one first."""
         return cast("results.Page", await self.call("history", id=id, **more))
 
     async def forget(
-        self, ids: Sequence[str], **more: Unpack[shapes.ForgetOptions]
+        self, ids: Sequence[str] | None = None, **more: Unpack[shapes.ForgetKeyOptions]
     ) -> results.Forgotten:
-        """Erases memories, with all their versions, on every node."""
-        wanted = ids if isinstance(ids, str) else list(ids)  # the node rejects a bare string
+        """Erases memories by id or `key`, with all their versions, on every node."""
+        wanted = ids if isinstance(ids, str | None) else list(ids)  # the node rejects a bare string
         return cast("results.Forgotten", await self.call("forget", ids=wanted, **more))
 
     async def forget_matching(
@@ -187,7 +189,7 @@ class AsyncClient(AsyncGraphMethods):
             "Aggregates", await self.call("aggregate", namespace=namespace, text=text, **more)
         )
 
-    async def aggregate_budget(self, namespace: str = "", **more: Unpack[shapes.Acting]) -> Budgets:
+    async def aggregate_budget(self, namespace: str = "", **more: Unpack[shapes.Scoped]) -> Budgets:
         """The grants of aggregates, and what is left of their budgets."""
         return cast("Budgets", await self.call("aggregate_budget", namespace=namespace, **more))
 

@@ -63,16 +63,16 @@ class Client(GraphMethods):
             raise forked()
         return self._link.call(verb, arguments)
 
-    def remember(self, text: str, **more: Unpack[shapes.MemoryOptions]) -> results.Written:
-        """Stores a memory; it is durable on return."""
-        return cast("results.Written", self.call("remember", text=text, **more))
+    def remember(self, text: str, **more: Unpack[shapes.MemoryOptions]) -> results.Remembered:
+        """Stores a memory, or replaces the one with the same `key`; it is durable on return."""
+        return cast("results.Remembered", self.call("remember", text=text, **more))
 
     def remember_many(
-        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.WriteOptions]
+        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.BatchOptions]
     ) -> list[str]:
         """Stores up to 4,096 memories and returns their ids in order.
 
-        After a `TransportError` some may be stored; the `remembered` operation tells which.
+        After a `TransportError` some may be stored. With `once=True` the call is safe to repeat.
         """
         done = self.call("remember_many", items=list(items), **more)
         return list(done["ids"])
@@ -91,21 +91,23 @@ class Client(GraphMethods):
         """Finds memories that contain every word of the query."""
         return cast("results.Recollection", self.call("search", text=text, **more))
 
-    def get(self, id: str, **more: Unpack[shapes.Acting]) -> results.Memory:
-        """The current version of a memory."""
+    def get(self, id: str | None = None, **more: Unpack[shapes.KeyOptions]) -> results.Memory:
+        """The current version of a memory, by id or `key`; raises `NotFound`."""
         return cast("results.Memory", self.call("get", id=id, **more))
 
     def update(self, id: str, **more: Unpack[shapes.UpdateOptions]) -> results.Updated:
         """Writes a new version with the given fields replaced."""
         return cast("results.Updated", self.call("update", id=id, **more))
 
-    def history(self, id: str, **more: Unpack[shapes.PageOptions]) -> results.Page:
+    def history(self, id: str | None = None, **more: Unpack[shapes.HistoryOptions]) -> results.Page:
         """One page of a memory's versions, the current one first."""
         return cast("results.Page", self.call("history", id=id, **more))
 
-    def forget(self, ids: Sequence[str], **more: Unpack[shapes.ForgetOptions]) -> results.Forgotten:
-        """Erases memories, with all their versions, on every node."""
-        wanted = ids if isinstance(ids, str) else list(ids)  # the node rejects a bare string
+    def forget(
+        self, ids: Sequence[str] | None = None, **more: Unpack[shapes.ForgetKeyOptions]
+    ) -> results.Forgotten:
+        """Erases memories by id or `key`, with all their versions, on every node."""
+        wanted = ids if isinstance(ids, str | None) else list(ids)  # the node rejects a bare string
         return cast("results.Forgotten", self.call("forget", ids=wanted, **more))
 
     def forget_matching(
@@ -120,7 +122,7 @@ class Client(GraphMethods):
         """Noisy counts from another organisation. Spends budget, or raises `BudgetSpent`."""
         return cast("Aggregates", self.call("aggregate", namespace=namespace, text=text, **more))
 
-    def aggregate_budget(self, namespace: str = "", **more: Unpack[shapes.Acting]) -> Budgets:
+    def aggregate_budget(self, namespace: str = "", **more: Unpack[shapes.Scoped]) -> Budgets:
         """The grants of aggregates, and what is left of their budgets."""
         return cast("Budgets", self.call("aggregate_budget", namespace=namespace, **more))
 

@@ -13,7 +13,7 @@ import trio
 
 from hive.api.service import Api
 from hive.client.faults import closed, closed_early
-from hive.client.requests import AS_OPERATOR, Credentials
+from hive.client.requests import AS_OPERATOR, Credentials, with_plain_times
 from hive.custody.passphrase import Passphrase
 from hive.node.home import Home
 from hive.node.logs import Log
@@ -71,6 +71,7 @@ class Embedded:
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs a verb in the node's thread."""
         assert self._token is not None
+        arguments = with_plain_times(arguments)
         try:
             return trio.from_thread.run(self._call, verb, arguments, trio_token=self._token)
         except trio.RunFinishedError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
@@ -35,10 +36,32 @@ def is_url(target: Path | str) -> bool:
 def to_json(verb: str, value: Mapping[str, Any]) -> bytes:
     """Raises `ConfigError` for a value that JSON cannot carry."""
     try:
-        return json.dumps(value, allow_nan=False).encode()
+        return json.dumps(value, allow_nan=False, default=_plain_time).encode()
     except (TypeError, ValueError, RecursionError) as error:
-        hint = "pass only strings, numbers, lists and dictionaries"
+        hint = "pass only strings, numbers, datetimes, lists and dictionaries"
         raise ConfigError(f"{verb}: {error}", hint=hint) from None
+
+
+def _plain_time(value: object) -> str | float:
+    """ISO 8601, or seconds for a duration. A naive datetime is local time, as Python defines it."""
+    if isinstance(value, datetime):
+        return (value if value.tzinfo else value.astimezone()).isoformat()
+    if isinstance(value, date):
+        return value.isoformat()
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+
+
+def with_plain_times(value: Any, depth: int = 24) -> Any:
+    """Converts times as `to_json` does, for a node in this process."""
+    if isinstance(value, date | timedelta):
+        return _plain_time(value)
+    if depth and isinstance(value, Mapping):
+        return {name: with_plain_times(each, depth - 1) for name, each in value.items()}
+    if depth and isinstance(value, list | tuple):
+        return [with_plain_times(each, depth - 1) for each in value]
+    return value
 
 
 def request_line(verb: str, arguments: Mapping[str, Any], credentials: Credentials) -> bytes:

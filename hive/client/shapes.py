@@ -24,13 +24,19 @@ class Acting(TypedDict, total=False):
     agent: str | None
 
 
-class Place(Acting, total=False):
-    """Who writes where."""
+class Scoped(Acting, total=False):
+    """Any user or session id, or a list of ids. Each selects a child of the namespace."""
+
+    scope_id: str | Sequence[str] | None
+
+
+class Place(Scoped, total=False):
+    """Who acts where. On a read, `namespace` is another name for `prefix`."""
 
     namespace: str | None
 
 
-class AggregateOptions(Acting, total=False):
+class AggregateOptions(Scoped, total=False):
     """Options of `aggregate`."""
 
     by: Literal["tag", "relation", "time"] | None
@@ -54,7 +60,13 @@ class WaitOptions(Acting, total=False):
 
 
 class WriteOptions(Place, WaitOptions, total=False):
+    """Options of every write."""
+
+
+class BatchOptions(WriteOptions, total=False):
     """Options of `remember_many`."""
+
+    once: bool
 
 
 class MemoryOptions(WriteOptions, MemoryFields, total=False):
@@ -62,6 +74,9 @@ class MemoryOptions(WriteOptions, MemoryFields, total=False):
 
     parents: Sequence[str]
     once: bool
+    key: str | None
+    if_absent: bool
+    if_version: str | None
 
 
 class UpdateOptions(Acting, MemoryChanges, total=False):
@@ -70,11 +85,12 @@ class UpdateOptions(Acting, MemoryChanges, total=False):
     if_current: bool
 
 
-class SearchOptions(Acting, HistoryFilters, total=False):
+class SearchOptions(Place, HistoryFilters, total=False):
     """Options of `search`."""
 
     prefix: str
     count: int
+    offset: int
     budget_tokens: int | None
     reach: Literal["local", "federation"]
     timeout_s: float
@@ -88,19 +104,31 @@ class RecallOptions(SearchOptions, total=False):
 
 
 class PageOptions(Acting, total=False):
-    """Options of `history`."""
+    """Options of every paged operation."""
 
     count: int
     cursor: str
 
 
-class ListOptions(PageOptions, HistoryFilters, total=False):
+class KeyOptions(Place, total=False):
+    """Options of `get`."""
+
+    key: str | None
+    org: str | None
+
+
+class HistoryOptions(PageOptions, KeyOptions, total=False):
+    """Options of `history`."""
+
+
+class ListOptions(PageOptions, Place, HistoryFilters, total=False):
     """Options of `list`."""
 
     prefix: str
+    offset: int
 
 
-class ChangesOptions(PageOptions, total=False):
+class ChangesOptions(PageOptions, Place, total=False):
     """Options of `changes`."""
 
     prefix: str
@@ -108,18 +136,25 @@ class ChangesOptions(PageOptions, total=False):
     from_start: bool
 
 
-class TaxonomyOptions(Acting, total=False):
+class TaxonomyOptions(Place, total=False):
     """Options of `taxonomy`."""
 
     prefix: str
     depth: int
 
 
-class ForgetOptions(Acting, total=False):
-    """Options of `forget`."""
+class ForgetOptions(Place, total=False):
+    """Options of every forget."""
 
     reason: str
     dry_run: bool
+
+
+class ForgetKeyOptions(ForgetOptions, total=False):
+    """Options of `forget`."""
+
+    key: str | None
+    if_version: str | None
 
 
 class ForgetMatchingOptions(ForgetOptions, Filters, total=False):

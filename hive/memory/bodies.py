@@ -7,17 +7,18 @@ Times are wall milliseconds on the axis of *valid time*; 0 means open.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 from hive.memory.delta import BODY_BYTES_MAX, SALT_BYTES, Kind
 from hive.memory.metadata import METADATA_BYTES_MAX
 from hive.memory.metadata import PRIORITY_MAX as PRIORITY_MAX
-from hive.wire.codec import Array, Integer, Octets, Text
+from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 from hive.wire.schema import Record, record, version_of_untrusted
 
 TEXT_BYTES_MAX: Final = 64 * 1_024
 NAME_TEXT_BYTES_MAX: Final = 1_024
+KEY_BYTES_MAX: Final = 16 * 1_024
 TAG_COUNT_MAX: Final = 32
 TAG_BYTES_MAX: Final = 128
 ALIAS_COUNT_MAX: Final = 64
@@ -30,6 +31,7 @@ _Salt = Annotated[bytes, Octets(SALT_BYTES, SALT_BYTES)]
 _Name = Annotated[str, Text(NAME_TEXT_BYTES_MAX)]
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 _Ms = Annotated[int, Integer()]
+_Key = Annotated[tuple[str, ...], Array(Text(KEY_BYTES_MAX), 1)]
 _Targets = Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), TARGET_COUNT_MAX)]
 
 
@@ -133,11 +135,16 @@ class Content:
     metadata: str = ""
     created_at_ms: int = 0
     supersedes: DeltaId | None = None
+    key: str | None = None
+    expires_at_ms: int = 0
+    indexed: bool = True
+    verbatim: bool = False
 
     @property
     def is_removal(self) -> bool:
         """Whether this version only records that the memory was withdrawn."""
-        return self.supersedes is not None and self.text == REMOVED
+        is_literal = self.verbatim or self.key is not None
+        return self.supersedes is not None and self.text == REMOVED and not is_literal
 
 
 @record("memory-body", 2, bytes_max=BODY_BYTES_MAX)
@@ -179,6 +186,28 @@ class SupersedeBodyV2(Record):
     created_at_ms: _Ms
 
 
+@record("memory-body", 3, bytes_max=BODY_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class MemoryBodyV3(MemoryBodyV2):
+    """Adds a key (one string, or empty for none), an expiry and two flags."""
+
+    key: _Key
+    expires_at_ms: _Ms
+    indexed: Annotated[bool, Flag()]
+    verbatim: Annotated[bool, Flag()]
+
+
+@record("supersede-body", 3, bytes_max=BODY_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class SupersedeBodyV3(SupersedeBodyV2):
+    """Adds the same fields as `MemoryBodyV3`. Every version of a memory repeats its key."""
+
+    key: _Key
+    expires_at_ms: _Ms
+    indexed: Annotated[bool, Flag()]
+    verbatim: Annotated[bool, Flag()]
+
+
 Body = (
     MemoryBody
     | MemoryBodyV2
@@ -204,12 +233,16 @@ BODY_V2_OF: Final[dict[int, type[Body]]] = {
     Kind.LINK: LinkBodyV2,
     Kind.SUPERSEDE: SupersedeBodyV2,
 }
+BODY_V3_OF: Final[dict[int, type[Body]]] = {
+    Kind.MEMORY: MemoryBodyV3,
+    Kind.SUPERSEDE: SupersedeBodyV3,
+}
+_NEWER: Final = {2: BODY_V2_OF, 3: BODY_V3_OF}
 
 
 def parse_body_untrusted(kind: int, untrusted: bytes) -> Body:
     """The body of a delta of this kind; raises `MalformedFrame`."""
-    newer = BODY_V2_OF.get(kind)
-    if newer is not None and version_of_untrusted(untrusted) == newer.VERSION:
+    if kind in BODY_V2_OF and (newer := _NEWER.get(version_of_untrusted(untrusted), {}).get(kind)):
         return newer.from_body_untrusted(untrusted)
     return BODY_OF[kind].from_body_untrusted(untrusted)
 
@@ -237,9 +270,21 @@ def content_of(body: Body | None) -> Content | None:
                 body.metadata,
                 body.created_at_ms,
                 DeltaId(body.target) if isinstance(body, SupersedeBodyV2) else None,
+                **_version_3_fields(body),
             )
         case _:
             return None
+
+
+def _version_3_fields(body: Body) -> dict[str, Any]:
+    if not isinstance(body, MemoryBodyV3 | SupersedeBodyV3):
+        return {}
+    return {
+        "key": body.key[0] if body.key else None,
+        "expires_at_ms": body.expires_at_ms,
+        "indexed": body.indexed,
+        "verbatim": body.verbatim,
+    }
 
 
 def body_for(content: Content, salt: bytes) -> Body:
@@ -251,6 +296,9 @@ def body_for(content: Content, salt: bytes) -> Body:
         return first
     confidence_ppm = -1 if c.confidence is None else round(c.confidence * PPM)
     fields = (*basic, c.title, c.kind, c.priority, confidence_ppm, c.metadata, c.created_at_ms)
+    if c.key is not None or c.expires_at_ms or not c.indexed or c.verbatim:
+        more = (*fields, () if c.key is None else (c.key,), c.expires_at_ms, c.indexed, c.verbatim)
+        return SupersedeBodyV3(salt, target, *more) if target else MemoryBodyV3(salt, *more)
     return SupersedeBodyV2(salt, target, *fields) if target else MemoryBodyV2(salt, *fields)
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+from hive.memory.where import Condition
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecallFilter:
@@ -20,6 +22,10 @@ class RecallFilter:
     """Has any of these kinds."""
     source: str | None = None
     """Has this source; `notes.md` also matches `notes.md:12`."""
+    where: tuple[Condition, ...] = ()
+    """Its metadata meets all of these."""
+    key_prefix: str = ""
+    """Has a key that starts with this."""
     since_ms: int | None = None
     """Created at or after this time: the memory's `created_at`, or else its timestamp."""
     until_ms: int | None = None

@@ -23,6 +23,7 @@ from hive.memory.bodies import (
     parse_body_untrusted,
 )
 from hive.memory.delta import PARENT_COUNT_MAX, Delta, Header, Kind
+from hive.memory.expiry import markers_of, without_marker
 from hive.memory.joined import Joined
 from hive.memory.run import Run
 from hive.wire.ids import DeltaId, digest
@@ -64,8 +65,8 @@ def has_copies(run: Run) -> bool:
 
 
 def cited_parents(header: Header) -> tuple[bytes, ...]:
-    """The parents that the author cited, without the entries that name origins."""
-    return header.parents[: len(header.parents) - 2 * len(origins_of(header))]
+    """The parents that the author cited, without the entries that name origins or an expiry."""
+    return without_marker(header.parents[: len(header.parents) - 2 * len(origins_of(header))])
 
 
 def first_signed_ms(header: Header) -> int:
@@ -85,7 +86,7 @@ def reissue_draft(cut: Delta, current_id: CurrentId = lambda id: id) -> Draft:
     origins = (*origins_of(header), Origin(cut.id, header.hlc >> 16, header.author))
     origins = (origins[0], *origins[1:][1 - ORIGIN_COUNT_MAX :])
     cited = [current_id(DeltaId(each)) for each in cited_parents(header)]
-    named = [entry for each in origins for entry in (each.id, _marker(each))]
+    named = [*markers_of(header), *(x for each in origins for x in (each.id, _marker(each)))]
     parents = (*cited[: PARENT_COUNT_MAX - len(named)], *named)
     return Draft(Kind(header.kind), _body(cut, current_id), parents)
 

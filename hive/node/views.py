@@ -17,7 +17,8 @@ from hive.memory.bodies import (
     fields_of,
     parse_body_untrusted,
 )
-from hive.memory.delta import Delta, Kind, commitment_of
+from hive.memory.delta import Delta, Header, Kind, commitment_of
+from hive.memory.expiry import expires_at_ms, has_expired
 from hive.memory.log import Head, Held, State
 from hive.memory.metadata import parse_metadata
 from hive.memory.receipt import parse_receipt_untrusted
@@ -174,9 +175,14 @@ def _end_of(reader: StoreReader, chain: Digest, last: int, count: int, oldest: i
     return found
 
 
+def has_ended(expiry: Expiry, header: Header) -> bool:
+    """Whether reads leave a delta out. An expiry hides it even while its removal has to wait."""
+    return expiry.has_ended(header) or has_expired(header, clocks.read().wall_us // 1_000)
+
+
 def as_of_now(expiry: Expiry, held: Held) -> Held:
     """A delta whose life is over has no body, also where the sweep is still to come."""
-    is_over = held.delta.body and expiry.has_ended(held.delta.header)
+    is_over = held.delta.body and has_ended(expiry, held.delta.header)
     return replace(held, delta=replace(held.delta, body=b"")) if is_over else held
 
 
@@ -282,6 +288,10 @@ def memory_view(core: Core, delta: Delta, content: Content) -> View:
         "metadata": parse_metadata(content.metadata),
         "created_at_ms": content.created_at_ms or delta.header.hlc >> 16,
         "supersedes": content.supersedes.hex() if content.supersedes else None,
+        **({} if content.key is None else {"key": content.key}),
+        **({"expires_at_ms": at_ms} if (at_ms := expires_at_ms(delta.header)) else {}),
+        **({} if content.indexed else {"indexed": False}),
+        **({"verbatim": True} if content.verbatim else {}),
         **provenance(core, delta),
     }
 

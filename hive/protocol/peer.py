@@ -110,7 +110,7 @@ from hive.protocol.policy.service import PolicyService
 from hive.protocol.reach.access import ReadAccess
 from hive.protocol.reach.asker import Asker
 from hive.protocol.reach.holder import Holder
-from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion
+from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, WhereQuestion
 from hive.protocol.reach.routing import Routing
 from hive.protocol.recall import RecallHandler
 from hive.protocol.reconciliation.events import Changed
@@ -222,7 +222,7 @@ class Peer:
         for recovery in (self.healing.withdrawals, self.healing, self.healing.branches):
             self.register(recovery)
         reading = ReadAccess(self.core, lambda: self.replication.disseminator.interest)
-        kinds = {RecallQuestion.LABEL: reading, GraphQuestion.LABEL: reading}
+        kinds = {each.LABEL: reading for each in (RecallQuestion, WhereQuestion, GraphQuestion)}
         routing = Routing(self.core, self.neighbours, self.replication)
         self.reach = Asker(self.core, kinds, routing, (sessions, agents))
         self.register(self.reach)

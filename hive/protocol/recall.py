@@ -127,7 +127,7 @@ class RecallHandler:
         if held is None or held.state is not State.LIVE or not held.delta.body:
             return None
         header = held.delta.header
-        if header.namespace not in asked.search.namespaces or self._expiry.has_ended(header):
+        if header.namespace not in asked.search.namespaces or self._expiry.is_hidden(header):
             return None
         if held.delta.is_its_own and commitment_of(held.delta.body) == header.commitment:
             return held

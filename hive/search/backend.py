@@ -7,6 +7,7 @@ This module imports nothing heavy.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -16,6 +17,7 @@ from typing import Final, Protocol
 from hive.errors import StoreError
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate
+from hive.memory.where import Field
 
 EXTRA_COUNT_MAX: Final = 256
 """Deltas that may follow the hits in an answer to another node: invalidations and copies."""
@@ -53,9 +55,19 @@ class Attributes:
     kind: str = ""
     role: Role = Role.MEMORY
     target: bytes = b""
+    key: str | None = None
+    """Entries with one key, namespace and organisation are versions; the latest is current."""
+    fields: tuple[Field, ...] = ()
+    is_indexed: bool = True
+    """If false, `select` finds the entry and `query` does not."""
 
 
 NO_ATTRIBUTES: Final = Attributes()
+
+
+def key_hash(namespace: str, org: bytes, key: str) -> bytes:
+    """A fixed-size name for a key, which may be long."""
+    return hashlib.sha256(f"{namespace} {org.hex()} {key}".encode()).digest()
 
 
 def split_source(source: str) -> tuple[str, int | None]:
@@ -142,6 +154,9 @@ class SearchBackend(Protocol):
 
     def versions(self, row_id: int) -> list[bytes]:
         """Ids of all versions of a memory, oldest first and current last."""
+
+    def keyed(self, namespace: str, org: bytes, key: str) -> list[bytes]:
+        """Like `versions`, for the memory with this key. It does not scan the namespace."""
 
     def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
         """Ids of the live invalidations that have authority over any of these memories."""

@@ -2,7 +2,8 @@
 
 Updates and invalidations are stored as edges to their targets and evaluated for each query.
 Results therefore do not depend on arrival order, and an earlier `as_of` sees the earlier state.
-Tags, kinds and sources ("labels") are stored as 64-bit hashes.
+Tags, kinds and sources ("labels") are stored as 64-bit hashes. Versions that share a key are
+ordered by timestamp as well, so that concurrent writes leave one current version.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import hashlib
 import json
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, TypeAlias
 
 import numpy as np
@@ -19,6 +20,7 @@ from numpy.typing import NDArray
 
 from hive.memory.filters import RecallFilter
 from hive.search.backend import Attributes, Role, split_source
+from hive.search.fields import FieldColumns, KeyTable
 
 Mask: TypeAlias = NDArray[np.bool_]
 Integers: TypeAlias = NDArray[np.int64]
@@ -31,12 +33,15 @@ GENERIC_SOURCES: Final = frozenset(
     {"", "agent", "api", "assistant", "claude", "cli", "hook", "import", "mcp", "system", "user"}
 )
 """These name a channel rather than a document, so their memories are unrelated."""
+UNINDEXED: Final = "unindexed"
 INSERT_COUNT_MAX: Final = 32
 """With more new rows than this, sorting all rows again is faster than inserting each."""
 
 # Rows of the table. Those from _CREATED on come from the body, and `forget` clears them.
 _AUTHOR, _HLC, _ID, _ROLE, _CREATED, _FROM, _UNTIL, _THREAD, _POSITION, _TARGET = range(10)
-_FIELD_COUNT: Final = _TARGET + 1
+_NEXT: Final = _TARGET + 1
+"""The slot of the next version with the same key."""
+_FIELD_COUNT: Final = _NEXT + 1
 _READING_ORDER: Final = [_THREAD, _POSITION, _CREATED, _HLC, _ID]
 
 
@@ -53,6 +58,7 @@ class Catalogue:
         self._label_slots = array("q")
         self._revisions: dict[bytes, list[int]] = {}
         """Slots of updates and invalidations by target id. The target may arrive later."""
+        self._fields, self._keys = FieldColumns(), KeyTable()
         self._order: Integers = np.zeros(0, dtype=np.int64)
         self._ordered_count = 0
 
@@ -83,8 +89,13 @@ class Catalogue:
             label_hash((row.org + row.author).hex(), name) if is_threaded else NONE,
             NONE if position is None else position,
             NONE,
+            NONE,
         )
         self._count += 1
+        self._fields.append(slot, row.fields)
+        if row.key is not None and row.org:
+            self._keys.add(slot, row.org, row.key, self._write_order)
+            self._relink(self._keys.versions_at(slot), slot, is_added=True)
         labels = labels_of(row)
         self._labels.extend(labels)
         self._label_slots.extend([slot] * len(labels))
@@ -99,6 +110,10 @@ class Catalogue:
         """Clears everything that came from the row's body."""
         if self._table[_THREAD, slot] != NONE:
             self._order, self._ordered_count = self._order[:0], 0
+        if versions := self._keys.versions_at(slot):
+            self._relink(versions, slot, is_added=False)
+        self._keys.forget(slot)
+        self._fields.forget(slot)
         self._table[_CREATED:, slot] = NONE
         first, end = (bisect_left(self._label_slots, each) for each in (slot, slot + 1))
         self._labels[first:end] = array("q", [0] * (end - first))
@@ -112,6 +127,9 @@ class Catalogue:
             found[self._targets(live, Role.SUPERSEDE)] = False
             found[self._targets(live, Role.REMOVE)] = False
             found &= self._column(_ROLE) != Role.REMOVE.value
+        if not filter.include_superseded:
+            replaced = np.flatnonzero(self._column(_NEXT) != NONE)
+            found[replaced[live[self._column(_NEXT)[replaced]]]] = False
         if filter.orgs or filter.authors:
             allowed = [
                 (not filter.orgs or org in filter.orgs)
@@ -125,6 +143,10 @@ class Catalogue:
             found &= self._labelled("kind", filter.kinds)
         if filter.source:
             found &= self._labelled("source", [filter.source])
+        for condition in filter.where:
+            found &= self._fields.matching(condition, self._count)
+        if filter.key_prefix:
+            found &= np.isin(np.arange(self._count), self._keys.starting_with(filter.key_prefix))
         if filter.since_ms is not None:
             found &= self._column(_CREATED) >= filter.since_ms
         if filter.until_ms is not None:
@@ -144,6 +166,19 @@ class Catalogue:
             np.minimum.at(times[2], targets[is_ending], times[2][is_ending])
         return times
 
+    def unindexed(self) -> Mask:
+        """The slots that recall and search must not see."""
+        return self._labelled(UNINDEXED, [""])
+
+    def keyed(self, org: bytes, key: str) -> Sequence[int]:
+        """The live slots with this key, oldest first and current last."""
+        return self._keys.versions(org, key)
+
+    @property
+    def fields_bytes(self) -> int:
+        """An estimate of the memory that keys and metadata take."""
+        return self._fields.size_bytes + self._keys.size_bytes
+
     def org_numbers(self, numbers: dict[bytes, int]) -> NDArray[np.int32]:
         """Each slot's organisation as its value in `numbers`, to which new ones are added."""
         by_author = [numbers.setdefault(org, len(numbers)) for org, _ in self._authors]
@@ -162,6 +197,8 @@ class Catalogue:
 
     def versions(self, live: Mask, slot: int) -> list[int]:
         """The live slots connected to this one by updates, oldest first and current last."""
+        if keyed := self._keys.versions_at(slot):
+            return list(keyed)
         targets, roles = self._column(_TARGET), self._column(_ROLE)
         is_current: dict[int, bool] = {}
         reached = [slot] if roles[slot] != Role.INVALIDATE else []
@@ -190,6 +227,9 @@ class Catalogue:
         made = Catalogue()
         made._table = np.ascontiguousarray(self._table[:, : self._count][:, kept])
         made._table[_TARGET] = moved[made._table[_TARGET]]
+        made._table[_NEXT] = moved[made._table[_NEXT]]
+        made._fields = self._fields.compacted(moved.tolist())
+        made._keys = self._keys.compacted(moved.tolist())
         made._count = made._table.shape[1]
         made._authors, made._author_numbers = list(self._authors), dict(self._author_numbers)
         slots = moved[np.array(self._label_slots)]
@@ -203,14 +243,17 @@ class Catalogue:
         arrays = (self._table[:, : self._count], self._labels, self._label_slots)
         authors = [(org.hex(), author.hex()) for org, author in self._authors]
         revisions = {target.hex(): slots for target, slots in self._revisions_in(live)}
-        header = json.dumps([self._count, authors, revisions]).encode()
-        return b"".join([len(header).to_bytes(4), header, *(each.tobytes() for each in arrays)])
+        fields, keys = self._fields.to_bytes(), self._keys.to_plain()
+        header = json.dumps([self._count, authors, revisions, len(fields), keys]).encode()
+        return b"".join([len(header).to_bytes(4), header, fields, *(x.tobytes() for x in arrays)])
 
     @classmethod
     def from_bytes(cls, content: memoryview) -> Catalogue:
         """Reads a snapshot whose checksum the caller has verified."""
         made, end = cls(), 4 + int.from_bytes(content[:4])
-        made._count, authors, revisions = json.loads(bytes(content[4:end]))
+        made._count, authors, revisions, fields_size, keys = json.loads(bytes(content[4:end]))
+        made._fields = FieldColumns.from_bytes(bytes(content[end : end + fields_size]))
+        made._keys, end = KeyTable.from_plain(keys), end + fields_size
         table, labels = np.split(
             np.frombuffer(content[end:], np.int64), [_FIELD_COUNT * made._count]
         )
@@ -223,6 +266,17 @@ class Catalogue:
 
     def _column(self, field: int) -> Integers:
         return self._table[field, : self._count]
+
+    def _write_order(self, slot: int) -> tuple[int, int]:
+        return int(self._table[_HLC, slot]), int(self._table[_ID, slot])
+
+    def _relink(self, versions: Sequence[int], slot: int, *, is_added: bool) -> None:
+        """Updates `_NEXT` for a slot that has joined a key's versions or is about to leave them."""
+        at = len(versions) - 1 if versions[-1] == slot else versions.index(slot)
+        following = versions[at + 1] if at + 1 < len(versions) else NONE
+        self._table[_NEXT, slot] = following
+        if at:
+            self._table[_NEXT, versions[at - 1]] = slot if is_added else following
 
     def _link(self, revision: int, target: int) -> None:
         """Records the edge if one organisation wrote both rows (`hive.memory.authority`)."""
@@ -274,6 +328,7 @@ def labels_of(row: Attributes) -> list[int]:
     labels = [label_hash("tag", tag) for tag in row.tags]
     labels += [label_hash("source", each) for each in dict.fromkeys((row.source, name)) if each]
     labels += [label_hash("kind", row.kind)] if row.kind else []
+    labels += [] if row.is_indexed else [label_hash(UNINDEXED, "")]
     return labels
 
 

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from hive.errors import MalformedFrame
 from hive.memory.bodies import InvalidateBody, content_of, parse_body_untrusted, searchable_text
 from hive.memory.log import Held, State
+from hive.memory.metadata import parse_metadata
+from hive.memory.where import flatten
 from hive.search.backend import Attributes, Entry, Role
 
 
@@ -42,7 +44,11 @@ def entry_of(held: Held, org_of: Callable[[bytes], bytes | None]) -> Entry | Non
             kind=content.kind,
             role=update if content.supersedes else Role.MEMORY,
             target=content.supersedes or b"",
+            key=content.key,
+            fields=tuple(flatten(parse_metadata(content.metadata))) if content.metadata else (),
+            is_indexed=content.indexed,
         )
     else:
         return None
-    return Entry(held.row, held.delta.id, header.namespace, searchable_text(body), attributes)
+    text = searchable_text(body) if attributes.is_indexed else ""
+    return Entry(held.row, held.delta.id, header.namespace, text, attributes)

@@ -24,8 +24,9 @@ from hive.errors import ConfigError, StateError
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate, RankingConfig
 from hive.search.analysis import ANALYSER_VERSION, analyse_query
-from hive.search.backend import Entry, IndexFull, Query, split_source
+from hive.search.backend import Attributes, Entry, IndexFull, Query, split_source
 from hive.search.embedders.static import Embedder, StaticEmbedder
+from hive.search.fields import estimate_bytes
 from hive.search.hnsw import VectorsConfig
 from hive.search.question import read_question, strong_matches
 from hive.search.retrieval import Retrieval, weighted_vector
@@ -155,7 +156,7 @@ class SearchIndex:
             batch_terms = [entry_terms(entry) for entry in batch]
             with self._lock:
                 self._require_open()
-                self._reserve(batch_terms)
+                self._reserve(batch_terms, [entry.attributes for entry in batch])
                 added_count += sum(map(self._add, batch, vectors, batch_terms))
         return added_count
 
@@ -297,6 +298,12 @@ class SearchIndex:
             columns, slot = place
             return list(map(columns.delta_id, columns.catalogue.versions(columns.live, slot)))
 
+    def keyed(self, namespace: str, org: bytes, key: str) -> list[bytes]:
+        with self._lock:
+            if (columns := self._vectors.columns(namespace)) is None:
+                return []
+            return list(map(columns.delta_id, columns.catalogue.keyed(org, key)))
+
     def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
         with self._lock:
             return [
@@ -365,16 +372,21 @@ class SearchIndex:
         if self._cached is None or self._cached[0] != (namespaces, filter):
             if not (parts := self._parts(namespaces, filter)):
                 return None
+            for part in parts:
+                part.visible[part.columns.catalogue.unindexed()] = False
             self._cached = (namespaces, filter), Corpus(parts, self._config.ranking)
         return self._cached[1]
 
-    def _reserve(self, row_terms: Sequence[NDArray[np.uint32]]) -> None:
+    def _reserve(self, row_terms: Sequence[NDArray[np.uint32]], rows: Sequence[Attributes]) -> None:
         """Raises `IndexFull` if these rows do not fit. Recounts only when the headroom is used."""
         needed = self._estimate(len(row_terms), sum(map(len, row_terms)), has_graph=True)
+        values = [each.value for row in rows for each in row.fields]
+        needed += estimate_bytes(values, [row.key for row in rows if row.key is not None])
         if needed > self._headroom_bytes:
             graph_min = self._config.vectors.exact_items_max
             self._headroom_bytes = (self._config.memory_mib_max << 20) - sum(
                 self._estimate(each.count, len(each.terms), has_graph=each.count > graph_min)
+                + each.catalogue.fields_bytes
                 for each in map(self._vectors.columns, self._vectors.namespaces)
                 if each is not None
             )
@@ -436,5 +448,7 @@ def entry_terms(entry: Entry) -> NDArray[np.uint32]:
 
 def keyword_text(entry: Entry) -> str:
     """The text whose words find an entry."""
+    if not entry.attributes.is_indexed:
+        return ""
     name, _ = split_source(entry.attributes.source)
     return " ".join((entry.text, name, *entry.attributes.tags))

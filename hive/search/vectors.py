@@ -30,7 +30,7 @@ from hive.search.snapshots import (
 )
 
 MANIFEST = "manifest"
-FORMAT = 3
+FORMAT = 4
 FORMATS_READ = (FORMAT,)
 """A snapshot in any other format is discarded, and the index is rebuilt from the store."""
 FORGOTTEN_MIN = 1_024

@@ -10,7 +10,7 @@ from hive.api.reach.gathering import Gathering
 from hive.api.results import ReachReport
 from hive.memory.log import Held, State
 from hive.protocol.commands import Hit, Recall, Recalled
-from hive.protocol.reach.kinds import RecallQuestion
+from hive.protocol.reach.kinds import WhereQuestion
 from hive.search.backend import EXTRA_COUNT_MAX, Entry, Query
 from hive.search.entries import entry_of
 from hive.search.merging import depth_for, merge
@@ -21,7 +21,7 @@ async def recall_everywhere(
     call: Call, command: Recall, timeout_s: float
 ) -> tuple[Recalled, ReachReport]:
     text, filter, is_keyword = command.text, command.filter, command.is_keyword
-    question = RecallQuestion.of(
+    question = WhereQuestion.of(
         text, depth_for(command.count), filter, is_exact=command.is_exact, is_keyword=is_keyword
     )
     gathering = Gathering(call, command.prefix, timeout_s)

@@ -346,6 +346,17 @@ class Indexer:
             ids = await trio.to_thread.run_sync(self._version_scan.versions, id)
         return list(map(DeltaId, ids))
 
+    async def keyed(self, namespace: str, org: bytes, keys: Sequence[str]) -> list[list[DeltaId]]:
+        """Like `versions`, for the memory with each of these keys."""
+
+        def look_up(index: SearchBackend | VersionScan) -> list[list[DeltaId]]:
+            return [list(map(DeltaId, index.keyed(namespace, org, key))) for key in keys]
+
+        try:
+            return await self._read(look_up)
+        except StoreError:  # `run` reports it
+            return await trio.to_thread.run_sync(look_up, self._version_scan)
+
     async def invalidations(self, ids: Sequence[bytes]) -> list[bytes]:
         """The ids of the invalidations of these memories."""
         rows = (held.row for id in ids if (held := self._reader.delta(DeltaId(id))))

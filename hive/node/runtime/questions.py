@@ -21,7 +21,7 @@ from hive.node.views import is_damaged
 from hive.protocol.aggregates.holder import Compute
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.holder import Evaluated, Findings
-from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, unpack_time
+from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, WhereQuestion, unpack_time
 from hive.protocol.reach.messages import DELTA_COUNT_MAX, DELTAS_BYTES_MAX
 from hive.search.backend import EXTRA_COUNT_MAX, Query
 from hive.wire.ids import DeltaId
@@ -40,6 +40,7 @@ class Questions:
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
         self.evaluators: dict[str, Callable[[Evaluate], Awaitable[Findings]]] = {
             RecallQuestion.LABEL: self._recall,
+            WhereQuestion.LABEL: self._recall,
             GraphQuestion.LABEL: self._statements,
         }
 
@@ -65,7 +66,8 @@ class Questions:
             await self._driver.ask(Evaluated(job.ticket, findings))
 
     async def _recall(self, job: Evaluate) -> Findings:
-        asked = RecallQuestion.from_body_untrusted(job.untrusted_payload)
+        kind = WhereQuestion if job.kind == WhereQuestion.LABEL else RecallQuestion
+        asked = kind.from_body_untrusted(job.untrusted_payload)
         if not job.namespaces or not asked.text.strip():
             return Findings()
         filter = asked.filter(self._hidden(job.namespaces, unpack_time(asked.as_of)))

@@ -1,8 +1,9 @@
-"""Removes the bodies of deltas whose retention period has passed.
+"""Removes the bodies of deltas whose retention period or own expiry has passed.
 
-A delta expires at its signed time plus the namespace's retention. Its body then leaves the store
-and the indexes, and is neither kept nor requested again. Header, proof and receipt stay, so the log
-remains verifiable and replica digests agree whatever the clocks say. Forgets never expire.
+A delta expires at its signed time plus the namespace's retention, or at the time in its header
+(`hive.memory.expiry`). Its body then leaves the store and the indexes, and is neither kept nor
+requested again. Header, proof and receipt stay, so the log remains verifiable and replica digests
+agree whatever the clocks say. Forgets never expire.
 
 Removal is irreversible, so a peer that is not fresh, or whose clock is ahead, waits. Extending
 retention restores nothing.
@@ -16,10 +17,12 @@ from typing import Final
 
 from hive.errors import ConfigError
 from hive.memory.delta import Delta, Header, Kind
+from hive.memory.expiry import expires_at_ms, has_expired, has_expiring
 from hive.memory.log import State
 from hive.memory.reissue import first_signed_ms
 from hive.memory.run import Run
 from hive.protocol.core import Core
+from hive.protocol.persistence.deadlines import Deadlines
 from hive.protocol.ports import DropBody, PutBody, PutDelta, PutRun, Summary, Write, is_dropped
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, Now, hlc_at
 
@@ -58,6 +61,8 @@ class Expiry:
         self._left_off = ""
         """The last namespace of a sweep that was cut short; the next one begins behind it."""
         self.dropped_count = 0
+        self.deadlines = Deadlines(core)
+        self._deadlines_at = 0
 
     def now_is(self, now: Now) -> None:
         """Which time is judged by."""
@@ -77,7 +82,13 @@ class Expiry:
 
     def has_ended(self, header: Header) -> bool:
         """Whether the life of a delta is over, by its signed time and the law."""
+        if (at_ms := expires_at_ms(header)) and self.is_past(at_ms):
+            return True
         return header.kind != Kind.FORGET and self._is_over(header)
+
+    def is_hidden(self, header: Header) -> bool:
+        """Whether answers leave a delta out. Its own expiry counts even with a doubtful clock."""
+        return self.has_ended(header) or has_expired(header, self.wall_us // MILLISECOND_US)
 
     def expired_up_to_ms(self, namespace: str) -> int:
         """The newest signed time in a namespace for which `has_ended` holds; 0 if none."""
@@ -109,6 +120,8 @@ class Expiry:
             if isinstance(write, PutBody) and self._ends_held(write):
                 continue
             settled.append(write)
+            if _is_expiring(write):
+                self.deadlines.note_write()
             for delta in self._ended_in(write):
                 self._core.shares.release(delta, len(delta.body), is_cut=False)
                 settled.append(DropBody(delta.id))
@@ -126,7 +139,7 @@ class Expiry:
 
     def ended_of(self, run: Run) -> list[Delta]:
         """The deltas of a run whose end has passed; stamps rise along it."""
-        if not self._is_over(run.first):
+        if not (self._is_over(run.first) or has_expiring(run)):
             return []
         return [delta for delta in run.deltas if self.has_ended(delta.header)]
 
@@ -136,7 +149,7 @@ class Expiry:
 
     def request_sweep(self) -> None:
         """Makes the next tick sweep."""
-        self._sweep_at = 0
+        self._sweep_at = self._deadlines_at = 0
 
     @property
     def is_sweep_requested(self) -> bool:
@@ -164,6 +177,16 @@ class Expiry:
         self.dropped_count += len(ended)
         return tuple(ended)
 
+    def sweep_deadlines(self, now: Now) -> tuple[Write, ...]:
+        """The removals of memories with their own expiry, and the schedule. Call after `sweep`."""
+        if now.monotonic_us < self._deadlines_at or not self._is_clock_good(now):
+            return ()
+        self._deadlines_at, now_ms = now.monotonic_us + SECOND_US, now.wall_us // MILLISECOND_US
+        writes = tuple(self.deadlines.sweep(now_ms))
+        self.dropped_count += sum(isinstance(each, DropBody) for each in writes)
+        self.has_backlog |= self.deadlines.has_unread_rows or self.deadlines.has_work(now_ms)
+        return writes
+
     def _in_turn(self) -> list[str]:
         """The namespaces whose deltas end, those behind the last one first."""
         names = [name for name in self._core.reader.namespaces() if self._life_us(name)]
@@ -171,6 +194,7 @@ class Expiry:
 
     def begin_again(self) -> None:
         """The next sweep looks at everything: bodies may lie where earlier ones were through."""
+        self.deadlines.reload()
         self._reached.clear()
 
     def _page_of(self, namespace: str, now: Now) -> tuple[Summary, ...]:
@@ -195,3 +219,9 @@ class Expiry:
             and self.has_ended(held.delta.header)
             and not is_dropped(reader, held)
         ]
+
+
+def _is_expiring(write: Write) -> bool:
+    if isinstance(write, PutDelta):
+        return bool(expires_at_ms(write.delta.header))
+    return isinstance(write, PutRun) and has_expiring(write.run)

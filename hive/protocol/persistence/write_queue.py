@@ -309,7 +309,7 @@ class WriteQueue:
     def ticked(self, now: Now) -> Effects:
         """Owed duties, and from time to time what each organisation takes."""
         effects = [*self.pay_owed(), *self.cut_on(), *self._store_any(self.cut_off.sweep(now))]
-        if ended := self.expiry.sweep(now):
+        if ended := (*self.expiry.sweep(now), *self.expiry.sweep_deadlines(now)):
             token = self._core.tokens.fresh()
             self._sweeps[token] = None
             effects.append(self.store(token, ended))

@@ -184,7 +184,7 @@ class Holder(Extension):
         return (
             self.core.reader.has(delta.id)
             and not binding_forgets(self.core.reader, delta)
-            and not self._expiry.has_ended(header)
+            and not self._expiry.is_hidden(header)
             and self.core.may_reside(asker, header.namespace, header.residency)
         )
 

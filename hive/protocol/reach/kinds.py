@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import asdict, astuple, dataclass, replace
 from typing import Annotated, Final
 
-from hive.memory.bodies import NAME_TEXT_BYTES_MAX, TEXT_BYTES_MAX
+from hive.memory.bodies import KEY_BYTES_MAX, NAME_TEXT_BYTES_MAX, TEXT_BYTES_MAX
 from hive.memory.filters import RecallFilter
+from hive.memory.where import CONDITION_COUNT_MAX, PATH_BYTES, Condition
 from hive.protocol.reach.messages import PAYLOAD_BYTES_MAX
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
 from hive.wire.schema import Record, record
@@ -17,6 +18,10 @@ LOOKUP_COUNT_MAX: Final = 512
 _Time = Annotated[tuple[int, ...], Array(Integer(-(2**47), 2**63 - 1), 1)]
 _Ids = Annotated[tuple[bytes, ...], Array(Octets(32, 32), 1_024)]
 _Labels = Annotated[tuple[str, ...], Array(Text(TEXT_BYTES_MAX), 32)]
+_Value = Octets(0, 512)
+_CONDITION: Final = Fields(
+    (Octets(PATH_BYTES, PATH_BYTES), Array(_Value, 16_384), _Value, _Value, Flag(), Flag())
+)
 
 
 def pack_time(ms: int | None) -> tuple[int, ...]:
@@ -83,6 +88,33 @@ class RecallQuestion(Record):
             include_superseded=self.include_superseded,
             hidden=hidden,
         )
+
+
+@record("recall-where", 1, bytes_max=PAYLOAD_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WhereQuestion(RecallQuestion):
+    """A recall that filters by metadata or key. A node before protocol 7 declines its kind."""
+
+    where: Annotated[
+        tuple[tuple[bytes, tuple[bytes, ...], bytes, bytes, bool, bool], ...],
+        Array(_CONDITION, CONDITION_COUNT_MAX),
+    ] = ()
+    key_prefix: Annotated[str, Text(KEY_BYTES_MAX)] = ""
+
+    @classmethod
+    def of(
+        cls, text: str, count: int, filter: RecallFilter, *, is_exact: bool, is_keyword: bool
+    ) -> RecallQuestion:
+        """The older kind of question if that suffices."""
+        plain = RecallQuestion.of(text, count, filter, is_exact=is_exact, is_keyword=is_keyword)
+        if not (filter.where or filter.key_prefix):
+            return plain
+        where = tuple(map(astuple, filter.where))
+        return cls(**asdict(plain), where=where, key_prefix=filter.key_prefix)
+
+    def filter(self, hidden: frozenset[bytes]) -> RecallFilter:
+        where = tuple(Condition(*each) for each in self.where)
+        return replace(RecallQuestion.filter(self, hidden), where=where, key_prefix=self.key_prefix)
 
 
 @record("graph", 1, bytes_max=PAYLOAD_BYTES_MAX)

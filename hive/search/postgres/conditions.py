@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from hive.memory.filters import RecallFilter
+from hive.memory.where import Condition as FieldCondition
 from hive.search.backend import Role
-from hive.search.catalogue import label_hash
+from hive.search.catalogue import UNINDEXED, label_hash
 
 
 class Condition(NamedTuple):
@@ -17,16 +18,18 @@ class Condition(NamedTuple):
     values: dict[str, Any]
 
 
-def visible(namespaces: Sequence[str], filter: RecallFilter) -> Condition:
-    """The same memories as `Catalogue.matching`."""
+def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = False) -> Condition:
+    """The same memories as `Catalogue.matching`; if `ranked`, without the unindexed ones."""
     labels = [label_hash("tag", tag) for tag in filter.tags]
     labels += [label_hash("source", filter.source)] if filter.source else []
-    values = {
+    values: dict[str, Any] = {
         "namespaces": list(namespaces),
         "orgs": list(filter.orgs),
         "authors": list(filter.authors),
         "labels": labels,
         "kinds": [label_hash("kind", kind) for kind in filter.kinds],
+        "key_prefix": filter.key_prefix.encode() or None,
+        "unindexed": [label_hash(UNINDEXED, "")] if ranked else None,
         "since": filter.since_ms,
         "until": filter.until_ms,
         "valid": filter.valid_at_ms,
@@ -52,6 +55,8 @@ def visible(namespaces: Sequence[str], filter: RecallFilter) -> Condition:
         authors="e.author = ANY(%(authors)s)",
         labels="e.labels @> %(labels)s::bigint[]",
         kinds="e.labels && %(kinds)s::bigint[]",
+        key_prefix="e.key >= %(key_prefix)s AND e.key < %(key_prefix)s || '\\xff'::bytea",
+        unindexed="NOT e.labels && %(unindexed)s::bigint[]",
         since="e.created_ms >= %(since)s",
         until="e.created_ms <= %(until)s",
         valid="e.from_ms <= %(valid)s AND e.until_ms > %(valid)s AND "
@@ -60,4 +65,35 @@ def visible(namespaces: Sequence[str], filter: RecallFilter) -> Condition:
     if not filter.include_superseded:
         clauses.append(unamended(f"r.role <> {Role.INVALIDATE.value}"))
         clauses.append(f"e.role <> {Role.REMOVE.value}")
+        later = ["r.key_hash = e.key_hash AND (r.hlc, r.id) > (e.hlc, e.id)", *written("r")]
+        clauses.append(
+            "(e.key_hash IS NULL OR "
+            f"NOT EXISTS (SELECT FROM entries r WHERE {' AND '.join(later)} OFFSET 0))"
+        )
+    for number, each in enumerate(filter.where):
+        sql, parameters = _on_fields(f"where_{number}", each)
+        clauses.append(sql)
+        values |= parameters
     return Condition(" AND ".join(clauses), values)
+
+
+def _on_fields(name: str, condition: FieldCondition) -> Condition:
+    """`fields` holds each path followed by its value."""
+    path = condition.path
+    values: dict[str, Any] = {}
+
+    def any_between(label: str, low: bytes, high: bytes) -> str:
+        values.update({f"{label}_low": path + low, f"{label}_high": path + high})
+        bounds = f"f >= %({label}_low)s AND f < %({label}_high)s"
+        return f"EXISTS (SELECT FROM unnest(e.fields) f WHERE {bounds})"
+
+    options = []
+    if condition.values:
+        values[name] = sorted(path + each for each in condition.values)
+        options.append(f"e.fields && %({name})s::bytea[]")
+    if condition.high:
+        options.append(any_between(name, condition.low, condition.high))
+    if condition.or_missing:
+        options.append("NOT " + any_between(f"{name}_any", b"", b"\xff"))
+    sql = f"({' OR '.join(options) or 'false'})"
+    return Condition(f"NOT {sql}" if condition.is_negated else sql, values)

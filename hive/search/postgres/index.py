@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 from hive.errors import StoreError
 from hive.memory.filters import RecallFilter
 from hive.memory.ranking import Candidate
-from hive.search.backend import Entry, Query, Role, split_source
+from hive.search.backend import Entry, Query, Role, key_hash, split_source
 from hive.search.catalogue import FOREVER, GENERIC_SOURCES, NONE, label_hash, labels_of
 from hive.search.columns import Columns
 from hive.search.embedders.static import Embedder
@@ -67,6 +67,7 @@ _VERSIONS: Final = f"""
     SELECT id FROM family f
     ORDER BY NOT EXISTS (SELECT FROM family newer WHERE newer.target = f.id), hlc, id
 """
+_KEYED: Final = "SELECT id FROM entries WHERE key_hash = {} ORDER BY hlc, id"
 _INVALIDATIONS: Final = f"""
     SELECT r.id FROM entries e
     JOIN entries r ON r.target = e.id AND r.namespace = e.namespace AND r.org = e.org
@@ -125,7 +126,7 @@ class PostgresIndex:
         question = read_question(query, self._embedder, self._config.words.query_terms_max)
         columns = Columns(self._embedder.dimensions)
         with self._transaction() as connection:
-            shortlist = Shortlist(connection, visible(query.namespaces, query.filter))
+            shortlist = Shortlist(connection, visible(query.namespaces, query.filter, ranked=True))
             rows = shortlist.everything(EXACT_ROWS_MAX if query.is_exact else LOADED_ROWS_MAX)
             if rows is not None:
                 shortlist.load(rows, None, columns)
@@ -188,7 +189,14 @@ class PostgresIndex:
 
     def versions(self, row_id: int) -> list[bytes]:
         with self._transaction() as connection:
-            return [id for (id,) in connection.execute(_VERSIONS, [row_id])]
+            of_row = _KEYED.format("(SELECT key_hash FROM entries WHERE row_id = %s)")
+            keyed = connection.execute(of_row, [row_id]).fetchall()
+            return [id for (id,) in keyed or connection.execute(_VERSIONS, [row_id])]
+
+    def keyed(self, namespace: str, org: bytes, key: str) -> list[bytes]:
+        with self._transaction() as connection:
+            found = connection.execute(_KEYED.format("%s"), [key_hash(namespace, org, key)])
+            return [id for (id,) in found]
 
     def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
         with self._transaction() as connection:
@@ -262,4 +270,7 @@ def _table_row(entry: Entry, vector: NDArray[np.int8]) -> tuple[object, ...]:
         labels_of(row),
         entry_terms(entry).view(np.int32).tolist(),
         vector_text(vector),
+        None if row.key is None else row.key.encode(),
+        None if row.key is None or not row.org else key_hash(entry.namespace, row.org, row.key),
+        [path + value for path, value in row.fields],
     )

@@ -67,7 +67,9 @@ class Tool:
     @cached_property
     def _outer(self) -> dict[str, str]:
         """The tool's name for each argument of the operation."""
-        fields = self.operation.request_schema["properties"]
+        fields = dict(self.operation.request_schema["properties"])
+        if self.operation.place == "prefix":
+            del fields["namespace"]  # the tool gives `prefix` this name
         wanted = _COMMON_NAMES | _NAMES.get(self.operation.name, {})
         renamed = {old: new for old, new in wanted.items() if new not in fields}
         return {name: renamed.get(name, name) for name in fields if name != "agent"}
@@ -112,7 +114,7 @@ class Tool:
             if name not in given:
                 raise ConfigError(f"{self.name}: the argument {name!r} is missing")
         found = {inner: given[outer] for inner, outer in self._outer.items() if outer in given}
-        if is_delete := self.operation.name == "forget":
+        if is_delete := self.operation.name == "forget" and "ids" in found:
             found["ids"] = [found["ids"]]
         try:
             self.operation.request.check(found)

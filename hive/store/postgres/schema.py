@@ -90,6 +90,15 @@ MIGRATIONS: Final = (
     CREATE TABLE governance (position bigint PRIMARY KEY, body bytea NOT NULL); -- 0: the charter
     ALTER TABLE log_state ADD charter bytea NOT NULL DEFAULT ''; -- the one this owner copied
     """,
+    """
+    UPDATE search_state SET model = '', last_row = 0, last_id = NULL; -- the node indexes again
+    TRUNCATE entries, scopes, frequencies, forgotten;
+    ALTER TABLE entries ADD key bytea, ADD key_hash bytea, ADD fields bytea[] NOT NULL;
+    ALTER TABLE entries ALTER key SET STATISTICS 0, ALTER key_hash SET STATISTICS 0,
+        ALTER fields SET STATISTICS 0;
+    CREATE INDEX ON entries (key_hash, hlc, id) WHERE key_hash IS NOT NULL;
+    CREATE INDEX ON entries USING gin (fields) WITH (gin_pending_list_limit = 64);
+    """,
 )
 
 

@@ -1,0 +1,41 @@
+"""The arguments `namespace` on reads and `scope_id`, which every operation resolves alike."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from hive.api.arguments import require_namespace
+from hive.api.call import Call
+from hive.api.operation import Operation
+from hive.errors import ConfigError
+from hive.memory.namespaces import SEGMENT_COUNT_MAX, is_namespace
+from hive.memory.scopes import segment_of
+from hive.trust.capability import NAMESPACE_BYTES_MAX
+
+
+def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
+    """The arguments as the handler declares them."""
+    arguments, place = dict(given), operation.place
+    if place == "prefix" and (namespace := arguments.pop("namespace", None)) is not None:
+        if arguments.get("prefix") and arguments["prefix"] != namespace:
+            raise ConfigError("`namespace` and `prefix` differ", hint="give only one of them")
+        arguments["prefix"] = namespace
+    if place and (ids := arguments.pop("scope_id", None)) is not None:
+        base = arguments.get(place) or call.default_namespace
+        arguments[place] = _scoped(base, [ids] if isinstance(ids, str) else ids)
+    return arguments
+
+
+def _scoped(namespace: str, ids: list[str]) -> str:
+    if not (ids and all(ids)):  # ignoring it would widen a read or a forget to every user
+        raise ConfigError("`scope_id` is empty", hint="give the id, or leave the argument out")
+    require_namespace(namespace)
+    name = "/".join((namespace, *map(segment_of, ids)))
+    if not is_namespace(name):
+        raise ConfigError(
+            f"{namespace} has no room for these {len(ids)} ids",
+            hint=f"each id takes one of a namespace's {SEGMENT_COUNT_MAX} segments and up to 65 of "
+            f"its {NAMESPACE_BYTES_MAX} characters: join some ids into one",
+        )
+    return name

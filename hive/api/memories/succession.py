@@ -1,0 +1,72 @@
+"""Drafts the next version of a memory, for updates and upserts alike."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from hive.api.call import Call
+from hive.api.drafts import memory_draft
+from hive.api.pacing import paced_map
+from hive.errors import NotPermitted
+from hive.memory.authoring import Draft
+from hive.memory.bodies import Content
+from hive.memory.expiry import expires_at_ms, replaced_by
+from hive.memory.log import Held
+from hive.node import views
+from hive.protocol.persistence.deadlines import may_expire
+from hive.wire.ids import DeltaId
+
+
+def given_date_ms(call: Call, held: Held) -> int:
+    """The creation date that an author gave; 0 if it was only carried over from a timestamp."""
+    content = views.content_in(held.delta)
+    date_ms = content.created_at_ms if content else 0
+    while content and content.supersedes and content.created_at_ms == date_ms != 0:
+        if (earlier := call.get(content.supersedes)) is None:
+            break
+        if earlier.delta.header.hlc >> 16 == date_ms:
+            return 0
+        content = views.content_in(earlier.delta)
+    return date_ms
+
+
+async def next_version(
+    call: Call,
+    versions: Sequence[DeltaId],
+    current: Held,
+    new: Content,
+    parents: Sequence[DeltaId] = (),
+) -> Draft | None:
+    """None if nothing changes. A version with the same text keeps the date, unless it has one."""
+    old = views.content_in(current.delta)
+    assert old is not None
+    written_ms = current.delta.header.hlc >> 16
+    old = replace(old, supersedes=None, created_at_ms=old.created_at_ms or written_ms)
+    if new.text == old.text and not new.created_at_ms:
+        new = replace(new, created_at_ms=old.created_at_ms)
+    if new == old:
+        return None
+    concurrent = await _expiring_with(call, versions, current, new.expires_at_ms)
+    return memory_draft(replace(new, supersedes=current.delta.id), parents, concurrent)
+
+
+async def _expiring_with(
+    call: Call, versions: Sequence[DeltaId], current: Held, at_ms: int
+) -> list[DeltaId]:
+    """An expiry erases the earlier versions too. Returns those that no later version replaces."""
+    if not at_ms:
+        return []
+    held = list(filter(None, await paced_map(call.get, versions)))
+    outliving = [each for each in held if not 0 < expires_at_ms(each.delta.header) <= at_ms]
+    for each in {each.delta.header.author: each for each in outliving}.values():
+        header = each.delta.header
+        if not may_expire(call.core, call.chain, call.core.own.region, call.now_ms, header):
+            raise NotPermitted(
+                f"this expiry would erase version {each.delta.id.hex()[:12]}, "
+                "which this agent may not forget",
+                hint="it needs `forget_own`, or `forget_any` for another agent's version, and a "
+                "policy that allows forgets without approval; or leave the expiry out",
+            )
+    replaced = {id for each in held for id in replaced_by(each.delta.header)} | {current.delta.id}
+    return [each.delta.id for each in outliving if each.delta.id not in replaced]

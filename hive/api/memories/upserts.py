@@ -1,0 +1,164 @@
+"""Stores a batch of memories, some of which may have a key or may have been stored before.
+
+Every condition is checked before anything is written, under the lock that updates and forgets take.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import AsyncExitStack, contextmanager
+from dataclasses import dataclass, replace
+from typing import Final
+
+import trio
+
+from hive.api.arguments import Item
+from hive.api.call import Call
+from hive.api.drafts import checked_content, memory_draft
+from hive.api.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
+from hive.api.memories.keys import current_of, require_version, versions_by_key
+from hive.api.memories.succession import next_version
+from hive.api.pacing import paced_map
+from hive.api.schema import ECHO_MAX
+from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
+from hive.memory.authoring import Draft
+from hive.memory.bodies import Content
+from hive.memory.expiry import expires_at_ms
+from hive.memory.log import Held
+from hive.trust.records import chain_digest
+from hive.wire.ids import DeltaId
+
+_UNWRITTEN: Final = DeltaId(b"")
+
+
+@dataclass(slots=True)
+class Put:
+    """One item and what became of it."""
+
+    item: Item
+    content: Content
+    parents: list[DeltaId]
+    draft: Draft | None = None
+    """None if a stored memory, or an earlier item, already says it."""
+    id: DeltaId = _UNWRITTEN
+    repeats: Put | None = None
+    replaces: DeltaId | None = None
+
+
+class Batch:
+    """The items of one call to one namespace."""
+
+    def __init__(self, call: Call, namespace: str | None, *, once: bool, numbered: bool) -> None:
+        """With `numbered`, an error names the position of its item."""
+        self._call, self._namespace = call, call.namespace(namespace)
+        self._once, self._numbered = once, numbered
+
+    async def store(
+        self, items: Sequence[Item], look_back_count: int = LOOK_BACK_COUNT
+    ) -> list[Put]:
+        call = self._call
+        puts = await paced_map(lambda at: self._checked(at, items[at]), range(len(items)))
+        has_keys = any(put.content.key is not None for put in puts)
+        log = chain_digest(call.agent, call.core.own.inception, self._namespace)
+        async with AsyncExitStack() as locks:
+            if has_keys:
+                await locks.enter_async_context(call.shared.editing)
+            if self._once:
+                await locks.enter_async_context(call.shared.locks.of(log))
+            if has_keys or self._once:
+                await call.node.driver.settled()
+            if has_keys:
+                await self._apply_keys(puts)
+            if self._once and (unkeyed := [put for put in puts if put.content.key is None]):
+                store, expiry = call.node.store, call.node.peer.stores.expiry
+                stored = await trio.to_thread.run_sync(
+                    recent_memories, store, expiry, log, look_back_count
+                )
+                await self._drop_repeats(unkeyed, stored)
+            drafts = [put.draft for put in puts if put.draft]
+            made = iter(await call.write(self._namespace, drafts) if drafts or not puts else ())
+        for put in puts:
+            put.id = next(made) if put.draft else (put.repeats or put).id
+        return puts
+
+    @contextmanager
+    def _item(self, position: int) -> Iterator[None]:
+        try:
+            yield
+        except HiveError as error:
+            if not self._numbered:
+                raise
+            raise type(error)(f"item {position}: {error}", hint=error.hint) from None
+
+    def _checked(self, position: int, item: Item) -> Put:
+        with self._item(position):
+            content = checked_content(item)
+            conditions = item.get("if_absent", False) + (item.get("if_version") is not None)
+            if conditions > (content.key is not None):
+                raise ConfigError(
+                    "`if_absent` and `if_version` need a key, and exclude each other",
+                    hint="give `key` and one of them",
+                )
+            parents = [self._call.find(id).delta.id for id in item.get("parents", ())]
+            return Put(item, content, parents, memory_draft(content, parents))
+
+    async def _apply_keys(self, puts: Sequence[Put]) -> None:
+        call, positions = self._call, dict[str, int]()
+        if not call.may_read(self._namespace):
+            raise NotPermitted(
+                f"a write with a key reads {self._namespace}, which this agent may not",
+                hint="it needs `recall` there; or leave the key out",
+            )
+        for at, put in enumerate(puts):
+            if (key := put.content.key) is not None and positions.setdefault(key, at) != at:
+                raise ConfigError(
+                    f"items {positions[key]} and {at} have the same key",
+                    hint="keep the later one, or send it in the next call",
+                )
+        found = await versions_by_key(call, self._namespace, list(positions))
+        for (key, at), versions in zip(positions.items(), found, strict=True):
+            await trio.lowlevel.checkpoint()
+            with self._item(at):
+                await self._apply_key(puts[at], key, versions)
+
+    async def _apply_key(self, put: Put, key: str, versions: Sequence[DeltaId]) -> None:
+        current, content = current_of(self._call, versions), put.content
+        if (version := put.item.get("if_version")) is not None:
+            require_version(key, current, version)
+        if current is None:
+            return
+        put.id, put.draft = current.delta.id, None
+        if not put.item.get("if_absent"):
+            if self._once and _has_same_expiry(put, current):
+                kept = replace(content, expires_at_ms=expires_at_ms(current.delta.header))
+                if await next_version(self._call, (), current, kept) is None:
+                    return
+            put.draft = await next_version(self._call, versions, current, content, put.parents)
+            put.replaces = current.delta.id if put.draft else None
+        elif not self._once:
+            raise Conflict(
+                f"the key {key[:ECHO_MAX]!r} already has a memory, {current.delta.id.hex()[:12]}",
+                hint="get it, or leave `if_absent` out to replace it",
+            )
+
+    async def _drop_repeats(self, puts: Sequence[Put], stored: dict[Statement, Held]) -> None:
+        """A stored memory counts only while it is the current version."""
+        node, first = self._call.node, dict[tuple[Statement, object], Put]()
+        for put in puts:
+            await trio.lowlevel.checkpoint()
+            assert put.draft is not None
+            signed = node.peer.authorship.citing(put.draft, self._namespace)
+            said = statement_of(put.content, signed.parents)
+            expiry = put.item.get("ttl_s") or put.content.expires_at_ms
+            if (earlier := first.setdefault((said, expiry), put)) is not put:
+                put.draft, put.repeats = None, earlier
+            elif (held := stored.get(said)) and _has_same_expiry(put, held):
+                versions = await node.indexer.versions(held.delta.id)
+                if versions[-1:] == [held.delta.id]:
+                    put.draft, put.id = None, held.delta.id
+
+
+def _has_same_expiry(put: Put, stored: Held) -> bool:
+    """A repeated `ttl_s` gives a later time, but is the same request."""
+    at_ms = expires_at_ms(stored.delta.header)
+    return bool(at_ms) if put.item.get("ttl_s") else at_ms == put.content.expires_at_ms

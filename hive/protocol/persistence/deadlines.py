@@ -1,0 +1,152 @@
+"""Finds the memories whose own expiry has passed, and the earlier versions that go with them.
+
+The store has no index by expiry. The schedule keeps the earliest deadline of each block of rows and
+reads a block again when that has passed, so it takes 16 bytes per block however many memories
+expire. It is saved with the removals, together with the last row that it has read.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable
+from typing import Final
+
+from hive.memory.authority import has_authority
+from hive.memory.delta import Header, Kind
+from hive.memory.expiry import expires_at_ms, replaced_by
+from hive.memory.log import Held, State
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.policy.decisions import ALLOW
+from hive.protocol.core import Core
+from hive.protocol.ports import DropBody, PutMeta, Row, Write, is_dropped
+from hive.protocol.state.access import write_request
+from hive.trust.capability import FORGET_ANY, FORGET_OWN
+from hive.trust.chain import Chain
+from hive.wire.ids import DeltaId, RecordId
+
+DEADLINES_META: Final = "expiry-deadlines"
+BLOCK_ROWS: Final = 1_024
+RETRY_MS_MIN: Final = 1_000
+
+_ENTRY: Final = struct.Struct(">QQ")
+
+
+def may_expire(core: Core, leaf: Chain, region: str, at_ms: int, earlier: Header) -> bool:
+    """Whether an agent's expiry erases an earlier version: it must be free to forget that."""
+    name, action = earlier.namespace, FORGET_OWN if earlier.author == leaf.identity else FORGET_ANY
+    if not leaf.allows(action, name, region, at_ms):
+        return False
+    policy = core.policies.of(name)
+    if policy and policy.decide(write_request(leaf, Kind.FORGET, name, region, at_ms))[0] != ALLOW:
+        return False
+    return has_authority(core.trust, leaf.leaf, name, earlier)
+
+
+class Deadlines:
+    """The schedule of one store."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._is_loaded = False
+        self._due_ms: dict[int, int] = {}
+        """The earliest deadline by block number."""
+        self._read_row: int = 0
+        self._saved_row = 0
+        self._unseen_row = 0
+        """Rows up to this one were stored before `note_write` could report them."""
+        self._has_writes = False
+
+    def note_write(self) -> None:
+        """An expiring memory is being stored. Until then, new rows need not be read."""
+        self._has_writes = True
+
+    def reload(self) -> None:
+        """Returns to the saved schedule, after a failed write."""
+        self._is_loaded = False
+
+    def has_work(self, now_ms: int) -> bool:
+        """Whether a deadline has passed or the schedule may lack a new memory."""
+        self._load()
+        is_behind = self._has_writes and self._read_row < self._core.reader.last_row()
+        return is_behind or any(at_ms <= now_ms for at_ms in self._due_ms.values())
+
+    @property
+    def has_unread_rows(self) -> bool:
+        return self._read_row < self._unseen_row
+
+    def sweep(self, now_ms: int) -> list[Write]:
+        """Reads at most one block of new rows and one that is due."""
+        self._load()
+        reader, before = self._core.reader, dict(self._due_ms)
+        rows: list[Held] = []
+        at_ms, block = min(((at, each) for each, at in before.items()), default=(now_ms + 1, 0))
+        if at_ms <= now_ms:
+            del self._due_ms[block]
+            rows += reader.rows_after(Row(block * BLOCK_ROWS), BLOCK_ROWS)
+        last: int = reader.last_row()
+        if self._read_row < last and (self._has_writes or self.has_unread_rows):
+            rows += (new := reader.rows_after(Row(self._read_row), BLOCK_ROWS))
+            last = new[-1].row if new else last
+        self._read_row = last
+        writes: list[Write] = list(map(DropBody, self._expired_among(rows, now_ms)))
+        if self._due_ms != before or last - self._saved_row >= BLOCK_ROWS:
+            entries = (_ENTRY.pack(*each) for each in self._due_ms.items())
+            writes.append(PutMeta(DEADLINES_META, last.to_bytes(8) + b"".join(entries)))
+            self._saved_row = last
+        return writes
+
+    def _load(self) -> None:
+        if not self._is_loaded:
+            saved = self._core.reader.meta(DEADLINES_META) or b""
+            if len(saved) % _ENTRY.size != 8:  # absent or damaged: read every row
+                saved = b""
+            self._read_row = self._saved_row = int.from_bytes(saved[:8])
+            self._due_ms = dict(_ENTRY.iter_unpack(saved[8:]))
+            self._unseen_row, self._is_loaded = self._core.reader.last_row(), True
+
+    def _expired_among(self, rows: Iterable[Held], now_ms: int) -> list[DeltaId]:
+        """Also schedules the rows that must be read again."""
+        reader, found = self._core.reader, dict[DeltaId, Held]()
+        for held in rows:
+            at_ms = expires_at_ms(held.delta.header)
+            if 0 < at_ms <= now_ms:
+                found[held.delta.id] = held
+                is_complete = self._add_earlier_versions(held, found)
+                # A version may still arrive. The pause doubles each time.
+                at_ms = 0 if is_complete else now_ms + max(RETRY_MS_MIN, now_ms - at_ms)
+            if at_ms:
+                block = (held.row - 1) // BLOCK_ROWS
+                self._due_ms[block] = min(at_ms, self._due_ms.get(block, at_ms))
+        live = (held for held in found.values() if held.state is State.LIVE)
+        return [held.delta.id for held in live if not is_dropped(reader, held)]
+
+    def _add_earlier_versions(self, expired: Held, found: dict[DeltaId, Held]) -> bool:
+        """Returns False if one of them, or a trust record, has not arrived."""
+        core, header = self._core, expired.delta.header
+        pending = list(replaced_by(header))
+        if not pending or expired.state is not State.LIVE or not expired.delta.receipt:
+            return True
+        receipt = parse_receipt_untrusted(expired.delta.receipt).receipt
+        leaf, writer = (
+            core.trust.chain_of(RecordId(x)) for x in (header.leaf, receipt.node_record)
+        )
+        if leaf is None or writer is None:
+            return False
+        is_complete, visited = True, set[bytes]()
+        while pending:
+            if (id := DeltaId(pending.pop())) in visited:
+                continue
+            visited.add(id)
+            if (held := core.reader.delta(id)) is None:
+                is_complete = False
+                continue
+            earlier = held.delta.header
+            if earlier.kind not in (Kind.MEMORY, Kind.SUPERSEDE):
+                continue
+            if earlier.namespace != header.namespace:
+                continue
+            if may_expire(core, leaf, writer.region, receipt.admitted_at_ms, earlier):
+                found[id] = held
+                if not 0 < expires_at_ms(earlier) <= expires_at_ms(header):  # else it does this
+                    pending += replaced_by(earlier)
+        return is_complete

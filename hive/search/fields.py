@@ -1,0 +1,133 @@
+"""The keys and metadata fields of one namespace's rows, for the embedded index."""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left, insort
+from collections.abc import Callable, Sequence
+from itertools import accumulate, pairwise
+from typing import Any, Final
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.memory.where import PATH_BYTES, Condition, Field
+
+_ERASED: Final = bytes(PATH_BYTES)
+
+
+class FieldColumns:
+    """Metadata fields in slot order. The caller holds the lock."""
+
+    def __init__(self) -> None:
+        self._slots = array("q")
+        self._paths = bytearray()
+        self._values: list[bytes] = []
+
+    def append(self, slot: int, fields: Sequence[Field]) -> None:
+        for path, value in fields:
+            self._slots.append(slot)
+            self._paths += path
+            self._values.append(value)
+
+    def forget(self, slot: int) -> None:
+        first, end = (bisect_left(self._slots, each) for each in (slot, slot + 1))
+        self._paths[first * PATH_BYTES : end * PATH_BYTES] = _ERASED * (end - first)
+        self._values[first:end] = [b""] * (end - first)
+
+    def matching(self, condition: Condition, slot_count: int) -> NDArray[np.bool_]:
+        """The slots for which the condition holds. Only the values at its path are compared."""
+        paths = np.frombuffer(bytes(self._paths), np.int64)  # a view would block resizing
+        places = np.flatnonzero(paths == np.frombuffer(condition.path, np.int64)[0])
+        options, low, high = set(condition.values), condition.low, condition.high
+        values = map(self._values.__getitem__, places.tolist())
+        found = np.full(slot_count, condition.or_missing)
+        slots = np.array(self._slots)[places]
+        found[slots] = False
+        holds = [each in options or low <= each < high for each in values]
+        found[slots[np.array(holds, dtype=np.bool_)]] = True
+        return ~found if condition.is_negated else found
+
+    def compacted(self, moved: Sequence[int]) -> FieldColumns:
+        """A copy with new slot numbers; a negative one drops the row."""
+        made = FieldColumns()
+        for at, (slot, value) in enumerate(zip(self._slots, self._values, strict=True)):
+            if moved[slot] >= 0:
+                path = bytes(self._paths[at * PATH_BYTES : (at + 1) * PATH_BYTES])
+                made.append(moved[slot], [Field(path, value)])
+        return made
+
+    @property
+    def size_bytes(self) -> int:
+        """An estimate of the memory used."""
+        return estimate_bytes(self._values)
+
+    def to_bytes(self) -> bytes:
+        """A count, three columns of eight bytes a field, and the values."""
+        ends = array("q", accumulate(map(len, self._values)))
+        return b"".join([len(ends).to_bytes(8), self._slots, self._paths, ends, *self._values])
+
+    @classmethod
+    def from_bytes(cls, content: bytes) -> FieldColumns:
+        made, size = cls(), 8 * int.from_bytes(content[:8])
+        slots, paths, ends = (content[8 + at * size :][:size] for at in range(3))
+        values = content[8 + 3 * size :]
+        made._slots, made._paths = array("q", slots), bytearray(paths)
+        made._values = [values[first:end] for first, end in pairwise([0, *array("q", ends)])]
+        return made
+
+
+class KeyTable:
+    """The live versions of each (organisation, key), oldest first. The caller holds the lock."""
+
+    def __init__(self) -> None:
+        self._versions: dict[tuple[bytes, str], list[int]] = {}
+        self._keys: dict[int, tuple[bytes, str]] = {}
+
+    def add(self, slot: int, org: bytes, key: str, order: Callable[[int], Any]) -> None:
+        self._keys[slot] = org, key
+        insort(self._versions.setdefault((org, key), []), slot, key=order)
+
+    def forget(self, slot: int) -> None:
+        if (key := self._keys.pop(slot, None)) is not None:
+            self._versions[key].remove(slot)
+            if not self._versions[key]:
+                del self._versions[key]
+
+    def versions(self, org: bytes, key: str) -> Sequence[int]:
+        return self._versions.get((org, key), ())
+
+    def versions_at(self, slot: int) -> Sequence[int]:
+        """The versions that share a key with this slot; none if it has no key."""
+        return self._versions[self._keys[slot]] if slot in self._keys else ()
+
+    def starting_with(self, prefix: str) -> list[int]:
+        return [slot for slot, (_, key) in self._keys.items() if key.startswith(prefix)]
+
+    def compacted(self, moved: Sequence[int]) -> KeyTable:
+        """A copy with new slot numbers. Only forgotten rows may be dropped."""
+        return self.from_plain(
+            [[org, key, [moved[each] for each in slots]] for org, key, slots in self.to_plain()]
+        )
+
+    @property
+    def size_bytes(self) -> int:
+        """An estimate of the memory used."""
+        return estimate_bytes([], [key for _, key in self._keys.values()])
+
+    def to_plain(self) -> list[Any]:
+        return [[org.hex(), key, slots] for (org, key), slots in self._versions.items()]
+
+    @classmethod
+    def from_plain(cls, plain: list[Any]) -> KeyTable:
+        made = cls()
+        for org, key, slots in plain:
+            name = bytes.fromhex(org), key
+            made._versions[name] = slots
+            made._keys.update(dict.fromkeys(slots, name))
+        return made
+
+
+def estimate_bytes(values: Sequence[bytes], keys: Sequence[str] = ()) -> int:
+    """The memory that these field values and keys take, with Python's overhead."""
+    return sum(map(len, values)) + 64 * len(values) + sum(map(len, keys)) + 400 * len(keys)
