@@ -131,4 +131,8 @@ forget.unrepeatable = (
     "--on",
     "--valid-at",
     "--contains",
+    "--where",
+    "--key",
+    "--key-prefix",
+    "--if-version",
 )

@@ -26,6 +26,7 @@ from hive.memory.bodies import (
 )
 from hive.memory.delta import Kind, commitment_of
 from hive.memory.log import Held, State
+from hive.memory.reissue import cited_parents
 
 FILE_NAME: Final = "graph.sqlite3"
 VERSION: Final = 1
@@ -116,7 +117,7 @@ class GraphIndex:
         for held, origin in batch:
             key = _key(held.delta.id)
             rows["blinded"].append((_key(held.delta.blinded_id), key))
-            rows["children"] += [(_key(parent), key) for parent in held.delta.header.parents]
+            rows["children"] += [(_key(parent), key) for parent in cited_parents(held.delta.header)]
             if origin is not None and held.state is State.LIVE:
                 self._add_statements(rows, held, origin)
         position = batch[-1][0].row, batch[-1][0].delta.id

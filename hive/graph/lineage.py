@@ -7,6 +7,7 @@ from typing import Final, Literal, NamedTuple
 
 from hive.graph.index import GraphIndex
 from hive.memory.log import Held
+from hive.memory.reissue import cited_parents
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import DeltaId
 
@@ -45,7 +46,7 @@ class Lineage:
 
     def parents(self, child: Held) -> Iterator[tuple[bytes, Held | None]]:
         """The parents by their real ids where they are readable, else by the ids cited."""
-        for cited in child.delta.header.parents:
+        for cited in cited_parents(child.delta.header):
             candidates = self._readable([cited, *self._index.unblinded(cited)])
             held = next((each for each in candidates if cited in _ids(each)), None)
             yield (held.delta.id if held else cited), held

@@ -21,6 +21,7 @@ from hive.memory.bundle import (
     verify_bundle,
 )
 from hive.memory.delta import Delta
+from hive.memory.reissue import cited_parents
 from hive.wire.ids import DIGEST_BYTES, Digest
 
 
@@ -88,7 +89,7 @@ def _walk(id: bytes, deltas: Sequence[Delta], report: BundleReport) -> tuple[int
         elif judged := unvisited.pop(delta.id.hex(), None):
             if judged.verdict not in ("valid", "forgotten"):
                 broken.append(BrokenItem("delta", judged.id, judged.reason or "no_body", child))
-            pending += [(parent, judged.id) for parent in delta.header.parents]
+            pending += [(parent, judged.id) for parent in cited_parents(delta.header)]
     broken += [
         BrokenItem("delta", each.id, each.reason or "not_in_lineage")
         for each in unvisited.values()

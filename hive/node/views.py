@@ -22,6 +22,7 @@ from hive.memory.expiry import expires_at_ms, has_expired
 from hive.memory.log import Head, Held, State
 from hive.memory.metadata import parse_metadata
 from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.reissue import cited_parents
 from hive.node import clocks
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry
@@ -240,7 +241,7 @@ def held_view(core: Core, held: Held) -> View:
         "namespace": header.namespace,
         "sequence": header.sequence,
         "previous": header.previous.hex(),
-        "parents": [parent.hex() for parent in header.parents],
+        "parents": [parent.hex() for parent in cited_parents(header)],
         "epochs": list(header.epochs),
         "residency": list(header.residency),
         **({} if core.is_public(header.namespace) else {"blinded_id": delta.blinded_id.hex()}),
