@@ -142,7 +142,8 @@ def _number(number: Decimal) -> bytes:
     """Sign, exponent and digits, so that large integers compare exactly."""
     if not number:
         return b"\2"
-    digits = bytes(number.as_tuple().digits).rstrip(b"\0")
+    # In ASCII, so that no complemented digit equals the `_END` of a shorter negative number.
+    digits = "".join(map(str, number.as_tuple().digits)).rstrip("0").encode()
     magnitude = (number.adjusted() + _EXPONENT_BIAS).to_bytes(2) + digits
     return b"\3" + magnitude if number > 0 else b"\1" + magnitude.translate(_COMPLEMENT) + _END
 
