@@ -49,6 +49,7 @@ def test_recall_merges_filters_and_stores_nothing(tmp_path):
             acme, bell, corp = await three(stack, tmp_path)
             recall = partial(corp.call, "recall", text="otter river bank", **FAR)
             best = await write(acme, "commons/a", "An otter dug into the river bank", tags=["t"])
+            row = await write(bell, "commons/b/rows", "a heron", key="r/7", metadata={"row": 7})
             second = await write(bell, "commons/b", "An otter swam up the river")
             third = await write(corp, "corp/notes", "The zoo bought an otter")
             await write(acme, "acme/private", "otter river bank")
@@ -61,6 +62,9 @@ def test_recall_merges_filters_and_stores_nothing(tmp_path):
             assert "private" not in json.dumps(answer)
             assert (await recall(prefix="commons/a"))["reach"]["complete"]
             assert ids(await recall(tags=["t"])) == [best]
+            assert ids(await recall(text="heron", where={"row": {"$gt": 6}})) == [row]
+            assert ids(await recall(text="heron", where={"row": {"$gt": 7}})) == []
+            assert ids(await recall(text="otter heron", key_prefix="r/")) == [row]
             assert ids(await recall(org="bell")) == [second]
             assert ids(await recall(as_of="1960-01-01")) == ids(await recall(text=" ")) == []
             assert ids(await corp.call("search", text="otter swam", **FAR)) == [second]

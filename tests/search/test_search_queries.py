@@ -2,6 +2,7 @@
 
 import hashlib
 import itertools
+import operator
 import zlib
 from collections import Counter
 from contextlib import closing
@@ -11,6 +12,7 @@ import pytest
 
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate, fair_page
+from hive.memory.where import compile_where, flatten
 from hive.search import index as index_module
 from hive.search import postings, vectors
 from hive.search.analysis import terms
@@ -364,3 +366,83 @@ def test_purged_files_do_not_depend_on_what_was_forgotten(tmp_path):
         return sorted(path.read_bytes() for path in (tmp_path / word).rglob("*") if path.is_file())
 
     assert files("walrus", 5) == files("quartz", 6)
+
+
+VALUES = [
+    *(-(2**70), -10.5, -10, -1, -0.25, 0, 1e-300, 1, 2.5, 3, 3.0, 10, 2**70, 2**70 + 1, 1e300),
+    *("", "3", "a", "a\0", "ab", "b", "\u00e9", "z" * 300, "z" * 301),
+    *(True, False, None, [], [3, "a"], ["a", 3], {}),
+]
+
+
+def is_same(a, b):
+    return a == b and isinstance(a, bool) == isinstance(b, bool)
+
+
+def is_ordered(test):
+    def holds(a, b):
+        types = (str,) if isinstance(b, str) else (int, float)
+        return type(a) in types and test(a, b)
+
+    return holds
+
+
+@contract
+def test_where_selects_what_python_comparisons_select(tmp_path):
+    rows = {f"row {n}": {"a": {"v": value}} for n, value in enumerate(VALUES)} | {"row x": {}}
+    items = [memory(text, fields=tuple(flatten(data))) for text, data in rows.items()]
+    Memories(items, tmp_path).index.close()
+    index = Memories([], tmp_path).index
+    bounds = [x for x in VALUES if type(x) in (int, float, str) and len(str(x)) < 256]
+    for name, holds, operands in [
+        ("$eq", is_same, VALUES),
+        ("$ne", lambda a, b: not is_same(a, b), VALUES),
+        ("$in", lambda a, b: any(is_same(a, x) for x in b), [[], [None, 3], ["a", True]]),
+        ("$nin", lambda a, b: not any(is_same(a, x) for x in b), [[], [None, 3], ["a"]]),
+        ("$contains", lambda a, b: isinstance(a, list) and b in a, [3.0, "a", "b"]),
+        ("$gt", is_ordered(operator.gt), bounds),
+        ("$gte", is_ordered(operator.ge), bounds),
+        ("$lt", is_ordered(operator.lt), bounds),
+        ("$lte", is_ordered(operator.le), bounds),
+    ]:
+        for operand in operands:
+            where = compile_where({"a.v": {name: operand}})
+            assert where == compile_where({"a": {"v": {name: operand}}})
+            wanted = {id_of(k) for k, v in rows.items() if holds(v.get("a", {}).get("v"), operand)}
+            assert set(index.select(["n"], RecallFilter(where=where), 99)) == wanted, (
+                name,
+                operand,
+            )
+
+
+@contract
+def test_where_applies_before_ranking_and_unindexed_rows_are_not_ranked():
+    rare = [memory(f"A doctor on day {n}", fields=tuple(flatten({"day": n}))) for n in range(9)]
+    hidden = memory("physician", is_indexed=False, fields=tuple(flatten({"day": 8})))
+    memories = Memories([*(f"physician {n}" for n in range(300)), *rare, hidden], config=GRAPHED)
+    where = compile_where({"day": {"$gte": 7}})
+    assert sorted(memories.find("physician", where=where)) == [text for _, text, _ in rare[7:]]
+    assert id_of("physician") in memories.index.select(["n"], RecallFilter(where=where), 9)
+
+
+@contract
+@pytest.mark.parametrize("order", [(0, 1, 2), (2, 0, 1), (1, 2, 0)])
+def test_versions_of_a_key_converge_in_any_order_of_arrival(tmp_path, order):
+    puts = [memory("a", 1, key="k"), update("b", "a", 2, key="k"), memory("c", 3, key="k")]
+    others = [memory("foreign", 9, org=b"bell", key="k"), memory("longer", 4, key="k\0x")]
+    memories = Memories([*(puts[at] for at in order), *others], tmp_path)
+
+    def listed(**filter):
+        return [
+            memories.texts[id] for id in memories.index.select(["n"], RecallFilter(**filter), 9)
+        ]
+
+    assert listed() == ["foreign", "longer", "c"]
+    assert (listed(as_of_ms=2), listed(key_prefix="k\0")) == (["b"], ["longer"])
+    assert memories.versions("b") == ["a", "b", "c"]
+    memories.index.forget([memories.rows["b"]])
+    memories.index.close()
+    memories.index = Memories([], tmp_path).index
+    assert memories.index.keyed("n", b"acme", "k") == [id_of("a"), id_of("c")]
+    assert memories.index.keyed("m", b"acme", "k") == []
+    assert listed(orgs=(b"acme",)) == ["longer", "c"]
