@@ -25,7 +25,8 @@ from hive.memory.metadata import DEPTH_MAX, is_json_value, parse_metadata
 
 IMPORT_ID: Final = "import_id"
 """The metadata key of a memory's id in the product that exported it."""
-FIELDS: Final = tuple(each.name for each in fields(Content) if each.name != "supersedes")
+_NOT_IMPORTED: Final = ("supersedes", "key", "expires_at_ms", "indexed", "verbatim")
+FIELDS: Final = tuple(each.name for each in fields(Content) if each.name not in _NOT_IMPORTED)
 
 ITEM_COUNT_MAX: Final = 2_000_000
 OUTPUT_CHARACTERS_MIN: Final = 64 * 1_024 * 1_024
