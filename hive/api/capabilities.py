@@ -13,7 +13,7 @@ from hive.api.reading import RECALL_COUNT_MAX
 from hive.api.registry import operations
 from hive.api.results import Capabilities
 from hive.errors import NotFound, Refused
-from hive.memory.bodies import TAG_COUNT_MAX, TEXT_BYTES_MAX
+from hive.memory.bodies import KEY_BYTES_MAX, TAG_COUNT_MAX, TEXT_BYTES_MAX
 from hive.memory.metadata import METADATA_BYTES_MAX
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks
@@ -59,6 +59,7 @@ async def capabilities(call: Call) -> Capabilities:
         "limits": {
             "text_bytes": TEXT_BYTES_MAX,
             "metadata_bytes": METADATA_BYTES_MAX,
+            "key_bytes": KEY_BYTES_MAX,
             "tags": TAG_COUNT_MAX,
             "batch_items": ITEM_COUNT_MAX,
             "results": RECALL_COUNT_MAX,

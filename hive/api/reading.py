@@ -29,6 +29,8 @@ from hive.api.results import (
 from hive.api.schema import Range
 from hive.api.versions import live_memories, mark_invalidated
 from hive.errors import ConfigError
+from hive.memory.expiry import has_expired
+from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
 from hive.memory.scopes import id_of
@@ -218,8 +220,8 @@ async def list_memories(
     if cursor:
         position = open_cursor(key, cursor)
         before = int.from_bytes(position[:8]), DeltaId(position[8:])
-    ids = await node.indexer.select(
-        namespaces, replace(wanted, hidden=then.hidden), offset + count + 1, before
+    ids = await _unexpired(
+        call, namespaces, replace(wanted, hidden=then.hidden), offset + count + 1, before
     )
     ids = ids[offset:]
     last = next(filter(None, map(call.get, reversed(ids[:count]))), None)
@@ -229,6 +231,27 @@ async def list_memories(
     memories = await live_memories(call, ids[:count])
     await mark_invalidated(call, memories, replace(wanted, hidden=then.hidden))
     return {"memories": memories, "cursor": following, "final": then.final}
+
+
+async def _unexpired(
+    call: Call,
+    namespaces: Sequence[str],
+    wanted: RecallFilter,
+    count: int,
+    before: tuple[int, bytes] | None,
+) -> list[DeltaId]:
+    """Selects a full page even while the index still has memories that have just expired."""
+    select, found = call.node.indexer.select, list[DeltaId]()
+    if not call.node.peer.stores.expiry.deadlines.may_hold_expired(call.now_ms):
+        return await select(namespaces, wanted, count, before)
+    while len(found) < count:
+        ids = await select(namespaces, wanted, count, before)
+        page = [held.delta for held in await paced_map(call.get, ids) if held]
+        found += [each.id for each in page if not has_expired(each.header, call.now_ms)]
+        if len(ids) < count or not page:
+            break
+        before = page[-1].header.hlc, page[-1].id
+    return found[:count]
 
 
 @operation(agents=True, read_only=True, tool="memory_get_taxonomy", needs=RECALL)

@@ -15,7 +15,7 @@ from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import checked_content, require_authority, written
 from hive.api.memories.keys import current_of, find_memory
-from hive.api.memories.succession import given_date_ms, next_version
+from hive.api.memories.succession import given_date_ms, next_version, surviving_version
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Memory, Page, Updated
@@ -58,7 +58,10 @@ async def mark_invalidated(
 
 async def version_ids(call: Call, held: Held) -> list[DeltaId]:
     """All versions of a memory, oldest first; for any other delta, just its id."""
-    return await call.node.indexer.versions(held.delta.id) or [held.delta.id]
+    ids = await call.node.indexer.versions(held.delta.id)
+    if not ids and (later := await surviving_version(call, held)):
+        ids = await call.node.indexer.versions(later.delta.id)
+    return ids or [held.delta.id]
 
 
 async def _current(call: Call, named: Held, *, is_current: bool = False) -> tuple[Held, Memory]:

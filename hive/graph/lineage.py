@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final, Literal, NamedTuple
 
 from hive.graph.index import GraphIndex
+from hive.memory.expiry import replaced_by
 from hive.memory.log import Held
 from hive.memory.reissue import cited_parents
 from hive.protocol.ports import StoreReader
@@ -50,6 +51,11 @@ class Lineage:
             candidates = self._readable([cited, *self._index.unblinded(cited)])
             held = next((each for each in candidates if cited in _ids(each)), None)
             yield (held.delta.id if held else cited), held
+
+    def next_versions(self, version: Held) -> list[Held]:
+        """The deltas that claim to replace this one. The caller checks their authority."""
+        children = (held for _, held in self._children(version) if held)
+        return [held for held in children if version.delta.id in replaced_by(held.delta.header)]
 
     def _children(self, parent: Held) -> Iterator[tuple[bytes, Held | None]]:
         for cited in _ids(parent):

@@ -103,7 +103,8 @@ class RecordTable:
         self._created_ms.append(min(content.created_at_ms or header.hlc >> 16, END_MS - 1))
         self._units.append(key if self._unit == MEMORY else self._unit_of(held.delta, content))
         self._kinds.append(label_hash("kind", content.kind))
-        self._terms.add(slot, list(set(terms(searchable_text(body)).tolist())))
+        text = searchable_text(body) if content.indexed else ""
+        self._terms.add(slot, list(set(terms(text).tolist())))
         self._labels.add(slot, list(labels))
         self.label_names.update(labels)
         if content.supersedes:

@@ -115,12 +115,14 @@ def test_deadlines_survive_a_restart_and_follow_the_current_version(tmp_path, sk
 
     async def read():
         async with living(home, is_online=False) as node:
+            assert await texts(node, "list", count=1) != []
             with pytest.raises(NotFound):
                 await node.call("get", key="a", namespace=SPACE)
             await until(lambda: is_gone(node, ids["brief"]), "it expired")
             gone = [name for name, id in ids.items() if is_gone(node, id)]
             assert gone == ["brief", "early", "edit"]
             assert await texts(node, "list") == ["kept", "renewed"]
+            assert (await node.call("get", id=ids["early"]))["id"] == ids["renewed"]
 
     run(write)
     skew.ms += 2 * HOUR_MS

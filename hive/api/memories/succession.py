@@ -1,4 +1,4 @@
-"""Drafts the next version of a memory, for updates and upserts alike."""
+"""How one version of a memory follows another, for updates and upserts alike."""
 
 from __future__ import annotations
 
@@ -8,14 +8,42 @@ from dataclasses import replace
 from hive.api.call import Call
 from hive.api.drafts import memory_draft
 from hive.api.pacing import paced_map
-from hive.errors import NotPermitted
+from hive.errors import NotPermitted, StateError
+from hive.graph.index import GraphIndex
+from hive.graph.lineage import Lineage
 from hive.memory.authoring import Draft
+from hive.memory.authority import org_in
 from hive.memory.bodies import Content
+from hive.memory.delta import Kind
 from hive.memory.expiry import expires_at_ms, replaced_by
-from hive.memory.log import Held
+from hive.memory.log import Held, State
 from hive.node import views
-from hive.protocol.persistence.deadlines import may_expire
+from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX, may_expire
+from hive.protocol.ports import is_dropped
 from hive.wire.ids import DeltaId
+
+
+async def surviving_version(call: Call, expired: Held) -> Held | None:
+    """A later version of one that has expired, so that the first id still names the memory."""
+    store, header = call.node.store, expired.delta.header
+    if header.kind not in (Kind.MEMORY, Kind.SUPERSEDE) or not is_dropped(store, expired):
+        return None
+    org = org_in(store.record, header.leaf)
+
+    def find(index: GraphIndex) -> Held | None:
+        lineage, reached = Lineage(index, store, [header.namespace]), {expired.delta.id}
+        pending = [expired]
+        while pending:
+            for held in lineage.next_versions(pending.pop()):
+                if held.delta.id in reached or org_in(store.record, held.delta.header.leaf) != org:
+                    continue
+                if held.state is State.LIVE and held.delta.body:
+                    return held
+                reached.add(held.delta.id)
+                pending.append(held)
+        return None
+
+    return await call.node.graph.read(find)
 
 
 def given_date_ms(call: Call, held: Held) -> int:
@@ -59,6 +87,11 @@ async def _expiring_with(
         return []
     held = list(filter(None, await paced_map(call.get, versions)))
     outliving = [each for each in held if not 0 < expires_at_ms(each.delta.header) <= at_ms]
+    if len(outliving) > VERSION_COUNT_MAX:
+        raise StateError(
+            f"this expiry would erase {len(outliving)} versions; the limit is {VERSION_COUNT_MAX}",
+            hint="forget the memory, then store it again with the expiry",
+        )
     for each in {each.delta.header.author: each for each in outliving}.values():
         header = each.delta.header
         if not may_expire(call.core, call.chain, call.core.own.region, call.now_ms, header):

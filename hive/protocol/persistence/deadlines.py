@@ -27,6 +27,8 @@ from hive.wire.ids import DeltaId, RecordId
 DEADLINES_META: Final = "expiry-deadlines"
 BLOCK_ROWS: Final = 1_024
 RETRY_MS_MIN: Final = 1_000
+VERSION_COUNT_MAX: Final = 4_096
+"""Earlier versions that one expiry erases. A sweep starts no further walk after reading so many."""
 
 _ENTRY: Final = struct.Struct(">QQ")
 
@@ -55,6 +57,7 @@ class Deadlines:
         self._unseen_row = 0
         """Rows up to this one were stored before `note_write` could report them."""
         self._has_writes = False
+        self._walked_count = 0
 
     def note_write(self) -> None:
         """An expiring memory is being stored. Until then, new rows need not be read."""
@@ -69,6 +72,10 @@ class Deadlines:
         self._load()
         is_behind = self._has_writes and self._read_row < self._core.reader.last_row()
         return is_behind or any(at_ms <= now_ms for at_ms in self._due_ms.values())
+
+    def may_hold_expired(self, now_ms: int) -> bool:
+        """Whether the store may have an expired memory that no sweep has found yet."""
+        return self.has_work(now_ms) or self.has_unread_rows
 
     @property
     def has_unread_rows(self) -> bool:
@@ -107,21 +114,30 @@ class Deadlines:
     def _expired_among(self, rows: Iterable[Held], now_ms: int) -> list[DeltaId]:
         """Also schedules the rows that must be read again."""
         reader, found = self._core.reader, dict[DeltaId, Held]()
-        for held in rows:
+        expiring = [held for held in rows if expires_at_ms(held.delta.header)]
+        self._walked_count = 0
+        for held in sorted(expiring, key=self._is_handled):
             at_ms = expires_at_ms(held.delta.header)
-            if 0 < at_ms <= now_ms:
+            if at_ms <= now_ms:
                 found[held.delta.id] = held
-                is_complete = self._add_earlier_versions(held, found)
-                # A version may still arrive. The pause doubles each time.
-                at_ms = 0 if is_complete else now_ms + max(RETRY_MS_MIN, now_ms - at_ms)
-            if at_ms:
-                block = (held.row - 1) // BLOCK_ROWS
-                self._due_ms[block] = min(at_ms, self._due_ms.get(block, at_ms))
+                if self._add_earlier_versions(held, found):
+                    continue
+                # A new removal is retried at once; after that the pause doubles each time.
+                pause_ms = now_ms - at_ms if is_dropped(reader, held) else 0
+                at_ms = now_ms + max(RETRY_MS_MIN, pause_ms)
+            block = (held.row - 1) // BLOCK_ROWS
+            self._due_ms[block] = min(at_ms, self._due_ms.get(block, at_ms))
         live = (held for held in found.values() if held.state is State.LIVE)
         return [held.delta.id for held in live if not is_dropped(reader, held)]
 
+    def _is_handled(self, held: Held) -> bool:
+        """Whether the version that this one replaces is gone, or has yet to arrive."""
+        reader, replaced = self._core.reader, replaced_by(held.delta.header)
+        earlier = reader.delta(DeltaId(replaced[0])) if replaced else None
+        return earlier is None or earlier.state is not State.LIVE or is_dropped(reader, earlier)
+
     def _add_earlier_versions(self, expired: Held, found: dict[DeltaId, Held]) -> bool:
-        """Returns False if one of them, or a trust record, has not arrived."""
+        """Returns False if one of them or a trust record has not arrived, or the sweep is full."""
         core, header = self._core, expired.delta.header
         pending = list(replaced_by(header))
         if not pending or expired.state is not State.LIVE or not expired.delta.receipt:
@@ -130,13 +146,14 @@ class Deadlines:
         leaf, writer = (
             core.trust.chain_of(RecordId(x)) for x in (header.leaf, receipt.node_record)
         )
-        if leaf is None or writer is None:
+        if leaf is None or writer is None or self._walked_count >= VERSION_COUNT_MAX:
             return False
         is_complete, visited = True, set[bytes]()
-        while pending:
+        while pending and len(visited) <= 2 * VERSION_COUNT_MAX:
             if (id := DeltaId(pending.pop())) in visited:
                 continue
             visited.add(id)
+            self._walked_count += 1
             if (held := core.reader.delta(id)) is None:
                 is_complete = False
                 continue

@@ -48,7 +48,7 @@ _ALTERNATIVES: Final = {
     "agent": "the connection determines the agent",
     "as_agent": "the connection determines the agent",
     "agent_id": "the connection determines the agent; `author` filters results",
-    "tier": "hive has no tiers: retention is set for each namespace",
+    "tier": "hive has no tiers: `ttl_s` expires a memory, and retention a namespace",
     "scope": "the namespace determines who can read a memory",
 }
 
