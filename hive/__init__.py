@@ -12,6 +12,7 @@ from hive._moved import MovedFinder
 from hive.errors import (
     BudgetSpent,
     ConfigError,
+    Conflict,
     CustodyUnavailable,
     DeltaTooLarge,
     HiveError,
@@ -42,6 +43,7 @@ __all__ = [
     "BudgetSpent",
     "Client",
     "ConfigError",
+    "Conflict",
     "CustodyUnavailable",
     "DeltaTooLarge",
     "HiveError",
