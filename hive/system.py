@@ -48,3 +48,13 @@ def resident_bytes() -> int:
             return int(file.read().split()[1]) * resource.getpagesize()
     except FileNotFoundError:
         return peak_resident_bytes()
+
+
+def version() -> str:
+    """The installed version of hive."""
+    from importlib import metadata
+
+    try:
+        return metadata.version("hive")
+    except metadata.PackageNotFoundError:  # run from a source tree
+        return "unknown"

@@ -31,6 +31,7 @@ BENCHES: Final[dict[str, str]] = {
     "holders": "Simulate how fast shared namespaces spread with and without private ones.",
     "ingest": "Measure ingress of single and batched deltas against raw signature verification.",
     "latency": "Measure recall through the client on a running node, beside chromadb.",
+    "mcp": "Measure the context that MCP profiles take, and the start-up of `hive mcp`.",
     "network": "Run all network benchmarks and compare them with baselines and goals.",
     "node": "Measure the memory and CPU use of an idle node with 10^4 memories.",
     "peers": "Measure per-peer memory and idle traffic for 1,000 peers in one process.",
@@ -58,6 +59,7 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "holders": {"seed_count": 1, "node_count": 10},
     "ingest": {"deltas_count": 64, "rounds_count": 1},
     "latency": {"memories_count": 1, "queries_count": 1},
+    "mcp": {"round_count": 1},
     "peers": {"peer_count": 2, "cell_count": 1, "cluster_count": 1, "quiet_s": 1, "pace": 1},
     "reach": {"holder_count": 1, "query_count": 1},
     "postgres": {"memories_count": 1_000, "queries_count": 2},
@@ -93,6 +95,7 @@ _QUESTION_SETS: Final = [
 OPTIONS: Final = {
     "quality": _QUESTION_SETS,
     "agents": [_BASELINE],
+    "mcp": [_BASELINE],
     "replication": [_BASELINE, _HYPERCORE],
     "startup": [_BASELINE],
 }

@@ -1,120 +1,121 @@
-"""Connects the stdio server to a node. It never opens the store, so several can run at once."""
+"""Connects the stdio server to a node. It never opens the store, so several can run at once.
+
+Hosts allow a server only seconds to start, so the handshake does not wait for the node, and nothing
+of the node is imported before it.
+"""
 
 from __future__ import annotations
 
-import fcntl
-import os
-import socket
-from contextlib import closing
-from typing import Any
+import signal
+from contextlib import closing, nullcontext
+from typing import Any, Final
 
 import trio
 
-from hive.client.async_client import AsyncClient
-from hive.client.remote import is_hung_up
-from hive.errors import MalformedFrame, StateError, TransportError
-from hive.node.config import absent
-from hive.node.home import Home, initialise, require_names
-from hive.node.logs import Log
+from hive.errors import HiveError, MalformedFrame, StateError, StoreError
 from hive.server.mcp import stdio
+from hive.server.mcp.catalogue import recorded
+from hive.server.mcp.hints import FOR_THE_USER
 from hive.server.mcp.server import make_server
 
-from ..detached import start
-from ..output import Failure
 from ..session import Session
+from .connection import LocalNode as LocalNode
+from .connection import agent_client, own_token
+
+HANDSHAKE_S: Final = 1
+"""The node is started this long after the server, or once the host has listed the tools."""
+REPLY_S: Final = 0.05
+"""Lets the list of tools go out before the imports of the node compete with it."""
 
 
-class LocalNode:
-    """The node of a home. An idle connection to it shows at no cost whether it still runs."""
+class _Bridge:
+    """Runs operations as one agent. A local node that has stopped is started again."""
 
-    def __init__(self, session: Session) -> None:
-        self._session, self._home = session, Home(session.home)
-        self._watch: socket.socket | None = None
+    def __init__(self, session: Session, agent: str, url: str | None) -> None:
+        self._session, self._agent, self._url = session, agent, url
+        self.client, self.node = agent_client(session, agent, url), LocalNode(session)
+        self.is_needed = trio.Event()
+        self._first_attempt_done = trio.Event()
+        self._starting = trio.Lock()
+        self._org = ""
+        self._may_create = not own_token()
+        self.failure: HiveError | None = None
+        """Why no node was ever reached."""
 
-    @property
-    def is_running(self) -> bool:
-        """Whether the node that `ensure` found is still there."""
-        return self._watch is not None and not is_hung_up(self._watch)
-
-    def ensure(self, agent: str, *, may_create: bool) -> None:
-        """Creates the home and starts the node as needed, under a lock on the home directory."""
-        if may_create:
-            if not self._home.exists:
-                require_names(agent or "me")
-            self._home.path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        elif not self._home.exists:
-            raise absent(self._home.config_file)
-        lock = os.open(self._home.path, os.O_RDONLY)
+    async def start(self) -> None:
+        """Reaches the node in the background, so that the first tool call finds it running."""
+        with trio.move_on_after(HANDSHAKE_S):
+            await self.is_needed.wait()
+            await trio.sleep(REPLY_S)
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            if not (self._home.exists or self._home.store.exists()):
-                self._create(agent or "me")
-            if not self._connect():
-                self._start()
-        finally:
-            os.close(lock)
+            await self._connected()
+        except HiveError as error:
+            self.failure = error
+            self._session.say(f"The tools do not work yet: {error}\nhint: {error.hint}")
+        self._first_attempt_done.set()
 
-    def _create(self, agent: str) -> None:
-        secret, path = self._session.new_passphrase(), self._home.path
-        initialise(path, agent_name=agent, listen="127.0.0.1:0", passphrase=secret)
-        self._session.say(f"Created a hive home in {path}.")
+    async def started(self) -> None:
+        """Waits until `start` has succeeded or failed."""
+        self.is_needed.set()
+        await self._first_attempt_done.wait()
 
-    def _start(self) -> None:
+    async def call(
+        self, _: object, name: str, arguments: dict[str, Any]
+    ) -> tuple[dict[str, Any], str]:
         try:
-            found = start(self._session, self._home.path / "node.log", ())
-        except Failure as failure:
-            if not self._connect():  # otherwise `hive up` was faster
-                raise TransportError(failure.message, hint=failure.hint) from None
-        else:
-            self._session.say(f"Started the node (process {found['pid']}); `hive down` stops it.")
-            self._connect()
+            org = await self._connected()
+        except HiveError as error:
+            error.hint = error.hint and FOR_THE_USER + error.hint
+            raise
+        return await self.client.call(name, **arguments), org
 
-    def _connect(self) -> bool:
-        self.close()
-        self._watch = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        if self._watch.connect_ex(str(self._home.socket)):
-            self.close()
-        return self._watch is not None
+    async def _connected(self) -> str:
+        """The organisation's id, from a node that is running."""
+        async with self._starting:
+            if not (self._url or self.node.is_running):
+                self._org = ""
+                await self._ensure()
+            self._org = self._org or await self._organisation()
+            self.failure = None
+            return self._org
 
-    def close(self) -> None:
-        """Leaves the node running."""
-        if self._watch:
-            self._watch.close()
-        self._watch = None
+    async def _ensure(self) -> None:
+        # A host may end a server right after its handshake, which must not leave half a home.
+        creates = self._may_create and not self.node.has_home
+        with trio.open_signal_receiver(signal.SIGTERM) if creates else nullcontext():
+            try:
+                await trio.to_thread.run_sync(
+                    lambda: self.node.ensure(self._agent, may_create=self._may_create)
+                )
+            except OSError as error:
+                hint = "check the path, its owner and the free space on its disk"
+                raise StoreError(f"cannot use {self._session.home}: {error}", hint=hint) from None
+        self._may_create = False
+
+    async def _organisation(self) -> str:
+        try:
+            return (await self.client.capabilities())["org_id"]
+        except MalformedFrame:
+            hint = "stop it with `hive down`; `hive mcp` then starts the current version"
+            raise StateError("the running node is too old for MCP", hint=hint) from None
 
 
-async def serve(session: Session, profile: str, agent: str, url: str | None) -> None:
-    """Serves stdio as one agent. A local node that stops is started again by the next call."""
-    token = os.environ.get("HIVE_TOKEN") or None
-    client = AsyncClient(
-        url or session.home,
-        opens_store=False,
-        token=token,
-        agent=(agent or None) if token else agent,
-        ca_file=os.environ.get("HIVE_CA_FILE"),
+async def serve(
+    session: Session, profile: str, agent: str, url: str | None, namespace: str = ""
+) -> None:
+    """Serves stdio. Raises at the end of input if the node could never be reached."""
+    bridge = _Bridge(session, agent, url)
+    if not (url or own_token()):
+        bridge.node.check_new_agent(agent)
+    server = make_server(
+        bridge.call, profile, None, lambda _: namespace, recorded(), bridge.is_needed.set
     )
-    node, starting, org = LocalNode(session), trio.Lock(), ""
-
-    async def call(_: object, name: str, arguments: dict[str, Any]) -> tuple[dict[str, Any], str]:
-        nonlocal org
-        async with starting:
-            if not (url or node.is_running):
-                org = ""
-                await trio.to_thread.run_sync(lambda: node.ensure(agent, may_create=False))
-            org = org or await _organisation(client)
-        return await client.call(name, **arguments), org
-
-    with closing(node):
-        if not url:
-            node.ensure(agent, may_create=not token)
-        async with client:
-            org = await _organisation(client)
-            await stdio.serve(make_server(call, profile, Log()))
-
-
-async def _organisation(client: AsyncClient) -> str:
-    try:
-        return (await client.capabilities())["org_id"]
-    except MalformedFrame:
-        hint = "stop it with `hive down`; `hive mcp` then starts the current version"
-        raise StateError("the running node is too old for MCP", hint=hint) from None
+    with closing(bridge.node):
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(bridge.start)
+                await stdio.serve(server, bridge.started)
+        finally:
+            await bridge.client.aclose()
+    if bridge.failure:
+        raise bridge.failure

@@ -24,7 +24,9 @@ def settings(host: str, command: list[str], env: dict[str, str]) -> tuple[dict[s
     data: dict[str, Any] = {"mcpServers": {"hive": server}}
     if host == "claude-code":
         variables = [f"--env={name}={value}" for name, value in env.items()]
-        return data, shlex.join(["claude", "mcp", "add", "hive", *variables, "--", *command])
+        # The default scope is the current project, which suits only a project's namespace.
+        add = ["claude", "mcp", "add", "--scope", "local" if "--namespace" in command else "user"]
+        return data, shlex.join([*add, "hive", *variables, "--", *command])
     if host == "codex":
         values = {"command": command[0], "args": command[1:]}
         values |= {f"env.{name}": value for name, value in env.items()}

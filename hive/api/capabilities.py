@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from importlib import metadata
 
 from hive.api.admin.monitoring import becomes_fresh
 from hive.api.arguments import ITEM_COUNT_MAX
@@ -18,6 +17,7 @@ from hive.memory.metadata import METADATA_BYTES_MAX
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks
 from hive.node.monitoring.writes import await_first_lease, write_refusal
+from hive.system import version as version
 from hive.trust.capability import REMEMBER
 from hive.trust.issuing import names_of
 
@@ -76,11 +76,3 @@ async def _write_block(call: Call) -> str:
     await await_first_lease(call.node)
     refusal = write_refusal(call.node, call.agent, namespace)
     return f"{refusal.reason.code}: {refusal.detail or refusal.reason.cause}" if refusal else ""
-
-
-def version() -> str:
-    """The installed version of hive."""
-    try:
-        return metadata.version("hive")
-    except metadata.PackageNotFoundError:  # run from a source tree
-        return "unknown"

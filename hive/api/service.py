@@ -10,10 +10,10 @@ from weakref import WeakKeyDictionary
 from hive.api.call import OPERATOR, Call, Caller, SharedState, find_agent
 from hive.api.durability import acknowledge
 from hive.api.memories.scoping import resolve_scope
+from hive.api.mistakes import namespace_warnings, require_unambiguous, time_warnings
 from hive.api.operation import Operation
 from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
-from hive.api.times import require_unambiguous, time_warnings
 from hive.api.tokens import token_hash
 from hive.errors import ConfigError, DeltaTooLarge, NotPermitted, StateError
 from hive.node.node import Node
@@ -84,6 +84,8 @@ class Api:
                 raise
             told = f"{error}; {len(call.stored)} earlier writes of this request were stored"
             raise StateError(told, hint=error.hint) from None
+        prefix = named.get("namespace") if verb == "log" else named.get("prefix")
+        call.warnings += namespace_warnings(call, prefix, result)
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         is_write = call.stored or (found.needs and not found.read_only)

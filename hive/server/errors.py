@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from hive.errors import HiveError
-from hive.node.logs import Log
+
+if TYPE_CHECKING:
+    from hive.node.logs import Log
 
 REQUEST_BYTES_MAX: Final = 4 * 2**20
 

@@ -21,8 +21,8 @@ from hive.server.http.idempotency import IdempotencyKeys
 from hive.server.http.problems import Rejected, problem
 from hive.server.mcp.streamable import McpEndpoint
 
-PUBLIC: Final = ("", "docs", "openapi.json", "healthz", "readyz")
-"""First path segments that need no agent's token."""
+PUBLIC: Final = ("", "docs", "openapi.json", "healthz", "readyz", ".well-known")
+"""First path segments that need no agent's token. OAuth discovery gets 404, not a challenge."""
 
 
 @asynccontextmanager

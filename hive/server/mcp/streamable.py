@@ -10,6 +10,7 @@ from mcp.server.streamable_http_manager import StreamableHTTPSessionManager
 from starlette.datastructures import QueryParams
 from starlette.types import Receive, Scope, Send
 
+from hive.api.arguments import require_namespace
 from hive.api.service import Api
 from hive.errors import ConfigError
 from hive.server.mcp.server import Context, make_server
@@ -23,7 +24,9 @@ class McpEndpoint:
         self._api = api
         self._managers = {
             profile: StreamableHTTPSessionManager(
-                make_server(self._call, profile, api.node.log), json_response=True, stateless=True
+                make_server(self._call, profile, api.node.log, _namespace_of),
+                json_response=True,
+                stateless=True,
             )
             for profile in PROFILES
         }
@@ -39,8 +42,11 @@ class McpEndpoint:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         query = dict(QueryParams(scope["query_string"]))
         manager = self._managers.get(query.pop("profile", "core"))
-        if manager is None or query:
-            raise ConfigError("unknown profile or parameter", hint="use /mcp or /mcp?profile=full")
+        if manager is None or query.keys() - {"namespace"}:
+            hint = f"/mcp takes `profile` ({', '.join(PROFILES)}) and `namespace`"
+            raise ConfigError("unknown profile or parameter", hint=hint)
+        if "namespace" in query:
+            require_namespace(query["namespace"])
         await manager.handle_request(scope, receive, send)
 
     async def _call(
@@ -49,3 +55,8 @@ class McpEndpoint:
         assert context.request is not None
         result = await self._api.call(name, arguments, context.request.auth)
         return result, self._api.node.peer.core.own.org.hex()
+
+
+def _namespace_of(context: Context) -> str:
+    assert context.request is not None
+    return str(context.request.query_params.get("namespace", ""))

@@ -2,22 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cached_property
-from typing import Any, Final
-
-from mcp import types
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 from hive.api.arguments import Id
-from hive.api.operation import Operation
-from hive.api.registry import operations
-from hive.api.schema import ECHO_MAX, Invalid, Schema, compile_type
-from hive.errors import ConfigError
+from hive.api.schema import ECHO_MAX, Invalid, Range, Schema, compile_type
+from hive.errors import ConfigError, DeltaTooLarge, HiveError
+from hive.memory.namespaces import COMMONS
+from hive.server.mcp import fitting
+from hive.server.mcp.arguments import HOST_ARGUMENTS, conformed, is_absent, is_blank
+from hive.server.mcp.catalogue import Declaration, declarations
+from hive.server.mcp.fitting import Result
+from hive.server.mcp.hints import for_model
 from hive.server.mcp.results import ResultShape
 
-PROFILES: Final = ("core", "full")
+if TYPE_CHECKING:
+    from mcp import types
+
+Caller = Callable[[str, dict[str, Any]], Awaitable[tuple[Result, str]]]
+"""Runs an operation as the connection's agent; returns its result and its organisation's id."""
+
+PROFILES: Final = ("lean", "core", "full")
 CORE: Final = (
     "remember",
     "recall",
@@ -34,6 +43,26 @@ CORE: Final = (
 )
 """The operations of the default profile. Every listed tool takes space in the model's context."""
 
+RESULT_BYTES: Final = 30_000
+"""Claude Code refuses a result above 25,000 tokens, and Gemini CLI cuts it at 40,000 characters."""
+RESULT_BYTES_MAX: Final = 2 * 2**20
+"""More fits no model's context, and the SDK would encode it on the event loop."""
+COPY_COUNT: Final = 20
+"""Copies of a hit that are listed; `copy_count` has their number."""
+
+_LISTINGS: Final = frozenset(
+    {"recall", "search", "list", "history", "log", "changes", "taxonomy", "lineage", "dependents"}
+    | {"kg_query", "kg_links", "kg_timeline", "find_paths", "kg_contradictions"}
+    | {"entity_get_by_alias", "policy_pending", "policy_history", "forget", "forget_matching"}
+)
+"""Operations whose results are shortened to `max_bytes`."""
+_MAX_BYTES: Final = compile_type(
+    Annotated[
+        int, Range(2_000, RESULT_BYTES_MAX), f"Shorten the result to this. Default: {RESULT_BYTES}."
+    ]
+)
+_OWN_DEFAULT: Final = ("dispute", "confirm", "policy_show", "policy_history", "aggregate_budget")
+"""Operations whose `namespace` is not the place of the agent's memories."""
 _COMMON_NAMES: Final = {"prefix": "namespace", "count": "limit"}
 _NAMES: Final = {
     "remember": {"text": "content"},
@@ -57,7 +86,7 @@ _ALTERNATIVES: Final = {
 class Tool:
     """An operation as MCP clients see it."""
 
-    operation: Operation
+    operation: Declaration
 
     @property
     def name(self) -> str:
@@ -65,23 +94,30 @@ class Tool:
         return self.operation.tool or f"memory_{self.operation.name}"
 
     @cached_property
-    def _outer(self) -> dict[str, str]:
+    def outer_names(self) -> dict[str, str]:
         """The tool's name for each argument of the operation."""
-        fields = dict(self.operation.request_schema["properties"])
-        if self.operation.place == "prefix":
-            del fields["namespace"]  # the tool gives `prefix` this name
-        wanted = _COMMON_NAMES | _NAMES.get(self.operation.name, {})
-        renamed = {old: new for old, new in wanted.items() if new not in fields}
-        return {name: renamed.get(name, name) for name in fields if name != "agent"}
+        fields = self.operation.request_schema["properties"]
+        renamed = _COMMON_NAMES | _NAMES.get(self.operation.name, {})
+        hidden = {"agent", *(new for old, new in renamed.items() if old in fields)}
+        return {name: renamed.get(name, name) for name in fields if name not in hidden}
+
+    @cached_property
+    def _accepted(self) -> dict[str, tuple[str, Schema]]:
+        """For each argument that the tool takes, the operation's name for it and its schema."""
+        fields = self.operation.request_schema["properties"]
+        found = {outer: (inner, fields[inner]) for inner, outer in self.outer_names.items()}
+        if self.operation.name == "forget":
+            found["id"] = "ids", compile_type(Id).schema
+        if self.operation.name in _LISTINGS:
+            found["max_bytes"] = "max_bytes", _MAX_BYTES.schema
+        return found
 
     @cached_property
     def input_schema(self) -> Schema:
         """The request schema under the tool's argument names."""
         schema = self.operation.request_schema
-        fields = {outer: schema["properties"][inner] for inner, outer in self._outer.items()}
-        if self.operation.name == "forget":
-            fields["id"] = compile_type(Id).schema
-        required = [self._outer[name] for name in schema["required"]]
+        fields = {outer: field for outer, (_, field) in self._accepted.items()}
+        required = [self.outer_names[name] for name in schema["required"]]
         return schema | {"properties": fields, "required": required}
 
     @cached_property
@@ -92,6 +128,8 @@ class Tool:
     @cached_property
     def definition(self) -> types.Tool:
         """The entry in `tools/list`."""
+        from mcp import types
+
         return types.Tool(
             name=self.name,
             description=self.operation.description,
@@ -106,37 +144,140 @@ class Tool:
         )
 
     def arguments(self, given: Mapping[str, Any]) -> dict[str, Any]:
-        """The operation's arguments. A `ConfigError` uses the names that the client knows."""
-        for name in given:
-            if name not in self.input_schema["properties"]:
+        """The arguments under the operation's names. The operation validates their values."""
+        found: dict[str, Any] = {}
+        for name, value in given.items():
+            if name in HOST_ARGUMENTS:
+                continue
+            if name not in self._accepted:
                 raise self._unknown(name[:ECHO_MAX])
-        for name in self.input_schema["required"]:
-            if name not in given:
-                raise ConfigError(f"{self.name}: the argument {name!r} is missing")
-        found = {inner: given[outer] for inner, outer in self._outer.items() if outer in given}
-        if is_delete := self.operation.name == "forget" and "ids" in found:
+            inner, schema = self._accepted[name]
+            if self._is_left_out(name, schema, value):
+                continue
+            if inner in found:
+                raise ConfigError(f"{self.name}: {name!r} is also given under another name")
+            found[inner] = conformed(schema, value)
+        for name in self.operation.request_schema["required"]:
+            if name not in found:
+                missing = self.outer_names[name]
+                raise ConfigError(f"{self.name}: the argument {missing!r} is missing")
+        if "ids" in found and self.operation.name == "forget":
             found["ids"] = [found["ids"]]
-        try:
-            self.operation.request.check(found)
-        except Invalid as invalid:
-            first, *rest = invalid.path
-            invalid.path = (self._outer[str(first)], *(() if is_delete else rest))
-            raise ConfigError(f"{self.name}: {invalid}", hint=invalid.hint) from None
         return found
 
+    def _is_left_out(self, name: str, schema: Schema, value: Any) -> bool:
+        if self.operation.destructive and name in (
+            "since",
+            "until",
+            "valid_at",
+            "where",
+            "scope_id",
+        ):
+            return value is None  # dropping an empty one would erase more than was meant
+        if value == "" and name not in self.input_schema.get("required", ()):
+            # "" is a valid key, but here every such write would replace the previous one.
+            return name in ("key", "namespace") or self.operation.read_only or is_absent(schema, "")
+        return is_absent(schema, value)
+
     def _unknown(self, name: str) -> ConfigError:
-        known = list(self._outer.values())
+        known = list(self.input_schema["properties"])
         hint = f"known: {', '.join(known) or 'none'}"
         if name in _ALTERNATIVES:
             hint = f"{_ALTERNATIVES[name]}; {hint}"
-        elif close := get_close_matches(self._outer.get(name, name), known, 1, 0.7):
+        elif close := get_close_matches(self.outer_names.get(name, name), known, 1, 0.7):
             hint = f"did you mean {close[0]!r}? {hint}"
         return ConfigError(f"{self.name}: unknown or unsupported argument {name!r}", hint=hint)
 
+    async def run(self, call: Caller, given: Mapping[str, Any], namespace: str = "") -> Result:
+        """The result for the model. `namespace` is the connection's default, if it has one."""
+        arguments = self.arguments(given)
+        if namespace:
+            self._place(arguments, namespace)
+        return await self._answer(call, arguments)
 
-def tools(profile: str) -> dict[str, Tool]:
-    """The tools of a profile, by name."""
-    table = operations()
+    def _place(self, arguments: dict[str, Any], namespace: str) -> None:
+        name, (inner, _) = self.operation.name, self._accepted.get("namespace", ("", {}))
+        by_id = name in ("get", "history", "forget") and arguments.get("key") is None
+        if not inner or arguments.get(inner) or by_id or name in _OWN_DEFAULT:
+            return
+        options = ("reason", "dry_run", "max_bytes")
+        filters = [value for each, value in arguments.items() if each not in options]
+        if name == "forget_matching" and is_blank(filters):
+            hint = f"to erase all of it, give the namespace {namespace}"
+            raise ConfigError("no filter was given", hint=hint)
+        arguments[inner] = namespace
+
+    async def _answer(self, call: Caller, arguments: dict[str, Any]) -> Result:
+        limit = arguments.pop("max_bytes", RESULT_BYTES)
+        try:
+            _MAX_BYTES.check(limit, "max_bytes")
+        except Invalid as invalid:
+            raise ConfigError(f"{self.name}: {invalid}", hint=invalid.hint) from None
+        if self.operation.name in _LISTINGS:
+            return await self._listing(call, arguments, limit)
+        shown = await self._shown(call, arguments)
+        if self.operation.read_only and fitting.size_of(shown) > RESULT_BYTES_MAX:
+            raise DeltaTooLarge(f"the result exceeds {RESULT_BYTES_MAX} bytes", hint="ask for less")
+        return shown
+
+    async def _shown(self, call: Caller, arguments: dict[str, Any]) -> Result:
+        shown = self.result.present(*await self._fetch(call, arguments))
+        for hit in shown.get("hits", ()):
+            if len(copies := hit.get("also_stated_by", ())) > COPY_COUNT:
+                hit["also_stated_by"] = fitting.by_organisation(copies)[:COPY_COUNT]
+        return shown
+
+    async def _fetch(self, call: Caller, arguments: dict[str, Any]) -> tuple[Result, str]:
+        """Calls the operation. A token budget is applied here, where a text may be shortened."""
+        budget = arguments.get("budget_tokens")
+        if type(budget) is not int or budget < 1:
+            return await call(self.operation.name, arguments)
+        unlimited = {name: each for name, each in arguments.items() if name != "budget_tokens"}
+        result, org = await call(self.operation.name, unlimited)
+        return result | fitting.within_budget(result["hits"], budget, arguments["text"]), org
+
+    async def _listing(self, call: Caller, arguments: dict[str, Any], limit: int) -> Result:
+        """A page that is too long is read again with fewer items, so its cursor skips nothing."""
+        shown, note = await self._shown(call, arguments), ""
+        while True:
+            fitted, lost = await fitting.fit(shown, limit, arguments.get("text", ""))
+            page = next((name for name in lost if name not in ("warnings", "suggestions")), None)
+            if not (page and "cursor" in self._accepted):
+                break
+            is_placed = arguments.get("cursor") or arguments.get("from_start")
+            if self.operation.name == "changes" and not is_placed:
+                break  # a second call would start at a later "now"
+            shown = await self._shown(call, arguments | {"count": len(fitted[page])})
+            note = "The page was shortened; continue with its cursor."
+        counts = ", ".join(f"{count} of the {name}" for name, count in lost.items())
+        items = (item for value in fitted.values() if isinstance(value, list) for item in value)
+        is_cut = any(isinstance(item, dict) and item.get("is_cut") for item in items)
+        if "hits" in lost:
+            fitted["omitted"] = fitted.get("omitted", 0) + lost["hits"]
+            if "budget_tokens" not in arguments:
+                note = f"Continue with offset={arguments.get('offset', 0) + len(fitted['hits'])}."
+        notes = [counts and f"Not shown: {counts}.", note, fitting.EXCERPT_NOTE * is_cut]
+        return fitted | {"note": " ".join(filter(None, notes))} if any(notes) else fitted
+
+    def explain(self, error: HiveError, tools: Collection[str]) -> tuple[str, str]:
+        """An error's message and hint, in terms of tools and of this tool's argument names."""
+        message = str(error)
+        if named := re.match(rf"{self.operation.name}: (ids\[0\]|\w+)", message):
+            name = self.outer_names.get(named[1].removesuffix("[0]"), named[1])
+            message = f"{self.name}: {name}{message[named.end() :]}"
+        return message, for_model(error.hint, tools, self.outer_names)
+
+
+async def full_namespace(call: Caller, name: str) -> str:
+    """A connection's namespace. A bare name such as `my-project` is below the agent's default."""
+    if not name or "/" in name or name == COMMONS:
+        return name
+    default: str = (await call("destination", {}))[0]["namespace"]
+    return name if name == default.partition("/")[0] else f"{default}/{name}"
+
+
+def tools(profile: str, table: Mapping[str, Declaration] | None = None) -> dict[str, Tool]:
+    """The tools of the profile `core` or `full` by name; `table` defaults to the registry's."""
+    table = table or declarations()
     names = CORE if profile == "core" else (*CORE, *table)
-    found = (Tool(table[name]) for name in names if table[name].agents)
-    return {tool.name: tool for tool in found}
+    return {tool.name: tool for tool in (Tool(table[name]) for name in names)}

@@ -15,6 +15,7 @@ from hive.api import pacing
 from hive.api.admin import data
 from hive.graph import queries
 from hive.node import views
+from hive.server.mcp import fitting
 from hive.store.lmdb.store import LmdbStore
 
 COUNT, SIZE = 80, 20_000
@@ -48,6 +49,7 @@ def work(ids, monkeypatch):
     monkeypatch.setattr("hive.node.runtime.driver.YIELD_AFTER_US", 0)
     dumps = counted(json.dumps, lambda text: len(text) // SIZE)
     monkeypatch.setattr(pacing, "json", SimpleNamespace(dumps=dumps))
+    monkeypatch.setattr(fitting, "size_of", counted(fitting.size_of, lambda size: size // SIZE))
     for owner, name in ((views, "hit_view"), (views, "log_view"), (LmdbStore, "delta")):
         monkeypatch.setattr(owner, name, counted(getattr(owner, name)))
     return done
@@ -67,9 +69,9 @@ def test_a_large_recall_is_read_and_encoded_in_slices(served, work, interface):
     elif interface == "http":
         result = served.http.post("/v1/recall", json={"text": "pump", "count": COUNT}).json()
     else:
-        result = over_mcp(served, context="pump", limit=COUNT)["structuredContent"]
+        result = over_mcp(served, context="pump", limit=COUNT, max_bytes=2**21)["structuredContent"]
     assert len(result["hits"]) == COUNT
-    assert sum(amount for key, amount in work.items() if key[0] == "dumps") >= COUNT
+    assert sum(amount for key, amount in work.items() if key[0] in ("dumps", "size_of")) >= COUNT
     assert max(work.values()) <= COUNT // 2
 
 

@@ -99,9 +99,7 @@ def test_every_core_tool(served, way):
     anyio.run(main)
 
 
-def test_errors_name_the_argument_as_the_client_knows_it(served, monkeypatch):
-    monkeypatch.setattr("hive.server.mcp.server.RESULT_BYTES_MAX", 10)
-
+def test_errors_name_the_argument_as_the_client_knows_it(served):
     async def main():
         async with over_http(served) as client:
             for tool, arguments, expected in [
@@ -121,7 +119,7 @@ def test_errors_name_the_argument_as_the_client_knows_it(served, monkeypatch):
                 ("delete", {"id": ["abcdef"]}, "id is not"),
                 ("forget", {}, "no filter"),
                 ("list", {"cursor": "foreign"}, "cursor"),
-                ("list", {}, "lower `limit`"),
+                ("list", {"max_bytes": 10}, "max_bytes is out of range"),
             ]:
                 assert expected in await error_of(client, tool, **arguments)
 
@@ -243,9 +241,10 @@ def test_the_typescript_client(served, way):
     )
 
 
-def test_an_unknown_agent_is_reported_at_the_start(served):
-    done = CliRunner().invoke(cli, ["mcp", "--home", served.home, "--agent", "nobody"])
-    assert (done.exit_code, done.stdout) == (1, "")
+def test_an_unknown_agent_is_reported(served):
+    command = [*HIVE, "mcp", "--home", served.home, "--agent", "nobody"]
+    done = subprocess.run(command, input="", capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (1, "")
     assert "no agent 'nobody'" in done.stderr
 
 

@@ -1,4 +1,4 @@
-"""Checks of time arguments whose unit is in doubt.
+"""Finds likely mistakes in a valid request: a time in the wrong unit, an incomplete namespace.
 
 Times are ISO 8601 or Unix milliseconds. Unix seconds, read as milliseconds, fall in January 1970,
 so `since` in seconds selects everything. An operation that erases refuses such a number; the others
@@ -11,12 +11,17 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from hive.api.call import Call
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError
 from hive.graph.model import format_time, is_ambiguous_ms
+from hive.memory.namespaces import is_namespace
+from hive.trust.capability import covers_namespace
+from hive.trust.records import OrgRecord
 
 FILTER_TIMES: Final = ("since", "until", "valid_at", "as_of")
 FIELD_TIMES: Final = ("valid_from_ms", "valid_until_ms", "created_at_ms")
+SUGGESTION_COUNT: Final = 3
 
 _NUMBER: Final = re.compile(r"\s*\+?\d{1,10}(\.\d*)?\s*")
 _BASIC_DATE: Final = re.compile(r"\s*(19[7-9]|20\d)\d(0[1-9]|1[0-2])[0-3]\d\s*")
@@ -70,3 +75,40 @@ def _likely_unit(number: float) -> str:
 
 def _likely_time(number: float) -> str | None:
     return f"{int(number)}-01-01" if _is_year(number) else format_time(int(number) * 1_000)
+
+
+def namespace_warnings(call: Call, prefix: object, result: Mapping[str, Any]) -> list[str]:
+    """For an empty read, suggests full names for a prefix that lacks its start: `home/b` for `b`.
+
+    Only readable namespaces are named, and an unreadable one looks like an absent one.
+    """
+    if not (isinstance(prefix, str) and is_namespace(prefix)):
+        return []
+    if any(result.get(key) for key in ("hits", "memories", "links", "changes")):
+        return []
+    stored = call.node.store.namespaces()
+    if any(covers_namespace(prefix, name) and call.may_read(name) for name in stored):
+        return []
+    inner = f"/{prefix}/"
+    longer = {
+        name[: at + len(inner) - 1]
+        for name in stored
+        if (at := f"{name}/".find(inner)) >= 0 and call.may_read(name)
+    }
+    names = sorted(longer, key=lambda name: (len(name), name))[:SUGGESTION_COUNT]
+    default = call.default_namespace
+    if not names and default and "/" not in prefix and not _is_known_root(call, prefix):
+        names = [f"{default}/{prefix}"]
+    told = f"This node has no readable namespace {prefix}."
+    return [f"{told} Did you mean the namespace {' or '.join(names)}?"] if names else []
+
+
+def _is_known_root(call: Call, name: str) -> bool:
+    """Whether the name is the first segment of a namespace that an organisation owns."""
+    records = (signed.record for signed in call.core.trust.records_of(OrgRecord))
+    return any(
+        prefix.partition("/")[0] == name
+        for record in records
+        if isinstance(record, OrgRecord)
+        for prefix in record.namespaces
+    )

@@ -1,0 +1,75 @@
+"""The memories that a host's session-start hook gives to a model."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from contextlib import closing
+from typing import Any, Final
+
+from hive.server.mcp.fitting import BYTES_PER_TOKEN, to_json
+from hive.server.mcp.lean_results import LISTED_LENGTH, WARNING, LeanView
+from hive.server.mcp.tools import Caller, full_namespace
+
+from ..session import Session
+from .connection import LocalNode, agent_client
+
+RECENT_COUNT: Final = 500
+MATCH_COUNT: Final = 20
+HEADING: Final = "Saved memories from hive, one a line. memory_recall and memory_get give more."
+_TERMINAL_CONTROL: Final = re.compile("[\\x7f-\\x9f\\u2028-\\u202e\\u2066-\\u2069]")
+"""Controls, line separators and direction marks, which JSON does not escape."""
+
+
+async def briefing(
+    session: Session, agent: str, url: str | None, namespace: str, query: str, budget_tokens: int
+) -> str:
+    """The text for the model, within the budget; "" if there is nothing to tell."""
+    if not url:
+        with closing(LocalNode(session)) as node:
+            if not node.has_home:  # the first session, before `hive mcp` has created it
+                session.say(f"{session.home} is not a hive home yet.")
+                return ""
+            node.ensure(agent, may_create=False)
+    async with agent_client(session, agent, url) as client:
+
+        async def call(name: str, arguments: dict[str, Any]) -> tuple[dict[str, Any], str]:
+            result = await client.call(name, **arguments)
+            session.warn(result)
+            return result, ""
+
+        memories = await _ranked(call, await full_namespace(call, namespace), query)
+    return _within(memories, query, budget_tokens * BYTES_PER_TOKEN)
+
+
+async def _ranked(call: Caller, namespace: str, query: str) -> list[Mapping[str, Any]]:
+    """Strong matches of the query, then the namespace's memories by priority and recency."""
+    asked = {"prefix": namespace, "valid_at": "now"}
+    hits = []
+    if query.strip():
+        hits = (await call("recall", asked | {"text": query, "count": MATCH_COUNT}))[0]["hits"]
+    own = namespace or (await call("destination", {}))[0]["namespace"]
+    recent = (await call("list", asked | {"prefix": own, "count": RECENT_COUNT}))[0]["memories"]
+    ranked = [each for each in hits if each.get("match") != "weak"]
+    ranked += sorted(recent, key=lambda each: -each["priority"])
+    unique: dict[str, Mapping[str, Any]] = {}
+    for each in ranked:
+        if each.get("indexed", True):  # an application's own state, such as a chat session
+            unique.setdefault(each["text"], each)
+    return list(unique.values())
+
+
+def _within(memories: list[Mapping[str, Any]], query: str, room: int) -> str:
+    """Each memory is one line of JSON, so that its text cannot pose as another line."""
+    view, heading, lines = LeanView("", query), [HEADING], []
+    room -= len(HEADING) + 1
+    for memory in memories:
+        shown = view.memory(memory, LISTED_LENGTH)
+        warning = [WARNING] if memory["foreign"] and WARNING not in heading else []
+        line = _TERMINAL_CONTROL.sub(lambda match: f"\\u{ord(match[0]):04x}", to_json(shown))
+        size = len(line.encode()) + 1 + sum(len(each) + 1 for each in warning)
+        if size <= room:
+            room -= size
+            heading += warning
+            lines.append(line)
+    return "\n".join([*heading, *lines]) if lines else ""

@@ -1,0 +1,144 @@
+"""Keeps a result within a size that hosts show: texts become excerpts, then items are left out."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Sequence
+from functools import partial
+from typing import Any, Final
+
+from hive.api.pacing import paced_map
+
+Result = dict[str, Any]
+
+BYTES_PER_TOKEN: Final = 4
+EXCERPT_NOTE: Final = "Items with is_cut are excerpts; memory_get returns the whole memory."
+_NOTE_BYTES: Final = 400
+"""Reserved for the notes that are added to a fitted result."""
+_TEXT_LENGTHS: Final = (16_000, 12_000, 8_000, 6_000, 4_000, 3_000, 2_000, 1_500, 1_000, 500, 250)
+_NESTED_COUNT: Final = 10
+_EXCERPT_TOKENS_MIN: Final = 16
+_QUERY_WORD_COUNT: Final = 16
+
+
+def to_json(value: Any) -> str:
+    """The text that a model reads."""
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+
+
+def size_of(value: Any) -> int:
+    """UTF-8 bytes, which follow tokens more closely than characters do."""
+    return len(to_json(value).encode())
+
+
+def excerpt(text: str, length: int, query: str = "") -> str:
+    """At most `length` characters: the passage with the rarest words of the query, or the start."""
+    if len(text) <= length:
+        return text
+    width, lowered = length - 2, text.lower()
+    words = list(dict.fromkeys(re.findall(r"\w{3,}", query.lower())))[:_QUERY_WORD_COUNT]
+    weights = {word: 1 / count for word in words if (count := lowered.count(word))}
+    places = [at for word in weights for at in (lowered.find(word), lowered.rfind(word))]
+    starts = [0, *(max(0, min(at - width // 4, len(text) - width)) for at in places)]
+
+    def score(start: int) -> float:
+        return sum(weights[word] for word in weights if word in lowered[start : start + width])
+
+    start = max(starts, key=score)
+    return "…" * (start > 0) + text[start : start + width] + "…" * (start + width < len(text))
+
+
+def shortened(item: Any, length: int, query: str = "") -> Any:
+    """A list's item with an excerpt for its text, and without long metadata or nested lists."""
+    if not isinstance(item, dict):
+        return item
+    short = {}
+    for name, value in item.items():
+        if name in ("text", "key") and isinstance(value, str):
+            short[name] = excerpt(value, length, query)
+        elif isinstance(value, list) and value and isinstance(value[0], dict):
+            short[name] = value[: max(_NESTED_COUNT, length // 100)]
+        elif name != "metadata" or size_of(value) <= length:
+            short[name] = value
+    return item if short == item else short | {"is_cut": True}
+
+
+def by_organisation(items: Sequence[Result]) -> list[Result]:
+    """Each organisation's first item, then each one's second, so that none fills a short list."""
+    seen: Counter[tuple[str, bool]] = Counter()
+
+    def turn(item: Result) -> int:
+        seen[org := (item["org_name"], item["foreign"])] += 1
+        return seen[org]
+
+    return sorted(items, key=turn)
+
+
+async def fit(result: Result, limit: int, query: str = "") -> tuple[Result, dict[str, int]]:
+    """The result in about `limit` bytes, and how many items each of its lists lost at its end.
+
+    Each list keeps at least one item.
+    """
+    lists = {name: value for name, value in result.items() if isinstance(value, list) and value}
+    room = limit - size_of({**result, **dict.fromkeys(lists, ())})
+    sizes = await _sizes(lists)
+    if _total(sizes) <= room:
+        return result, {}
+    room -= _NOTE_BYTES
+    kept = dict(lists)
+    if isinstance(kept.get("namespaces", [None])[0], str):  # those that a recall searched
+        kept["namespaces"] = kept["namespaces"][:_NESTED_COUNT]
+    for length in _TEXT_LENGTHS:
+        cut = partial(shortened, length=length)
+        sizes = await _sizes({name: await paced_map(cut, kept[name]) for name in kept})
+        if _total(sizes) <= room:
+            break
+    cut = partial(shortened, length=length, query=query)
+    kept = {name: await paced_map(cut, kept[name]) for name in kept}
+    sizes = await _sizes(kept)
+    totals = {name: sum(each) for name, each in sizes.items()}
+    while sum(totals.values()) > room and (long := [n for n in kept if len(kept[n]) > 1]):
+        name = max(long, key=totals.__getitem__)
+        totals[name] -= sizes[name].pop()
+        kept[name].pop()
+    lost = {name: len(lists[name]) - len(kept[name]) for name in kept}
+    return result | kept, {name: count for name, count in lost.items() if count}
+
+
+async def _sizes(lists: dict[str, list[Any]]) -> dict[str, list[int]]:
+    return {name: await paced_map(lambda item: size_of(item) + 1, lists[name]) for name in lists}
+
+
+def _total(sizes: dict[str, list[int]]) -> int:
+    return sum(map(sum, sizes.values()))
+
+
+def within_budget(hits: Sequence[Result], budget_tokens: int, query: str) -> Result:
+    """The keys of a recall under a token budget. A hit above the whole budget becomes an excerpt.
+
+    The operation would leave such a hit out, and return nothing if all are long.
+    """
+    kept, left = [], budget_tokens
+    share = max(budget_tokens // max(len(hits), 1), 4 * _EXCERPT_TOKENS_MIN)
+    for hit in hits:
+        if _tokens(hit) > budget_tokens and min(share, left) >= _EXCERPT_TOKENS_MIN:
+            hit = _excerpt_within(hit, min(share, left), query)
+        if _tokens(hit) <= left:
+            kept.append(hit)
+            left -= _tokens(hit)
+    return {"hits": kept, "tokens": budget_tokens - left, "omitted": len(hits) - len(kept)}
+
+
+def _excerpt_within(hit: Result, tokens: int, query: str) -> Result:
+    length = tokens * BYTES_PER_TOKEN - 4  # each ellipsis takes three bytes
+    while True:
+        short = hit | {"text": excerpt(hit["text"], length, query), "is_cut": True}
+        if _tokens(short) <= tokens or length < _EXCERPT_TOKENS_MIN:
+            return short
+        length = length * 3 // 4
+
+
+def _tokens(hit: Result) -> int:
+    return -(-len((hit["title"] + hit["text"]).encode()) // BYTES_PER_TOKEN)
