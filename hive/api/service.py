@@ -84,8 +84,9 @@ class Api:
                 raise
             told = f"{error}; {len(call.stored)} earlier writes of this request were stored"
             raise StateError(told, hint=error.hint) from None
-        prefix = named.get("namespace") if verb == "log" else named.get("prefix")
-        call.warnings += namespace_warnings(call, prefix, result)
+        if found.place == "prefix" or verb == "log":
+            prefix = named.get("prefix") or named.get("namespace")
+            call.warnings += namespace_warnings(call, prefix, result)
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         is_write = call.stored or (found.needs and not found.read_only)

@@ -54,7 +54,7 @@ def shortened(item: Any, length: int, query: str = "") -> Any:
     """A list's item with an excerpt for its text, and without long metadata or nested lists."""
     if not isinstance(item, dict):
         return item
-    short = {}
+    short: Result = {}
     for name, value in item.items():
         if name in ("text", "key") and isinstance(value, str):
             short[name] = excerpt(value, length, query)

@@ -63,6 +63,7 @@ _MAX_BYTES: Final = compile_type(
 )
 _OWN_DEFAULT: Final = ("dispute", "confirm", "policy_show", "policy_history", "aggregate_budget")
 """Operations whose `namespace` is not the place of the agent's memories."""
+_ERASING_FILTERS: Final = ("since", "until", "valid_at", "where")
 _COMMON_NAMES: Final = {"prefix": "namespace", "count": "limit"}
 _NAMES: Final = {
     "remember": {"text": "content"},
@@ -166,14 +167,9 @@ class Tool:
         return found
 
     def _is_left_out(self, name: str, schema: Schema, value: Any) -> bool:
-        if self.operation.destructive and name in (
-            "since",
-            "until",
-            "valid_at",
-            "where",
-            "scope_id",
-        ):
-            return value is None  # dropping an empty one would erase more than was meant
+        is_erasing_filter = self.operation.destructive and name in _ERASING_FILTERS
+        if is_erasing_filter or name == "scope_id":
+            return value is None  # dropping an empty one would reach more than was meant
         if value == "" and name not in self.input_schema.get("required", ()):
             # "" is a valid key, but here every such write would replace the previous one.
             return name in ("key", "namespace") or self.operation.read_only or is_absent(schema, "")
