@@ -39,6 +39,7 @@ def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -
         return
     write_once(output, proposal)
     session.emit(data, str(output))
+    session.warn(made)
     session.say(f"{made['signatures_needed']} signatures are needed: `hive org sign`.")
 
 

@@ -13,6 +13,7 @@ from ..inputs import NAME, NEW_FILE, OLD_FILE
 from ..org_requests import COMMANDS, FOUNDER_PASSPHRASE
 from ..session import Session
 from .found import FEDERATION, FOUNDER, OUTPUT, sign_of
+from .revoke import WAIT
 
 
 @group("org", example="hive org propose dora.card --federation federation.root -o dora.proposal")
@@ -222,15 +223,23 @@ def standby(session: Session, directory: Path, founder_passphrase_fd: int | None
     is_flag=True,
     help="Invalidate everything that NAME ever signed.",
 )
+@WAIT
 @OUTPUT
 def revoke(
-    session: Session, name: str, kind: str, by: str, reason: str, keep_nothing: bool, output: Path
+    session: Session,
+    name: str,
+    kind: str,
+    by: str,
+    reason: str,
+    keep_nothing: bool,
+    output: Path,
+    wait: int | None = None,
 ) -> None:
     """Propose a revocation of NAME that needs several signatures.
 
     Send the proposal to the signers, then use `hive org sign`, `hive org combine` and `hive org
-    admit`. Entries signed by NAME that this node already holds remain valid. Later ones are
-    discarded, so finish promptly.
+    admit`. The node first asks the holders for their log heads. Entries that it or an answering
+    holder has now remain valid. Later ones are cut off (`hive cut-off`), so finish promptly.
 
     NAME is a name or a hexadecimal inception id; for an issuer, use its organisation's name. To
     remove a root holder, use `hive found renew --without`.
@@ -238,7 +247,7 @@ def revoke(
     from ..revocations import propose_revoked
 
     wanted = {"name": name, "kind": kind, "by": by, "reason": reason, "keep_nothing": keep_nothing}
-    propose_revoked(session, output, wanted)
+    propose_revoked(session, output, wanted | ({"wait_s": wait} if wait else {}))
 
 
 @command("admit", example="hive org admit renewed.root --home acme-1")

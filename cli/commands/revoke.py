@@ -12,6 +12,13 @@ from ..command import command
 from ..output import outline
 from ..session import Session
 
+WAIT = click.option(
+    "--wait",
+    type=click.IntRange(1, 300),
+    metavar="SECONDS",
+    help="How long to wait for the holders' log heads.  [default: 5]",
+)
+
 
 @command("revoke", example="hive revoke scribe --reason retired")
 @click.argument("name")
@@ -31,19 +38,30 @@ from ..session import Session
     metavar="LABEL",
     help="A copy of the node that stays valid, such as its restored replacement. Repeatable.",
 )
-def revoke(session: Session, name: str, reason: str, yes: bool, keep: tuple[str, ...]) -> None:
+@WAIT
+def revoke(
+    session: Session,
+    name: str,
+    reason: str,
+    yes: bool,
+    keep: tuple[str, ...],
+    wait: int | None = None,
+) -> None:
     """Revoke an agent or node of this organisation.
 
-    NAME is a name or a hexadecimal inception id. Entries it signed that this node already holds
-    remain valid. `--reason retired` is permanent. After any other reason, `hive keys rotate` can
+    NAME is a name or a hexadecimal inception id. The node first asks the holders for their log
+    heads, and names those that do not answer. Entries that it or an answering holder has remain
+    valid; later ones are hidden and kept (`hive cut-off`).
+
+    `--reason retired` is permanent. After any other reason, `hive keys rotate` can
     start a new generation on a node that holds both its keys and the issuer key. If this home
-    depends on NAME, the command lists what will stop working and asks for confirmation. It warns
-    if NAME writes on other nodes, because writes that have not arrived here are discarded.
+    depends on NAME, the command lists what will stop working and asks for confirmation.
 
     Revoking a node also revokes every identity that enrolled from a copy of its disk, except the
     node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.
     """
-    kept = {"keep": list(keep)} if keep else {}  # an older node does not know the argument
+    kept: dict[str, Any] = {"keep": list(keep)} if keep else {}  # an older node knows neither
+    kept |= {"wait_s": wait} if wait else {}
     with session.client() as client:
         if not yes:
             found = client.call("revoke", name=name, reason=reason, dry_run=True, **kept)

@@ -225,6 +225,13 @@ CHECKS: Final[tuple[tuple[int, str, _Check], ...]] = (
 )
 
 
+def header_fault(trust: TrustState, delta: Delta, now_ms: int) -> str:
+    """The reason code of the first check that a delta fails, ignoring its body; "" if none."""
+    case = _Case(delta, trust, {}, now_ms, None)
+    checks = ((reason, check) for _, reason, check in CHECKS if check is not _has_own_body)
+    return next((reason for reason, check in checks if not check(case)), "")
+
+
 @dataclass(slots=True)
 class _Forgets:
     """Valid forgets of the evidence, by target."""

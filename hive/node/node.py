@@ -42,6 +42,7 @@ from hive.node.identity.rotation import end_former_generations
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.copy_watch import CopyWatch
+from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import RenewalLetter, RenewalReply
 from hive.node.issuer.server import IssuerServer
 from hive.node.issuer.service import IssuerService
@@ -147,7 +148,8 @@ class Node:
         self.driver = Driver(
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
-        self.copies = CopyWatch(core, self.desk, self.admit, log)
+        self.heads = HeadCollector(self.driver, lambda: self.address is not None)
+        self.copies = CopyWatch(core, self.desk, self.admit, log, self.heads)
         self.driver.record_admitted = self.copies.admitted
         self.devices = DeviceMonitor(self.signers, self.driver, log, self.renew_what_is_due)
         self.graph = GraphIndexer(home.graph, store, core.trust, log)
@@ -400,7 +402,9 @@ class Node:
             datagrams = Datagrams(machine, interfaces.transmit, self.driver.post)
             datagrams.receive_buffer_bytes = min(each.receive_buffer_bytes for each in carriers)
             datagrams.told_apart = self.log.apart
-            reception = IssuerServer(self.desk, self.store, self.admit, self.log, self.orgs.answer)
+            reception = IssuerServer(
+                self.desk, self.store, self.admit, self.log, self.orgs.answer, self.heads
+            )
             post, has_room = self.driver.post, self.driver.has_room
             config = link_config(self.settings)
             links = Links(self.streams, post, has_room, reception.serve, config)

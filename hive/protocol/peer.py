@@ -29,6 +29,7 @@ from hive.protocol.aggregates.asker import AggregateAsker
 from hive.protocol.aggregates.holder import AggregateHolder
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.attestation.head_collection import HeadCollection
 from hive.protocol.attestation.private_writes import may_write_stale
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.authoring import Authoring
@@ -208,6 +209,7 @@ class Peer:
             self.core, config.governance, self.replication.pins, self.consequences.of_records
         )
         self.register(self.governance)
+        self.register(HeadCollection(self.core, self.governance.log.members, self.replication.pins))
         placement = Placement(self.core, self.introductions, self.governance.log.members)
         gossip = self.replication.disseminator
         self.receipts = ReceiptCollector(self.core, placement, self.replication.pins, gossip)

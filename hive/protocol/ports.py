@@ -75,8 +75,7 @@ class Forget:
 class CutOff:
     """A delta that was cut off its log. It is in no digest, answer or export, but is kept (P17).
 
-    Once a forget or retention has erased the body, `row` is the erased row that tracks its bytes.
-    It is 0 for a delta that had no body when it was cut.
+    If the body was erased after the cut, `row` is the erased row that tracks its bytes; else 0.
     """
 
     row: Row
@@ -168,8 +167,8 @@ class DropBody:
 class Truncate:
     """Takes every delta of a chain above `last_sequence` out of log and indexes.
 
-    With `keep_at_ms`, the time of the cut, they are kept as `CutOff` until they
-    enter the log again. `WriteQueue` sets it on every cut but a residency handover's.
+    With `keep_at_ms`, the time of the cut, they are kept as `CutOff` until they are
+    live in the log again. `WriteQueue` sets it on every cut but a residency handover's.
     """
 
     chain: Digest
@@ -179,7 +178,7 @@ class Truncate:
 
 @dataclass(frozen=True, slots=True)
 class PutCutOff:
-    """Keeps a cut-off delta of another store, unless it is in a log here. Forgets reach it."""
+    """Keeps a cut-off delta of another store, unless it is in a log here. Forgets apply."""
 
     delta: Delta
     cut_at_ms: int

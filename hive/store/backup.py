@@ -264,7 +264,9 @@ def _cut_offs_as_in(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
         if newer.cut_off(kept.delta.id) is None and not newer.has(kept.delta.id):
             yield DropCutOff(kept.delta.id)
     for kept in all_cut_offs(newer):
-        yield PutCutOff(kept.delta, kept.cut_at_ms) if kept.delta.body else DropBody(kept.delta.id)
+        yield PutCutOff(kept.delta, kept.cut_at_ms)
+        if kept.row:
+            yield DropBody(kept.delta.id)
 
 
 def _ended(newer: LmdbReader) -> Iterator[DeltaId]:

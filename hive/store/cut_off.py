@@ -97,8 +97,10 @@ class CutOffWriter(CutOffReader):
     """Allocates a row and lists it as erased."""
 
     def keep(self, delta: Delta, cut_at_ms: int) -> None:
-        """Keeps a delta. The caller has checked that no forget binds its body. A header without a
-        body is kept too, because its branch could not return to the log with a gap."""
+        """Keeps a delta; one without a body too, so that its log can return without a gap.
+
+        The caller has checked that no forget binds the body.
+        """
         if _is_intact(delta) and (delta.body or self.cut_off(delta.id) is None):
             self._remove(delta.id)
             self._put(CutOff(Row(0), delta, cut_at_ms))

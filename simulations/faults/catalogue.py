@@ -304,6 +304,28 @@ class Surrounded(NodeFault):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class PartialView(Fault):
+    """The issuer of `node` is isolated and misses writes. After `revokes_after_us`, which may be
+    the moment at which it is reconnected, its operator revokes the agent of `node`."""
+
+    node: int
+    revokes_after_us: int
+
+    def issuer(self, world: World) -> Node:
+        """The node that holds the issuer key."""
+        return world.nodes[self.node % len(world.federation.orgs)]
+
+    def begin(self, world: World) -> None:
+        issuer = self.issuer(world).number
+        others = tuple(each.number for each in world.nodes if each.number != issuer)
+        cut = link_faults.Cut(sources=(issuer,), destinations=others)
+        world.network.begin(repr(self), cut, self.ends_us)
+
+    def end(self, world: World) -> None:
+        world.network.end(repr(self))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LyingDisk(NodeFault):
     """The disk says that it synced and did not, until the power is lost. No promise covers what
     is lost, nor the sequences that are then signed twice."""
@@ -406,6 +428,7 @@ _CLASSES: Final = (
     Processor,
     OtherBuild,
     Surrounded,
+    PartialView,
 )
 _BY_NAME: Final[dict[str, type[Fault]]] = {cls.__name__: cls for cls in _CLASSES}
 

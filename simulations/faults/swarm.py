@@ -40,6 +40,7 @@ from .catalogue import (
     LyingDisk,
     OtherBuild,
     OtherDisk,
+    PartialView,
     Processor,
     Surrounded,
     TornRecord,
@@ -264,6 +265,18 @@ def _surrounded(lot: Lot) -> Iterator[Fault]:
     yield Surrounded(name=lot.name, node=lot.node(), **lot.span(20, 90))
 
 
+def _partial_view(lot: Lot) -> Iterator[Fault]:
+    """It begins in the first half, so that there are writes to miss."""
+    ground = lot.ground
+    at_us = lot.between(ground.from_us, (ground.from_us + ground.until_us) // 2)
+    for_us = lot.between((ground.until_us - at_us) // 2, ground.until_us - at_us)
+    after_us = for_us if lot.hits(MILLION // 2) else lot.between(0, for_us)
+    node = lot.between(ground.node_count // 2, ground.node_count - 1)
+    yield PartialView(
+        name=lot.name, at_us=at_us, for_us=for_us, node=node, revokes_after_us=after_us
+    )
+
+
 def _stale(lot: Lot, node: int) -> Fault:
     return OtherDisk(name=lot.name, node=node, share_ppm=lot.between(0, MILLION), **lot.span(1, 10))
 
@@ -370,6 +383,7 @@ DRAWS: Final[dict[str, Draw]] = {
     "newer build": _each_of_some(_other_build(OWN.floor, OWN.newest + 1), 3),
     "older build": _each_of_some(_other_build(OWN.floor - 1, OWN.floor - 1), 1),
     "surrounded node": _surrounded,
+    "partial-view revocation": _partial_view,
     "clock skew": _each_of_some(
         lambda lot, node: ClockFault(
             name=lot.name, node=node, jump_us=lot.between(-4_000, 4_000) * 1_000, **lot.span(5, 60)

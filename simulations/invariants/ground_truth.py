@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from hive.memory.delta import Delta
 from hive.trust.envelope import parse_untrusted
-from hive.trust.records import AgentRecord, NodeRecord
+from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.wire.ids import DeltaId, Digest, Inception
 
 from ..world.nodes import Node
@@ -81,6 +81,17 @@ class GroundTruth:
             sides = [keepers for keepers in self._keepers[position].values() if keepers]
             if len(sides) > 1 and fork.author not in self.revocations:
                 yield fork
+
+    def is_sealed(self, delta: Delta) -> bool:
+        """Whether the revocation of a delta's author leaves it valid."""
+        header = delta.header
+        record = parse_untrusted(self.revocations[Inception(header.author)]).record
+        assert isinstance(record, RevocationRecord)
+        return any(
+            header.sequence < each.last_sequence or delta.id == each.head
+            for each in record.seal
+            if each.chain == header.chain
+        )
 
     def is_ended_at(self, node: Node, agent: Inception) -> bool:
         """Whether the node's disk holds the revocation of an agent."""

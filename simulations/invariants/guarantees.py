@@ -210,6 +210,8 @@ class Guarantees:
         if source in self.liars:
             self._met_hostile[node.number] = None
             return
+        for revocation in self.truth.revocations.values():
+            payload = payload.replace(revocation, b"")  # a seal names logs, by digest, to everybody
         if self.ownership.is_at_stake(node.identity.org):
             found = self.ownership.leak(node.identity.org, payload)
             self.expect("P15", not found, node, f"received {found}")
@@ -266,9 +268,9 @@ class Guarantees:
             self._forgotten(node, delta.id)
 
     def _is_ended(self, node: Node, delta: Delta) -> None:
-        """Who holds the revocation of an author takes nothing more of it, nor keeps what it has."""
+        """Who holds the revocation of an author has nothing of it in a log beyond the seal."""
         author = Inception(delta.header.author)
-        if not self.truth.is_ended_at(node, author):
+        if not self.truth.is_ended_at(node, author) or self.truth.is_sealed(delta):
             return
         held = node.disk.store.delta(delta.id)
         is_gone = held is None or held.state is not State.LIVE

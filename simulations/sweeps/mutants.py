@@ -14,6 +14,7 @@ from typing import Final
 from hive.memory.log import State
 from hive.memory.namespaces import COMMONS
 from hive.protocol import events as ev
+from hive.protocol.attestation.head_collection import CollectedHeads, CollectHeads, known_nodes
 from hive.protocol.core import Effects
 from hive.protocol.ingress import checks
 from hive.protocol.limits.bounded import BoundedMap
@@ -57,6 +58,20 @@ class DestroysWhatItCuts(Wrapped):
 
     def twist(self, effects: Effects) -> Effects:
         return [_destroying(effect) for effect in effects]
+
+
+class SealsItsOwnView(Wrapped):
+    """Waits for no holder before a revocation, and names none as missing."""
+
+    def __init__(self, peer: Peer, node: Node, world: World) -> None:
+        super().__init__(peer, node, world)
+        self._members = peer.governance.log.members
+
+    def handle(self, event: ev.Event, now: Now) -> Effects:
+        if isinstance(event, ev.Asked) and isinstance(event.command, CollectHeads):
+            everybody = tuple(known_nodes(self.core, self._members))
+            return [ev.Reply(event.request, CollectedHeads(answered=everybody))]
+        return super().handle(event, now)
 
 
 class LosesBodies(Wrapped):
@@ -273,6 +288,7 @@ def _lie(kind: str) -> tuple[tuple[str, str], ...]:
     return (("liars.count", "2"), ("liars.kinds", f'["{kind}"]'))
 
 
+_PARTIAL_VIEW: Final = (("faults.partial-view revocation", "1"), ("users.writes", "40"))
 _BOUND: Final = (("residency.commons/bound", '["eu"]'),)
 
 
@@ -454,6 +470,14 @@ MUTANTS: Final = (
         name="destroys what it cuts",
         promises=("P17",),
         around=DestroysWhatItCuts,
+        settings=(("users.revokes", "2"), ("faults.partial-view revocation", "0")),
+        scenario_name="operations",
+    ),
+    Mutant(
+        name="seals its own view",
+        promises=("P8",),
+        around=SealsItsOwnView,
+        settings=_PARTIAL_VIEW,
         scenario_name="operations",
     ),
     Mutant(

@@ -26,17 +26,19 @@ from ..world.workload import UserConfig
 from .agents import AGENT_SITUATIONS, AgentSettings
 from .durability import DURABILITY_SITUATIONS, DurabilitySettings
 from .line_numbers import line_of
+from .revocations import REVOCATION_SITUATIONS
 
 SCENARIOS: Final = Path(__file__).parents[1] / "scenarios"
 NODE_COUNT_MAX: Final = 1_000
 NETWORKS: Final = ("lan", "internet")
-UNDRAWN: Final = ("lying disk",)
-"""Faults that `all` excludes, because the guarantees do not cover them."""
+UNDRAWN: Final = ("lying disk", "partial-view revocation")
+"""Faults that `all` excludes: no guarantee covers the first, and the others are an operator's."""
 OCCURRENCES: Final = (
     *SITUATIONS,
     *GOVERNANCE_SITUATIONS,
     *DURABILITY_SITUATIONS,
     *AGENT_SITUATIONS,
+    *REVOCATION_SITUATIONS,
 )
 """The names that `occurs` accepts."""
 

@@ -48,6 +48,7 @@ from ..world.workload import Deed, Revoke, draw_deeds
 from .agents import AgentWorkload, region_loss
 from .durability import DurabilityWorkload
 from .line_numbers import line_of
+from .revocations import PartialViewRevocations
 from .scenario import SCENARIOS, Scenario, of_plain, to_plain
 
 CASE_VERSION: Final = 1
@@ -266,6 +267,7 @@ class Trial:
         self.agents: AgentWorkload | None = None
         if scenario.agents.population:
             self.agents = AgentWorkload(self.world, scenario.agents, self.promises)
+        self.revocations = PartialViewRevocations(self.world, self.promises, case.faults)
         questions = scenario.users.question_count
         self.reach = ReachWorkload(self.world, questions, self.promises) if questions else None
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
@@ -305,6 +307,7 @@ class Trial:
                 self.promises.expect_revocations()
             left = self._is_unsettled()
         self.promises.conclude()
+        self.revocations.conclude()
         if self.agents is not None:
             self.agents.conclude()
         for workload in self._workloads():
@@ -317,6 +320,8 @@ class Trial:
     def _is_unsettled(self) -> bool:
         if self.agents is not None and not self.agents.is_done:
             self.agents.tick()
+            return True
+        if self.revocations.is_asking:
             return True
         has_recovered = self.governance is None or self.governance.recover()
         return not has_recovered or bool(self.promises.unconverged())
@@ -340,7 +345,13 @@ class Trial:
             actions.append((fault.ends_us, 0, number, self._ending(number, fault)))
         for number, deed in enumerate(self.case.deeds):
             actions.append((deed.at_us, 2, number, self._doing(deed)))
-        for workload in (self.governance, self.durability, self.agents, self.reach):
+        for workload in (
+            self.governance,
+            self.durability,
+            self.agents,
+            self.reach,
+            self.revocations,
+        ):
             if workload is None:
                 continue
             phases = self.case.scenario.phases

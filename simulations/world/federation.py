@@ -36,6 +36,7 @@ from hive.trust.records import (
     OrgRecord,
     RootKey,
     RootRecord,
+    SealEntry,
 )
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.trust.roots import first_root
@@ -107,8 +108,10 @@ class Org:
         held = capabilities or _everything(self.name)
         return _agent(self, name, not_before_ms, life_ms, held)
 
-    def revocation(self, agent: Signed[AgentRecord], at_us: int) -> bytes:
-        """The agent's end, nothing of it sealed as good."""
+    def revocation(
+        self, agent: Signed[AgentRecord], at_us: int, seal: Sequence[SealEntry] = ()
+    ) -> bytes:
+        """The agent's revocation. Only what `seal` lists stays valid."""
         revocation = make_revocation(
             federation=FederationId(self.issuer.record.federation),
             org=Inception(self.issuer.record.org),
@@ -117,7 +120,7 @@ class Org:
             generation=agent.record.generation,
             reason=COMPROMISED,
             at_ms=(START_US + at_us) // MILLISECOND_US,
-            seal=[],
+            seal=seal,
         )
         return sign_record(revocation, self.issuer_key).to_bytes()
 

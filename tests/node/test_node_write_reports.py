@@ -88,7 +88,7 @@ def test_peers_get_new_writes_now_and_future_ones_at_their_date(laptop: Laptop, 
             async with living(homes[1]) as two:
                 await until(lambda: two.holds(secret), "replication")
             (warning,) = (await one.call("revoke", name="second", dry_run=True))["warnings"]
-            assert "discard the writes of second" in warning
+            assert "the writes of second that no other node has received" in warning
             assert not (await one.call("revoke", name="me", dry_run=True))["warnings"]
 
     async def blocked() -> None:

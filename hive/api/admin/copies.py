@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from hive.api.admin import revocations
 from hive.errors import ConfigError
+from hive.node.issuer.head_collector import WAIT_S
 from hive.node.labels import full_label
 from hive.node.node import Node
 from hive.node.views import View
@@ -14,7 +15,13 @@ from hive.trust.records import AgentRecord, NodeRecord
 
 
 async def revoke(
-    node: Node, name: str, reason: str, keep: Sequence[str], *, is_dry_run: bool
+    node: Node,
+    name: str,
+    reason: str,
+    keep: Sequence[str],
+    *,
+    is_dry_run: bool,
+    wait_s: int = WAIT_S,
 ) -> View:
     """The subject goes first, so that no further copy can enrol. This node is always kept."""
     async with node.copies.lock:
@@ -22,12 +29,12 @@ async def revoke(
         kept = [_require_copy(node, subject, reason, each) for each in keep]
         kept += revocations.own_if_copy(node, subject, reason)
         done = await revocations.revoke(
-            node, subject.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept
+            node, subject.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
         )
         copies = _copies_of(node, subject, reason, kept)
         for copy in copies:
             ended = await revocations.revoke(
-                node, copy.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept
+                node, copy.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
             )
             done["warnings"] = list(dict.fromkeys((*done["warnings"], *ended["warnings"])))
     return {**done, "copies": [full_label(each.name, each.inception) for each in copies]}

@@ -17,12 +17,13 @@ from hive.memory.log import Held, State
 from hive.node.labels import NodeLabels
 from hive.node.views import View
 from hive.policy.regions import admits
+from hive.protocol.attestation.head_collection import known_nodes
 from hive.protocol.consensus.members import Member
 from hive.protocol.persistence.erasure import AskHolder, HolderAnswer
 from hive.protocol.ports import PutMeta, is_dropped, noted
-from hive.trust.records import NodeRecord, OrgRecord
+from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import Inception, RecordId, peer_id
+from hive.wire.ids import RecordId, peer_id
 from hive.wire.version import EXTENSIONS
 
 ASKED_AT_ONCE: Final = 32
@@ -89,14 +90,7 @@ async def forget_status(
 
 
 def _members(call: Call) -> list[Member]:
-    """Every node on the governance roster or in the trust state, by its newest record."""
-    trust = call.core.trust
-    found: dict[Inception, Member] = dict(call.node.peer.governance.log.members.nodes)
-    for signed in trust.records_of(NodeRecord):
-        chain = trust.chain_of(signed.id)
-        if chain and (member := Member.of(chain)).replaces(found.get(chain.identity)):
-            found[member.node] = member
-    return list(found.values())
+    return known_nodes(call.core, call.node.peer.governance.log.members)
 
 
 def _holders(call: Call, header: Header) -> list[Member]:

@@ -25,10 +25,11 @@ from hive.node.identity.rotation import (
     member,
     signed_by_issuer,
 )
-from hive.node.issuer.seals import heads_signed_by, seal_of
+from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, seal_of
 from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.views import View
+from hive.protocol.attestation.head_collection import CollectedHeads
 from hive.trust.armour import unarmour
 from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
 from hive.trust.envelope import Signed, parse_untrusted
@@ -161,12 +162,14 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
         node.take_up(reply.leaf)
         if await node.leaf.reissue_in_device():
             node.present_identity()
-    standing = await end_former_generations(node)
+    collected: dict[str, CollectedHeads] = {}
+    standing = await end_former_generations(node, collected)
     return {
         "name": name,
         "key": revealed.public.octets.hex(),
         "custody_class": revealed.custody_class,
         "is_old_key_ended": key_name not in standing,
+        **node.heads.report(collected.get(key_name, NOT_COLLECTED)),
     }
 
 

@@ -1,7 +1,7 @@
 """Revokes with the issuer's key, or proposes a revocation for several signers.
 
-The seal names the head of each of the subject's logs on this node; deltas up to there stay valid. A
-proposal is signed in a ceremony, and any node can admit the result.
+The seal names the head of each of the subject's logs, on this node or on a holder that was asked;
+deltas up to there stay valid. A proposal is signed in a ceremony, and any node can admit it.
 """
 
 from __future__ import annotations
@@ -17,10 +17,12 @@ from hive.federation.ceremony import propose_revocation
 from hive.federation.file import issuers_of, newest, orgs_of, what_rests_under
 from hive.memory.log import Head
 from hive.node import clocks, signing
-from hive.node.issuer.seals import all_heads, heads_signed_by, seal_of
+from hive.node.issuer.head_collector import WAIT_S
+from hive.node.issuer.seals import NOT_COLLECTED, all_heads, heads_signed_by, seal_of
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.node import Node
 from hive.node.views import View
+from hive.protocol.attestation.head_collection import CollectedHeads, rests_on
 from hive.trust.copies import Source, descends, keeping, kept_by, sources_of
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.keys import PublicKey
@@ -54,34 +56,36 @@ def _heads_of(node: Node, subject: Ended) -> list[Head]:
     if isinstance(subject, AgentRecord | NodeRecord):
         return heads_signed_by(node.store, subject)
     inception = Inception(subject.inception)
-    return [head for head in all_heads(node.store) if _rests_on(node, head, inception)]
-
-
-def _rests_on(node: Node, head: Head, inception: Inception) -> bool:
-    """Whether a log's author or writer hangs below an issuer or organisation, or may do so."""
-    trust, held = node.peer.core.trust, node.store.delta(head.delta)
-    leaf = trust.chain_of(RecordId(held.delta.header.leaf)) if held else None
-    chains = (leaf, trust.node_chain(head.writer))
-    return any(chain is None or inception in (chain.issuer, chain.org) for chain in chains)
+    return [head for head in all_heads(node.store) if rests_on(node.peer.core, head, inception)]
 
 
 # At once.
 
 
 async def revoke(
-    node: Node, name: str, reason: str, *, is_dry_run: bool, kept: Sequence[bytes] = ()
+    node: Node,
+    name: str,
+    reason: str,
+    *,
+    is_dry_run: bool,
+    kept: Sequence[bytes] = (),
+    wait_s: int = WAIT_S,
 ) -> View:
     """Ends one agent or node of this organisation. `kept` are copies of it that stay valid."""
     _require_reason(reason)
     subject = find_member(node, name)
+    signer_for(node, subject)  # raises before anybody is asked
+    collected = await node.heads.collect(subject, reason, wait_s, kept)
+    subject = find_member(node, subject.inception.hex())  # it may have rotated meanwhile
     signer, held = signer_for(node, subject)
-    seal = seal_of(node.store, _heads_of(node, subject))
+    seal = seal_of(node.store, _heads_of(node, subject), collected)
     revocation = _revocation(subject, signer.id, reason, [*seal, *keeping(kept)])
     shown = {
         **_shown(subject, revocation),
-        "stops_here": _what_stops_here(node, subject) + _unseen(node),
-        "warnings": _unreceived(node, subject),
+        "stops_here": _what_stops_here(node, subject) + _unseen(node, collected),
+        **node.heads.report(collected),
     }
+    shown["warnings"] += _unreplicated(node, subject, collected)
     if is_dry_run:
         return shown
     signed = await signing.run(sign_record, revocation, held)
@@ -89,27 +93,31 @@ async def revoke(
     return {"revocation": signed.id.hex(), **shown}
 
 
-def _unseen(node: Node) -> list[str]:
-    """A seal keeps only what this node has seen, so the operator must confirm the loss."""
+def _unseen(node: Node, collected: CollectedHeads) -> list[str]:
+    """What the operator must confirm, if holders are missing and this node is likely to lag."""
+    if not collected.unanswered and not collected.unconfirmed_count:
+        return []
     core = node.peer.core
-    lagging = "lost for good on every node: what it wrote that has not reached this standby issuer"
+    lagging = "cut off on every node: what it wrote that has not reached this standby issuer"
     return ([lagging] if node.store.meta(STANDBY_META) else []) + [
-        f"lost for good on every node: what it wrote in {name} that never reached this region"
+        f"cut off on every node: what it wrote in {name} that no holder has confirmed"
         for name in core.policies.prefixes
         if core.own.org in core.holders.owners(name) and not core.may_reside(core.own.peer, name)
     ]
 
 
-def _unreceived(node: Node, subject: AgentRecord | NodeRecord) -> list[str]:
-    """A warning if the subject writes on other nodes, which may be ahead of this one."""
-    core, heads = node.peer.core, _heads_of(node, subject)
-    elsewhere = [head for head in heads if head.writer != core.own.inception]
-    if not elsewhere and subject.inception in (core.own.inception, *node.peer.recordkeeping.agents):
+def _unreplicated(
+    node: Node, subject: AgentRecord | NodeRecord, collected: CollectedHeads
+) -> list[str]:
+    """A warning for another node, whose own heads are not trusted."""
+    core = node.peer.core
+    if isinstance(subject, AgentRecord) or subject.inception == core.own.inception:
         return []
-    newest = iso_time(max(head.hlc for head in elsewhere) >> 16) if elsewhere else "none"
+    stamps = [head.hlc for head in (*_heads_of(node, subject), *collected.heads)]
+    newest = iso_time(max(stamps) >> 16) if stamps else "none"
     return [
-        f"every node will discard the writes of {subject.name} that node {core.own.name} has not "
-        f"received (newest received: {newest}; peers connected: {len(core.connected)})"
+        f"the writes of {subject.name} that no other node has received are cut off "
+        f"(newest received: {newest}; peers connected: {len(core.connected)})"
     ]
 
 
@@ -182,8 +190,20 @@ class _Voice:
     threshold: int
 
 
-def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_nothing: bool) -> View:
-    """The proposal that keepers of this organisation, or holders of the root, sign by mail."""
+async def propose_after_asking(
+    node: Node, name: str, kind: str, reason: str, by: str, *, keep_nothing: bool, wait_s: int
+) -> View:
+    """`propose` with the holders' heads."""
+    subject, _ = _subject_and_voice(node, name, kind, reason, by)
+    collected = NOT_COLLECTED
+    if not keep_nothing:
+        collected = await node.heads.collect(subject, reason, wait_s)
+    return propose(node, name, kind, reason, by, keep_nothing=keep_nothing, collected=collected)
+
+
+def _subject_and_voice(
+    node: Node, name: str, kind: str, reason: str, by: str
+) -> tuple[Ended, _Voice]:
     _require_reason(reason)
     if kind not in KINDS or by not in SIGNERS:
         raise ConfigError(
@@ -193,8 +213,22 @@ def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_noth
     subject = _FINDERS[kind.removeprefix(PREVIOUS)](node, name)
     if kind.startswith(PREVIOUS):
         subject = _previous(node, subject, reason)
-    voice = _voice(node, subject, by)
-    seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject))
+    return subject, _voice(node, subject, by)
+
+
+def propose(
+    node: Node,
+    name: str,
+    kind: str,
+    reason: str,
+    by: str,
+    *,
+    keep_nothing: bool,
+    collected: CollectedHeads = NOT_COLLECTED,
+) -> View:
+    """The proposal that keepers of this organisation, or holders of the root, sign by mail."""
+    subject, voice = _subject_and_voice(node, name, kind, reason, by)
+    seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject), collected)
     seal += keeping(own_if_copy(node, subject, reason))
     revocation = _revocation(subject, voice.record, reason, seal)
     evidence = what_rests_under(node.peer.core.trust, [voice.record, _record_of(subject)])
@@ -202,6 +236,7 @@ def propose(node: Node, name: str, kind: str, reason: str, by: str, *, keep_noth
         "proposal": propose_revocation(revocation, voice.keys, evidence).decode("ascii"),
         "signatures_needed": voice.threshold,
         **_shown(subject, revocation),
+        **node.heads.report(collected),
     }
 
 

@@ -14,6 +14,7 @@ from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import Call
 from hive.api.governance import require_listed_key
 from hive.api.operation import operation
+from hive.api.schema import Range
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
 from hive.custody.location import is_device
@@ -22,6 +23,7 @@ from hive.federation.file import lineage
 from hive.federation.renewal import revoked_issuers
 from hive.node import clocks, signing
 from hive.node.home import ISSUER, NODE
+from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.schedule import verified_schedule
 from hive.node.issuer.standby import STANDBY_META, require_own_issuer_key
 from hive.node.views import View
@@ -30,6 +32,7 @@ from hive.trust.envelope import parse_untrusted
 from hive.trust.keys import ED25519, P256, SEED_BYTES, PublicKey
 
 Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]
+Wait = Annotated[int, Range(1, 300), "How long to wait for the holders' log heads, in seconds."]
 
 
 @operation()
@@ -172,12 +175,13 @@ async def revoke(
     reason: str = "compromised",
     dry_run: bool = False,
     keep: Annotated[Sequence[str], "Copies of the node that stay valid."] = (),
+    wait_s: Wait = WAIT_S,
 ) -> View:
     """Revoke an identity's current key, or retire it. What it signed before stays valid.
 
     Identities that enrolled from a copy of a node's disk are revoked with it.
     """
-    return await copies.revoke(call.node, name, reason, keep, is_dry_run=dry_run)
+    return await copies.revoke(call.node, name, reason, keep, is_dry_run=dry_run, wait_s=wait_s)
 
 
 @operation(read_only=True)
@@ -188,6 +192,9 @@ async def propose_revocation(
     reason: str = "compromised",
     by: str = "keepers",
     keep_nothing: bool = False,
+    wait_s: Wait = WAIT_S,
 ) -> View:
     """Draft a revocation for several key holders to sign offline."""
-    return revocations.propose(call.node, name, kind, reason, by, keep_nothing=keep_nothing)
+    return await revocations.propose_after_asking(
+        call.node, name, kind, reason, by, keep_nothing=keep_nothing, wait_s=wait_s
+    )

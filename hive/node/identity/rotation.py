@@ -19,17 +19,20 @@ from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.client import ask_for_renewal, ungranted
 from hive.node.issuer.cosigning import end_of
+from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import RenewalReply, RotationLetter
 from hive.node.issuer.seals import heads_signed_by, seal_of
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.node.signers import Signers
+from hive.protocol.attestation.head_collection import CollectedHeads
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
+from hive.trust.revocation import ROTATED
 from hive.trust.rotation import end_of_former
 from hive.wire.ids import Inception, RecordId
 
@@ -47,6 +50,7 @@ class Rotating(Protocol):
     store: LmdbStore
     desk: IssuerService
     driver: Driver
+    heads: HeadCollector
     signers: Signers
     sessions: Sessions
     upkeep: RecordRenewal
@@ -144,36 +148,46 @@ def _parse_begun(note: bytes) -> dict[str, int]:
     return {name: int(generation) for name, generation in map(str.split, lines)}
 
 
-async def end_former_generations(node: Rotating) -> tuple[str, ...]:
-    """Ends what was replaced here and still stands; the names of the keys where it could not."""
-    ended = [each for each in _begun(node.store).items() if await _is_ended(node, *each)]
+async def end_former_generations(
+    node: Rotating, collected: dict[str, CollectedHeads] | None = None
+) -> tuple[str, ...]:
+    """Seals the keys that were replaced here, and returns the names of those that it could not.
+
+    `collected` receives what the holders answered, by key name.
+    """
+    answers = {} if collected is None else collected
+    ended = [each for each in _begun(node.store).items() if await _is_ended(node, *each, answers)]
     if ended:
         standing = (each for each in _begun(node.store).items() if each not in ended)
         node.store.apply([_kept(dict(standing))])
     return tuple(_begun(node.store))
 
 
-async def _is_ended(node: Rotating, name: str, generation: int) -> bool:
+async def _is_ended(
+    node: Rotating, name: str, generation: int, collected: dict[str, CollectedHeads]
+) -> bool:
     new, trust = member(node, name), node.peer.core.trust
     if new is None or new.record.generation < generation:
         return False  # it is being taken up, or was not granted
     if end_of(trust, new.record) is not None:
         return True
     try:
-        await _end_former(node, name, new)
+        collected[name] = await _end_former(node, name, new)
     except (StateError, NotPermitted, TransportError, CustodyUnavailable) as error:
         node.log.write("warning", "former_key_stands", key=name, reason=str(error))
     return end_of(trust, new.record) is not None
 
 
-async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> None:
+async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> CollectedHeads:
     """Seals the former generation behind its last write: from now on only the new one signs."""
     if Inception(new.record.inception) in node.peer.recordkeeping.sessions:
         agent = cast("Signed[AgentRecord]", new)
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)
+    collected = await node.heads.collect(new.record, ROTATED)
     await node.driver.settled()
-    seal = seal_of(node.store, heads_signed_by(node.store, new.record))
+    seal = seal_of(node.store, heads_signed_by(node.store, new.record), collected)
     now_ms = clocks.read().wall_us // 1_000
     make = partial(end_of_former, new=new.record, seal=seal, now_ms=now_ms)
     reply = await signed_by_issuer(node, new.record, node.signers.named(name), make)
     await node.admit(reply.records)
+    return collected

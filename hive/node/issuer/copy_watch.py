@@ -13,6 +13,7 @@ import trio
 
 from hive.errors import HiveError, StateError
 from hive.node import signing
+from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.seals import heads_signed_by, seal_of
 from hive.node.issuer.service import IssuerService
 from hive.node.labels import full_label
@@ -37,8 +38,10 @@ class CopyWatch:
         desk: IssuerService,
         admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
         log: Log,
+        heads: HeadCollector,
     ) -> None:
         self._core, self._desk, self._admit, self._log = core, desk, admit, log
+        self._heads = heads
         self._logged = {copy.inception for copy in copies_in(core.trust, core.own.org)}
         self._changed = trio.Event()
         self.lock = trio.Lock()
@@ -87,7 +90,8 @@ class CopyWatch:
         if (issuer := self._desk.issuer()) is None:
             return
         core, (signer, key) = self._core, issuer
-        seal = seal_of(core.reader, heads_signed_by(core.reader, copy))
+        collected = await self._heads.collect(copy, cause.reason, kept=tuple(kept_by(cause)))
+        seal = seal_of(core.reader, heads_signed_by(core.reader, copy), collected)
         revocation = make_revocation(
             federation=core.federation,
             org=core.own.org,

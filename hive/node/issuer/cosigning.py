@@ -8,14 +8,16 @@ before the seal is decoded.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final, cast
 
 from hive.custody.file import StoredKey
 from hive.errors import NotPermitted, StateError
 from hive.node import clocks
 from hive.node.issuer.messages import RenewalReply, RotationLetter
-from hive.node.issuer.seals import heads_signed_by, seal_of
+from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, seal_of
 from hive.node.issuer.service import REVIVAL_HINT, IssuerService
+from hive.protocol.attestation.head_collection import CollectedHeads
 from hive.trust.checks import has_begun
 from hive.trust.envelope import Signature, Signed, countersign, sign_record
 from hive.trust.keys import is_sound, verify
@@ -38,11 +40,27 @@ LATE_MS_MAX: Final = 600_000
 """How long ago a new generation may begin: the day's allowance counts beginnings."""
 
 
-def countersigned(desk: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
+def countersigned(
+    desk: IssuerService, letter: RotationLetter, collected: CollectedHeads = NOT_COLLECTED
+) -> tuple[RenewalReply, bytes]:
     """The reply, and the new record's envelope where one was made."""
     is_end = label_of_untrusted(letter.body) == RevocationRecord.LABEL
-    make = _end_of_former if is_end else _next_generation
+    make = partial(_end_of_former, collected=collected) if is_end else _next_generation
     return desk.answer(letter.kind, lambda: make(desk, letter))
+
+
+def member_to_seal(desk: IssuerService, letter: RotationLetter) -> NodeRecord | AgentRecord | None:
+    """The member whose previous generation an authentic letter asks to seal, if it still stands."""
+    if label_of_untrusted(letter.body) != RevocationRecord.LABEL or not desk.is_open:
+        return None
+    found = desk.newest_of(letter.key, desk.org)
+    new = desk.trust.recalled(found) if found else None
+    if new is None or not isinstance(new.record, NodeRecord | AgentRecord):
+        return None
+    subject = RevocationRecord.id_of(letter.body)
+    is_authentic = verify(letter.key, RevocationRecord.LABEL, subject, letter.signature)
+    is_open = new.record.generation > 0 and end_of(desk.trust, new.record) is None
+    return new.record if is_authentic and is_open else None
 
 
 def end_of(trust: TrustState, new: NodeRecord | AgentRecord) -> RecordId | None:
@@ -122,7 +140,9 @@ def _require_successor(
         raise NotPermitted("a rotation may change only keys and dates")
 
 
-def _end_of_former(desk: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
+def _end_of_former(
+    desk: IssuerService, letter: RotationLetter, collected: CollectedHeads
+) -> tuple[RenewalReply, bytes]:
     found = desk.newest_of(letter.key, desk.org)
     new = desk.trust.recalled(found) if found else None
     if new is None or not isinstance(new.record, NodeRecord | AgentRecord):
@@ -137,17 +157,20 @@ def _end_of_former(desk: IssuerService, letter: RotationLetter) -> tuple[Renewal
     if record != end_of_former(signer, new.record, record.seal, record.at_ms):
         raise NotPermitted("a rotation may revoke only the previous generation")
     _, held = _issuer_of(desk, record)
-    seal = _with_what_is_held(desk, new.record, record.seal)
+    seal = _with_what_is_held(desk, new.record, record.seal, collected)
     made = sign_record(end_of_former(signer, new.record, seal, record.at_ms), held).to_bytes()
     return RenewalReply((made,), b"", ""), made
 
 
 def _with_what_is_held(
-    desk: IssuerService, new: NodeRecord | AgentRecord, seal: Sequence[SealEntry]
+    desk: IssuerService,
+    new: NodeRecord | AgentRecord,
+    seal: Sequence[SealEntry],
+    collected: CollectedHeads,
 ) -> list[SealEntry]:
-    """The seal and what this node holds beyond it, so that a stolen keyring takes no log away."""
+    """The seal and what others hold beyond it, so that a stolen keyring takes no log away."""
     found = {entry.chain: entry for entry in seal}
-    for entry in seal_of(desk.reader, heads_signed_by(desk.reader, new)):
+    for entry in seal_of(desk.reader, heads_signed_by(desk.reader, new), collected):
         if entry.chain not in found or found[entry.chain].last_sequence < entry.last_sequence:
             found[entry.chain] = entry
     if len(found) > SEAL_ENTRY_COUNT_MAX:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from hive.errors import StateError
 from hive.memory.log import Head
 from hive.memory.namespaces import COMMONS
+from hive.protocol.attestation.head_collection import CollectedHeads
 from hive.protocol.core import noted_regions
 from hive.protocol.ports import StoreReader
 from hive.protocol.state.handed_over import with_handed_over
@@ -22,13 +24,21 @@ from hive.trust.records import (
 )
 from hive.wire.ids import ZERO_DIGEST, Inception
 
+NOT_COLLECTED: Final = CollectedHeads()
+SPARE_COUNT: Final = 64
+"""Entries that unverified lengths leave free, so that they cannot prevent a revocation."""
 
-def seal_of(reader: StoreReader, heads: Sequence[Head]) -> list[SealEntry]:
-    """Every log as far as it is held here; raises `StateError` where a seal cannot list them.
+
+def seal_of(
+    reader: StoreReader, heads: Sequence[Head], collected: CollectedHeads = NOT_COLLECTED
+) -> list[SealEntry]:
+    """Every log as far as this node or a holder has it; raises `StateError` if there are too many.
 
     Everybody receives a seal, so it names no id that is bound to regions (P7) or organisations
     (P15). Such a log is sealed one position after its last, with a head that no delta has.
     """
+    by_length = sorted((*heads, *collected.heads), key=lambda head: head.sequence)
+    heads = list({(h.author, h.writer, h.namespace): h for h in by_length}.values())
     if len(heads) > SEAL_ENTRY_COUNT_MAX:
         raise StateError(
             f"{len(heads)} logs would remain valid, but a seal can list at most "
@@ -38,7 +48,13 @@ def seal_of(reader: StoreReader, heads: Sequence[Head]) -> list[SealEntry]:
         )
     bound = noted_regions(reader)
     public = _public(reader, {head.namespace for head in heads if head.namespace not in bound})
-    return [_entry(head, is_free=head.namespace in public) for head in heads]
+    entries = {head.chain: _entry(head, is_free=head.namespace in public) for head in heads}
+    for chain, length in collected.lengths:
+        known = entries.get(chain)
+        has_room = len(entries) < SEAL_ENTRY_COUNT_MAX - SPARE_COUNT
+        if known.last_sequence <= length if known else has_room:
+            entries[chain] = SealEntry(chain, length + 1, ZERO_DIGEST)
+    return list(entries.values())
 
 
 def _public(reader: StoreReader, namespaces: set[str]) -> set[str]:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
 
 import trio
 
 from hive.errors import MalformedFrame
 from hive.node import signing
-from hive.node.issuer.cosigning import countersigned
+from hive.node.issuer.cosigning import countersigned, member_to_seal
+from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import (
     EnrolmentLetter,
     RenewalLetter,
@@ -16,12 +18,17 @@ from hive.node.issuer.messages import (
     RenewalWithChain,
     RotationLetter,
 )
+from hive.node.issuer.seals import NOT_COLLECTED
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.frames import FrameStream
 from hive.trust.envelope import parse_untrusted
+from hive.trust.revocation import ROTATED
 from hive.wire.schema import label_of_untrusted
+
+COLLECT_S: Final = 2
+"""How long a rotation's requester is kept waiting for the holders."""
 
 
 class IssuerServer:
@@ -34,7 +41,9 @@ class IssuerServer:
         admit: Callable[[Sequence[bytes]], Awaitable[object]],
         log: Log,
         answer_other: Callable[[bytes], Awaitable[bytes]] | None = None,
+        heads: HeadCollector | None = None,
     ) -> None:
+        self._heads = heads
         self._answer_other = answer_other
         self._desk = desk
         self._store = store
@@ -61,7 +70,7 @@ class IssuerServer:
                     await self._reply(stream, *await signing.run(self._desk.renew, renewal))
                 case RotationLetter.LABEL:
                     rotation = RotationLetter.from_body_untrusted(untrusted)
-                    answer = await signing.run(countersigned, self._desk, rotation)
+                    answer = await self._countersign(rotation)
                     await self._reply(stream, *answer)
                 case _:
                     reply = await self._answer_other(untrusted) if self._answer_other else b""
@@ -71,6 +80,13 @@ class IssuerServer:
         except MalformedFrame as error:
             self._log.write("info", "paperwork_malformed", reason=str(error))
         return True
+
+    async def _countersign(self, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
+        """The requester's seal is not trusted to be complete: its keyring may be stolen."""
+        collected = NOT_COLLECTED
+        if self._heads and (subject := member_to_seal(self._desk, letter)):
+            collected = await self._heads.collect(subject, ROTATED, COLLECT_S)
+        return await signing.run(countersigned, self._desk, letter, collected)
 
     async def _admit_chain(self, untrusted: Sequence[bytes]) -> None:
         """Stops at the first record that fails, which bounds the work that a stranger can cause."""

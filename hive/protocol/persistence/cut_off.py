@@ -136,7 +136,7 @@ class CutOffKeeper:
 
     def _is_forgotten(self, kept: CutOff, erased: Container[DeltaId]) -> bool:
         core, id, header = self._core, kept.delta.id, kept.delta.header
-        if any(each.binds(header, core.trust.org_of) for each in core.reader.forgets_of(id)):
+        if self._is_named_by_forget(id, header):
             return True
         if any(each.state is State.FORGOTTEN for each in restored_copies(core, id, header)):
             return True
@@ -146,15 +146,20 @@ class CutOffKeeper:
             self._is_forgotten_version(DeltaId(each), header, erased) for each in header.parents[:1]
         )
 
+    def _is_named_by_forget(self, id: DeltaId, header: Header) -> bool:
+        core = self._core
+        return any(each.binds(header, core.trust.org_of) for each in core.reader.forgets_of(id))
+
     def _is_forgotten_version(self, id: DeltaId, of: Header, erased: Container[DeltaId]) -> bool:
         """Whether the version before `of` is forgotten. Its author may not have known `of`."""
         held, kept = self._core.reader.delta(id), self._core.reader.cut_off(id)
         if held is not None and held.state is State.FORGOTTEN:
             return _are_peers(self._core, of, held.delta.header)
-        if kept is None or not (kept.delta.body or kept.row):
-            forgets = self._core.reader.forgets_of(id)
-            return held is None and any(each.binds(of, self._core.trust.org_of) for each in forgets)
-        is_erased = id in erased or not kept.delta.body
+        if held is None and self._is_named_by_forget(id, kept.delta.header if kept else of):
+            return True
+        if kept is None:
+            return False
+        is_erased = id in erased or bool(kept.row)
         header = kept.delta.header
         return (
             is_erased and not self._expiry.has_ended(header) and _are_peers(self._core, of, header)
@@ -215,7 +220,9 @@ class CutOffKeeper:
         if (held := self._core.reader.delta(id)) is not None:
             return held.delta.header if held.state is State.FORGOTTEN else None
         kept = self._core.reader.cut_off(id)
-        return kept.delta.header if kept and kept.row and not kept.delta.body else None
+        return (
+            kept.delta.header if kept and self._is_named_by_forget(id, kept.delta.header) else None
+        )
 
     def _erasure_of_predecessors(self, forgotten: Header) -> Iterator[Write]:
         ids, seen = _predecessors(forgotten), dict[DeltaId, None]()

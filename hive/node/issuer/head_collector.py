@@ -1,0 +1,96 @@
+"""Asks the holders for their log heads before this node makes a seal, and reports the outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from hive.errors import StateError
+from hive.node.labels import NodeLabels
+from hive.node.runtime.driver import Driver
+from hive.node.views import View
+from hive.protocol.attestation.head_collection import CollectedHeads, CollectHeads
+from hive.protocol.consensus.members import Member
+from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord
+from hive.trust.revocation import RETIRED, ROTATED
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import Inception
+
+WAIT_S: Final = 5
+NAMED_COUNT_MAX: Final = 16
+"""Holders named in a warning; the JSON lists all."""
+
+
+class HeadCollector:
+    """Every route that signs or proposes a seal calls `collect` first."""
+
+    def __init__(self, driver: Driver, is_online: Callable[[], bool]) -> None:
+        self._driver, self._is_online = driver, is_online
+
+    async def collect(
+        self,
+        subject: AgentRecord | NodeRecord | IssuerRecord | OrgRecord,
+        reason: str,
+        wait_s: int = WAIT_S,
+        kept: Sequence[bytes] = (),
+    ) -> CollectedHeads:
+        """Returns when all have answered, or after `wait_s`. An offline node asks nobody."""
+        command = CollectHeads(
+            Inception(subject.inception),
+            is_agent=isinstance(subject, AgentRecord),
+            timeout_us=wait_s * SECOND_US if self._is_online() else 0,
+            is_key_safe=reason in (RETIRED, ROTATED),
+            kept=tuple(kept),
+        )
+        answer = await self._driver.ask(command)
+        if not isinstance(answer, CollectedHeads):
+            raise StateError("the node stopped while it asked the holders", hint="try again")
+        if warnings := self.warnings(answer):
+            subject_id = subject.inception.hex()
+            self._driver.log.write(
+                "warning", "seal_incomplete", subject=subject_id, reason=warnings
+            )
+        return answer
+
+    def report(self, collected: CollectedHeads) -> View:
+        """The result keys that all sealing operations share."""
+        labels = NodeLabels(self._driver.peer.core.trust)
+        return {
+            "holders_answered": len(collected.answered),
+            "holders_unanswered": [
+                {**self._described(each.member, labels), "state": each.state}
+                for each in collected.unanswered
+            ],
+            "warnings": self.warnings(collected),
+        }
+
+    def warnings(self, collected: CollectedHeads) -> list[str]:
+        """What the seal may lack, in words."""
+        found, labels = list[str](), NodeLabels(self._driver.peer.core.trust)
+        if missing := collected.unanswered:
+            names = [
+                "{name} of {org_name} ({0})".format(state, **self._described(member, labels))
+                for member, state in missing[:NAMED_COUNT_MAX]
+            ]
+            names += [f"{len(missing) - len(names)} more"] if len(missing) > len(names) else []
+            why = "" if self._is_online() else ", because this node is not running (`hive up`)"
+            found.append(
+                f"no log heads from {', '.join(names)}{why}: writes that only they hold are cut "
+                "off; see `hive cut-off list` there"
+            )
+        if collected.unconfirmed_count:
+            found.append(
+                f"{collected.unconfirmed_count} logs that this node cannot verify have entries "
+                "that too few holders confirm; these are cut off"
+            )
+        return found
+
+    def _described(self, member: Member, labels: NodeLabels) -> View:
+        trust = self._driver.peer.core.trust
+        chains = (trust.chain_of(each.id) for each in trust.records_of(OrgRecord))
+        org_name = next((each.org_name for each in chains if each and each.org == member.org), "")
+        return {
+            "name": labels.label(member.org, member.name, member.node),
+            "org_name": org_name,
+            "node": member.node.hex(),
+        }
