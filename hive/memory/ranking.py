@@ -79,6 +79,8 @@ class Candidate(NamedTuple):
     """When it, or its latest copy, was stated, as a hybrid logical clock value."""
     sponsor: bytes = b""
     """The organisation whose memory raised it in the second hop, or else its own."""
+    hop_gain: int = 0
+    """The part of `score` that it owes to its sponsor."""
     fingerprint: int = 0
     copies: tuple[Copy, ...] = ()
     """From a backend, these include the candidate itself; on a page they do not."""

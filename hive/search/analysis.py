@@ -96,11 +96,15 @@ def query_terms(text: str, count_max: int) -> list[int]:
     return _query_terms(text, count_max).terms
 
 
+def stem_terms(text: str) -> list[int]:
+    """Only the terms of a text's plain words, which is several times faster than `terms`."""
+    return _hashes(_stemmer.analyze(text.lower()))
+
+
 def word_terms(text: str) -> list[tuple[str, int]]:
     """Each word of a short text with the term of its stem."""
     words = dict.fromkeys(re.findall(r"[^\W_]+", text))
-    stems = ((word, _stemmer.analyze(word.lower())) for word in words)
-    return [(word, _hashes(stem)[0]) for word, stem in stems if stem]
+    return [(word, term) for word in words for term in stem_terms(word)[:1]]
 
 
 def _query_terms(text: str, count_max: int) -> QueryTerms:

@@ -102,6 +102,8 @@ class Query:
     """Count the copies of one statement as one match."""
     now_ms: int = 0
     """The time against which validity and dates such as "yesterday" are judged."""
+    is_pooled: bool = False
+    """Return the best `count` of all organisations together, and a few of each other one."""
 
 
 class SearchBackend(Protocol):

@@ -39,6 +39,7 @@ _ISO_PERIOD: Final = re.compile(
     r"(?P<year>\d{4})(?:-(?P<month>\d\d)(?:-(?P<day>\d\d))?)?", re.ASCII
 )
 _BASIC_DAY: Final = re.compile(r"(?P<year>\d{4})(?P<month>\d\d)(?P<day>\d\d)", re.ASCII)
+_NOT_A_DATE: Final = re.compile(r"\b[A-Z]\w* (?:Today|Tonight|Yesterday)\b|(?<=\d )may (?=[a-z])")
 _OPEN_END: Final = re.compile(r"\b(since|after|before|until) (?:the )?$")
 _RANGE_START: Final = re.compile(r"\b(?:between|from) (?:the )?$")
 _RANGE_END: Final = re.compile(rf" (?:and|to) (?:(?P<year2>(?:19|20)\d\d)\b|{_MONTH})")
@@ -85,11 +86,13 @@ def read_dates(question: str, now_ms: int) -> list[Period]:
     # Only ASCII is lowered, so that offsets stay the same.
     text = question.encode("ascii", "replace").decode().lower()
     today, unread = _EPOCH + timedelta(days=now_ms // DAY_MS), text
+    for match in _NOT_A_DATE.finditer(question):
+        unread = _hidden(unread, *match.span())
     found: list[tuple[int, int, _Days]] = []
     for pattern, reader in _READERS:
         for match in pattern.finditer(unread):
             start, end = match.span()
-            unread = unread[:start] + "#" * (end - start) + unread[end:]
+            unread = _hidden(unread, start, end)
             if days := _read(reader, match, today):
                 found.append((start, end, days))
     periods: list[Period] = []
@@ -127,6 +130,10 @@ def named_period(text: str, now_ms: int) -> tuple[int, int] | None:
         return days and (_start_ms(days[0]), _start_ms(days[1]) + DAY_MS - 1)
     periods = read_dates(f"in {text}", now_ms) or read_dates(f"on {text}", now_ms)
     return periods[0][1:] if periods and periods[0].text == text else None
+
+
+def _hidden(text: str, start: int, end: int) -> str:
+    return text[:start] + "#" * (end - start) + text[end:]
 
 
 def _read(

@@ -11,12 +11,14 @@ import hashlib
 import re
 import unicodedata
 from collections import Counter
+from functools import lru_cache
 from typing import Final
 
 WORDS_PER_ADDITION: Final = 8
 """A near-copy may add one word for every so many words of the original."""
 COMPARED_CHARACTERS_MAX: Final = 4_096
 """Longer texts fold only by fingerprint."""
+CACHED_CHARACTERS_MAX: Final = 64
 
 # A number keeps its sign and separators, and symbols such as $, % and < count as words.
 _TOKEN: Final = re.compile(
@@ -57,7 +59,7 @@ _PREPOSITIONS: Final = frozenset({"at", "in", "on", "during", "since", "from", "
 
 def fingerprint(text: str) -> bytes:
     """Eight bytes that are equal for copies. The hash is cryptographic, so none can be forged."""
-    words = " ".join(_words(text)).casefold() or text
+    words = _essence(text).casefold() or text
     return hashlib.blake2b(words.encode("utf-8", "replace"), digest_size=8).digest()
 
 
@@ -65,7 +67,7 @@ def are_copies(one: str, other: str) -> bool:
     """Whether two texts state the same. Never if they differ in a number, name or negation."""
     if max(len(one), len(other)) > COMPARED_CHARACTERS_MAX:
         return fingerprint(one) == fingerprint(other)
-    short, long = sorted((_words(one), _words(other)), key=len)
+    short, long = sorted((_essence(one).split(), _essence(other).split()), key=len)
     if not short:
         return one == other
     first, second = ([word.casefold() for word in each] for each in (short, long))
@@ -89,23 +91,32 @@ def _is_fronted(one: list[str], other: list[str]) -> bool:
     return one[0] in _PREPOSITIONS and any(one[n:] + one[:n] == other for n in range(2, 6))
 
 
-def _words(text: str) -> list[str]:
+def _essence(text: str) -> str:
+    """The words that count, separated by spaces."""
     if not text.isascii():
         # Normalising a run of combining marks takes quadratic time, so text is cut into chunks.
         chunks = (text[at : at + 1_024] for at in range(0, len(text), 1_024))
         text = "".join(unicodedata.normalize("NFC", each) for each in chunks)
         text = text.translate(_PUNCTUATION)
     lead_in = _LEAD_IN.match(text)
+    chunks = text[lead_in.end() if lead_in else 0 :].split()
+    del chunks[: chunks[:1] == ["A"]]  # elsewhere it is a name, as in "vitamin A"
+    cut = _cached_chunk if max(map(len, chunks), default=0) <= CACHED_CHARACTERS_MAX else _chunk
+    return " ".join(filter(None, map(cut, chunks)))
+
+
+def _chunk(chunk: str) -> str:
+    """The words that count in a piece of text without spaces."""
     words: list[str] = []
-    for word in _TOKEN.findall(text, lead_in.end() if lead_in else 0):
+    for word in (chunk,) if chunk.isalpha() else _TOKEN.findall(chunk):
         lower = word.lower()
-        if lower in _FILLER:
-            if word == "A" and words:  # vitamin A
-                words.append(word)
-        elif lower in _SPELLINGS:
+        if lower in _SPELLINGS:
             words += _SPELLINGS[lower]
         elif lower.endswith("n't"):
             words += [word[:-3], "not"]
-        else:
+        elif lower not in _FILLER or word == "A":
             words.append(word)
-    return words
+    return " ".join(words)
+
+
+_cached_chunk: Final = lru_cache(maxsize=8_192)(_chunk)

@@ -18,9 +18,12 @@ SUBJECT_WORDS_MAX: Final = 8
 QUERY_WORDS_MAX: Final = 48
 SCANNED_CHARACTERS_MAX: Final = 8_192
 
-_CAPITALISED: Final = "[A-ZÀ-ÖØ-ÞĀ-ſΆ-ΫЀ-Я]\\w*+(?:[-'\u2019](?!s\\b)\\w++)*+(?:(?<=\\b\\w)\\.)?"
+_CAPITALISED: Final = (
+    "[A-Z\u00c0-\u00d6\u00d8-\u00de\u0100-\u017f\u0386-\u03ab\u0400-\u042f](?<!\\w.)"
+    "(?:\\.|\\w*+(?:[-'\u2019](?!s\\b)\\w++)*+)"
+)
 _LINK: Final = " (?:of the|of|the|de|del|la|da|du|van|von|der|for|and|&) "
-_NAME: Final = re.compile(f"\\b{_CAPITALISED}(?:(?:{_LINK}| ){_CAPITALISED}| \\d++\\b)*+")
+_NAME: Final = re.compile(f"{_CAPITALISED}(?:(?:{_LINK}| ){_CAPITALISED}| \\d++\\b)*+")
 _LINKS: Final = re.compile(_LINK)
 _IDENTIFIER: Final = re.compile(r"\b[a-z]++(?:[-_]?\d|_)[\w-]*+")
 _TITLE: Final = re.compile(r"[#\s]*+([^\n:(,]{1,100}+)(?:[(,][^\n:]{0,60}+)?(?:\n|: )")
@@ -35,8 +38,9 @@ def name_terms(text: str) -> list[int]:
     subjects = [each for each in (title and title[1], opening and opening[0]) if each]
     phrases = _NAME.findall(text)
     phrases += [part for each in phrases if " " in each for part in _LINKS.split(each)]
+    codes = _IDENTIFIER.findall(" ".join([word for word in text.split() if not word.isalpha()]))
     found = [term | 1 for term in map(_term, subjects) if term]
-    found += map(_term, dict.fromkeys([*subjects, *phrases, *_IDENTIFIER.findall(text)]))
+    found += map(_term, dict.fromkeys([*subjects, *phrases, *codes]))
     return list(dict.fromkeys(filter(None, found)))[:NAME_COUNT_MAX]
 
 
@@ -60,7 +64,8 @@ def subject_phrases(query: str) -> dict[int, tuple[int, int]]:
 
 def _term(phrase: str) -> int:
     """0 if the phrase has only stop words, as "The" at the start of a sentence."""
-    words = _WORD.findall(phrase.lower())
+    lower = phrase.lower()
+    words = [lower] if lower.isalpha() else _WORD.findall(lower)
     for first, word in enumerate(words):
         if word not in STOP_WORDS:
             return zlib.crc32(" ".join(["", *words[first:]]).encode()) & ~1

@@ -14,23 +14,26 @@ The second rule costs honest organisations little, and it catches the floods tha
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property
-from itertools import chain, islice, zip_longest
+from itertools import accumulate, chain, islice, zip_longest
 from typing import Final
 
 from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate
-from hive.search.analysis import STOP_TERMS
+from hive.search.analysis import STOP_TERMS, analyse_query, stem_terms
 from hive.search.backend import Query
-from hive.search.dates import Prefer, preference, read_dates
+from hive.search.dates import READ_CHARACTERS_MAX, Prefer, preference, read_dates
 from hive.search.folding import WORDS_PER_ADDITION, are_copies
 from hive.search.question import reference_ms
 from hive.search.retrieval import CLOSE_PERCENT, earliest_copies
+from hive.search.scoring import MASK_BITS
 
 SPARE_COUNT: Final = 5
 """Candidates beyond the page, in place of those that fold."""
+DEEPENED_MAX: Final = 256
 COMPARED_COUNT: Final = 30
 """Hits among which near-copies and newer statements are sought."""
 LEADER_COUNT: Final = 3
@@ -44,7 +47,12 @@ ECHO_TERMS_MIN: Final = 3
 PARAPHRASE_PERCENT: Final = 60
 CROWD_COUNT: Final = 8
 RESERVED_COUNT: Final = 3
+RELEVANT_CLOSENESS: Final = 60
+"""What a hit needs to claim a reserved place other than the first."""
 PASS_COUNT_MAX: Final = 4
+
+_VERB: Final = re.compile(r"^[Ww]ho ([a-z]+s)\b|^[WwHh]\w+ (?:\w+ )?do(?:es)? .+ ([a-z]+)\W*$")
+_CHANGE_TERMS: Final = frozenset(stem_terms("now moved changed switched migrated instead took"))
 
 Ask = Callable[[Query], tuple[list[Candidate], bool]]
 TextOf = Callable[[bytes], str]
@@ -63,8 +71,9 @@ class _Page:
         self._depth = max(query.count, FIRST_PAGE_COUNT) + SPARE_COUNT
         self._topics: dict[bytes, frozenset[int]] = {}
         self._texts: dict[bytes, str] = {}
-        self._statements: dict[tuple[int, bool], Candidate] = {}
-        """The hit that stands for each fingerprint, current or ended."""
+        self._statements: dict[tuple[int, bool], tuple[int, bool]] = {}
+        """For a fingerprint and whether it ended: the same of the hit into which it folds."""
+        self._alike: dict[tuple[int, bool], list[Candidate]] = {}
         self._near: dict[tuple[int, bool], list[Candidate]] = {}
         """The candidates with distinct fingerprints that fold into each hit."""
         self.is_exact = True
@@ -72,18 +81,22 @@ class _Page:
     def hits(self) -> list[Candidate]:
         found = self._candidates(self._query.filter.orgs)
         ranked = self._arranged(found)
+        # Near-copies may have used up the candidates.
+        while len(ranked) < self._query.count and self._depth <= min(len(found), DEEPENED_MAX):
+            self._depth *= 4
+            ranked = self._arranged(found := self._candidates(self._query.filter.orgs))
         if len(orgs := {each.org for each in found}) > 1:
             ranked = self._shared(found, ranked, orgs)
         page = sorted(ranked[: self._query.count], key=lambda each: each.is_ended)
-        page = [self._credited(each) for each in page]
-        for rank in range(1, len(page)):
-            if page[rank].score > page[rank - 1].score:
-                page[rank] = page[rank]._replace(score=page[rank - 1].score)
-        return page
+        # A hit that moved down has its score lowered to fit the order.
+        scores = accumulate((each.score for each in page), min)
+        return list(map(self._credited, page, scores))
 
     def _candidates(self, orgs: Iterable[bytes]) -> list[Candidate]:
         filter = replace(self._query.filter, orgs=tuple(sorted(orgs)))
-        found, is_exact = self._ask(replace(self._query, count=self._depth, filter=filter))
+        found, is_exact = self._ask(
+            replace(self._query, count=self._depth, filter=filter, is_pooled=True)
+        )
         self.is_exact &= is_exact
         return found
 
@@ -99,30 +112,31 @@ class _Page:
     # Copies.
 
     def _folded(self, found: Iterable[Candidate]) -> list[Candidate]:
-        kept: dict[object, Candidate] = {}
+        kept: dict[tuple[int, bool], Candidate] = {}
         for each in found:
-            key = self._key(each)
-            if self._query.folds and key not in self._statements:
-                rivals = kept.values() if len(kept) < COMPARED_COUNT else ()
-                same = next((other for other in rivals if self._are_copies(other, each)), each)
-                key = self._key(same)
-                self._statements[each.fingerprint, each.is_ended] = self._statements.get(key, each)
+            if self._query.folds and (each.fingerprint, each.is_ended) not in self._statements:
+                # A text that has other terms of the query is no near-copy for this query.
+                alike = self._alike.setdefault((each.matched, each.is_ended), [])
+                same = next((other for other in alike if self._are_copies(other, each)), each)
+                if same is each and len(alike) < COMPARED_COUNT:
+                    alike.append(each)
+                key = same.fingerprint, same.is_ended
+                self._statements[each.fingerprint, each.is_ended] = key
                 self._near.setdefault(key, []).append(each)
-            kept.setdefault(key, each)
+            kept.setdefault(self._key(each), each)
         return list(kept.values())
 
     def _key(self, hit: Candidate) -> tuple[int, bool]:
         if not self._query.folds:
             return int.from_bytes(hit.delta_id), False
-        first = self._statements.get((hit.fingerprint, hit.is_ended), hit)
-        return first.fingerprint, first.is_ended
+        return self._statements[hit.fingerprint, hit.is_ended]
 
     def _are_copies(self, one: Candidate, other: Candidate) -> bool:
         """Reads the texts only if the terms are nearly the same."""
         short, long = sorted((len(one.words), len(other.words)))
-        if long - short > short // WORDS_PER_ADDITION + 16 or one.is_ended != other.is_ended:
+        if long - short > short // WORDS_PER_ADDITION + 16:
             return False
-        if abs(one.closeness - other.closeness) > 35 or self._overlap(one, other) < 60:
+        if abs(one.closeness - other.closeness) > 25 or self._overlap(one, other) < 60:
             return False
         for id in (one.delta_id, other.delta_id):
             if id not in self._texts:
@@ -130,14 +144,14 @@ class _Page:
         texts = self._texts[one.delta_id], self._texts[other.delta_id]
         return all(texts) and are_copies(*texts)
 
-    def _credited(self, hit: Candidate) -> Candidate:
+    def _credited(self, hit: Candidate, score: int) -> Candidate:
         """The hit with its copies, under the name of the organisation that stated it first.
 
         Otherwise a copier could replace the original with a version that has its own attributes.
         """
         members = self._near.get(self._key(hit), [hit])
         if len(members) == 1 and members[0].copy_count == 1:
-            return hit._replace(copies=(), copy_count=0)
+            return hit._replace(score=score, copies=(), copy_count=0)
         copies = earliest_copies([each for member in members for each in member.copies])
         first = copies[0]
         # Among one organisation's copies, one may score higher through its date or context.
@@ -145,6 +159,7 @@ class _Page:
         id = hit.delta_id if is_best else first.delta_id
         return hit._replace(
             delta_id=id,
+            score=score,
             org=first.org,
             copies=tuple(each for each in copies if each.delta_id != id)[: len(copies) - 1],
             copy_count=sum(member.copy_count for member in members) - 1,
@@ -164,7 +179,7 @@ class _Page:
     def _newer_first(self, ranked: list[Candidate]) -> list[Candidate]:
         """Moves later statements about the same thing in front of each of the best hits."""
         head, placed = ranked[:COMPARED_COUNT], list[Candidate]()
-        while head and len(placed) < LEADER_COUNT:
+        while head and sum(not each.is_ended for each in placed) < LEADER_COUNT:
             leader = head.pop(0)
             rivals = [each for each in head if self._replaces(each, leader)]
             rivals.sort(key=lambda each: -self._prefers * each.stated)
@@ -175,25 +190,43 @@ class _Page:
         return [*placed, *head, *ranked[COMPARED_COUNT:]]
 
     def _replaces(self, rival: Candidate, leader: Candidate) -> bool:
-        """A rival needs every query term that the leader has: gate 8 does not replace gate 7."""
-        return (
-            rival.score * 100 >= leader.score * CLOSE_PERCENT
-            and not leader.matched & ~rival.matched
-            and leader.is_strong
-            and not (rival.is_ended or leader.is_ended)
-            and (rival.stated - leader.stated) * self._prefers > 0
-            and self._overlap(rival, leader, of_shorter=True) >= SAME_TOPIC_PERCENT
-        )
+        """A rival needs every query term that the leader has: gate 8 does not replace gate 7.
 
-    def _overlap(self, one: Candidate, other: Candidate, *, of_shorter: bool = False) -> int:
-        """Shared words, in per cent of the longer text, or of the shorter if it is not tiny."""
-        for each in (one, other):
-            if each.delta_id not in self._topics:
-                terms = frozenset(memoryview(each.words).cast("I"))
-                self._topics[each.delta_id] = terms - STOP_TERMS
-        first, second = self._topics[one.delta_id], self._topics[other.delta_id]
-        short, long = sorted((len(first), len(second)))
-        return 100 * len(first & second) // max(1, max(short, long // 3) if of_shorter else long)
+        One that reports a change may lack the question's verb: "moved to" replaces "lives in".
+        """
+        if rival.is_ended or leader.is_ended or not leader.is_strong:
+            return False
+        if (lacking := leader.matched & ~rival.matched) and lacking != self._verb:
+            return False
+        if (rival.stated - leader.stated) * self._prefers <= 0:
+            return False
+        if lacking:
+            is_close = rival.matched and rival.score * 200 >= leader.score * CLOSE_PERCENT
+            return bool(is_close and self._topic(rival) & _CHANGE_TERMS)
+        if rival.score * 100 < leader.score * CLOSE_PERCENT:
+            return False
+        one, other = self._topic(rival), self._topic(leader)
+        short, long = sorted((len(one), len(other)))
+        return 100 * len(one & other) >= SAME_TOPIC_PERCENT * max(short, long // 3, 3)
+
+    @cached_property
+    def _verb(self) -> int:
+        """The bit of the term "live" in "where does Ann live?" or "who lives here?"."""
+        if not (match := _VERB.search(self._query.text[:READ_CHARACTERS_MAX])):
+            return 0
+        terms, verb = analyse_query(self._query.text, MASK_BITS).terms, match[1] or match[2]
+        return sum(1 << terms.index(term) for term in stem_terms(verb) if term in terms)
+
+    def _topic(self, hit: Candidate) -> frozenset[int]:
+        if (terms := self._topics.get(hit.delta_id)) is None:
+            terms = frozenset(memoryview(hit.words).cast("I").tolist()) - STOP_TERMS
+            self._topics[hit.delta_id] = terms
+        return terms
+
+    def _overlap(self, one: Candidate, other: Candidate) -> int:
+        """Shared words, in per cent of the longer text."""
+        first, second = self._topic(one), self._topic(other)
+        return 100 * len(first & second) // max(1, len(first), len(second))
 
     # Sharing the first page.
 
@@ -202,7 +235,7 @@ class _Page:
     ) -> list[Candidate]:
         flooders, rest, theirs = set[bytes](), ranked, found
         for _ in range(PASS_COUNT_MAX - 1):
-            more = self._flooders(theirs, rest)
+            more = self._flooders(theirs)
             if not more or not orgs - flooders - more:
                 break
             flooders |= more
@@ -215,25 +248,34 @@ class _Page:
         best = {each.org: each for each in reversed(found) if each.org in flooders | more}
         wanted = sorted(best.values(), key=lambda each: (-each.score, each.delta_id))
         if flooders:
-            return self._reserved(ranked, [*self._diverse(rest, needs_strong=False), *wanted])
+            return self._reserved(ranked, [*self._diverse(rest, 0), *wanted])
         return self._reserved(ranked, [*self._crowded_out(found, ranked, orgs), *wanted])
 
-    def _flooders(self, found: list[Candidate], ranked: list[Candidate]) -> set[bytes]:
-        """The organisations with many echoes, if they hold half of the first page together."""
-        page = ranked[:FIRST_PAGE_COUNT]
-        suspects = set()
-        for org in {each.sponsor for each in page}:
-            own = [each for each in found if each.org == org and each.is_strong]
-            own = own[:FIRST_PAGE_COUNT]
-            if len(own) >= ECHO_COUNT and self._echo_count(own) >= ECHO_COUNT:
-                suspects.add(org)
-        held = sum(each.org in suspects or each.sponsor in suspects for each in page)
-        is_piled = any(each.org in suspects and each.copy_count > 1 for each in page)
-        return suspects if held >= ECHO_COUNT or is_piled else set()
+    def _flooders(self, found: list[Candidate]) -> set[bytes]:
+        """The organisations with many echoes among the best candidates."""
+        head = [each for each in found[: self._depth] if each.is_strong][:COMPARED_COUNT]
+        counts = Counter(each.org for each in head)
+        is_full = len(head) >= FIRST_PAGE_COUNT + SPARE_COUNT  # perhaps several flooders
+        echoes = Counter[bytes]()
+        for org, count in counts.items():
+            if count >= ECHO_COUNT or is_full:
+                echoes[org] = self._echo_count([each for each in head if each.org == org])
+        least = 2 if echoes.total() >= FIRST_PAGE_COUNT else ECHO_COUNT
+        suspects = {org for org, count in echoes.items() if count >= least}
+        # Copies take one place, but they still distort the word statistics.
+        suspects |= {each.org for each in head if self._is_piled(each)}
+        return suspects
+
+    def _is_piled(self, hit: Candidate) -> bool:
+        own = sum(each.org == hit.org for each in hit.copies)
+        return own >= ECHO_COUNT and self._repeats_question(hit)
+
+    def _repeats_question(self, hit: Candidate) -> bool:
+        return hit.closeness >= ECHO_CLOSENESS and hit.matched.bit_count() >= ECHO_TERMS_MIN
 
     def _echo_count(self, hits: list[Candidate]) -> int:
         return sum(
-            (each.closeness >= ECHO_CLOSENESS and each.matched.bit_count() >= ECHO_TERMS_MIN)
+            self._repeats_question(each)
             or any(
                 self._overlap(each, other) >= PARAPHRASE_PERCENT
                 for other in hits
@@ -265,20 +307,28 @@ class _Page:
             return others[: is_full and self._size > RESERVED_COUNT]
         if not orgs - crowd:  # one organisation's seeds raised the other's rows
             crowd = {page[0].sponsor}
-        is_suspect = sum(each.is_strong for each in page if each.org in crowd) >= CROWD_COUNT
-        if is_suspect or any(each.org not in crowd and each.sponsor in crowd for each in page):
-            others = self._arranged(self._candidates(orgs - crowd))
+        strong_count = sum(each.is_strong for each in found if each.org in crowd)
+        if strong_count >= self._depth and any(
+            each.closeness >= RELEVANT_CLOSENESS for each in found if each.org not in crowd
+        ):
+            others = self._candidates(orgs - crowd)
         else:
-            others = self._arranged([each for each in found if each.org not in crowd])
-        return self._diverse(others, needs_strong=not is_suspect)
+            others = [
+                each._replace(score=each.score - each.hop_gain) if each.sponsor in crowd else each
+                for each in found
+                if each.org not in crowd
+            ]
+            others.sort(key=lambda each: -each.score)
+        others = self._folded(others)
+        return self._diverse(others, RELEVANT_CLOSENESS)
 
-    def _diverse(self, others: list[Candidate], *, needs_strong: bool) -> list[Candidate]:
+    def _diverse(self, others: list[Candidate], closeness_min: int) -> list[Candidate]:
         """The best few, with the last place for a second organisation that has a strong hit."""
         best = others[:RESERVED_COUNT]
         if len({each.org for each in best}) == 1:
             second = (each for each in others if each.org != best[0].org and each.is_strong)
             best[2:] = list(islice(second, 1)) or best[2:]
-        return best[:1] + [each for each in best[1:] if each.is_strong or not needs_strong]
+        return best[:1] + [each for each in best[1:] if each.closeness >= closeness_min]
 
     def _reserved(self, ranked: list[Candidate], wanted: list[Candidate]) -> list[Candidate]:
         """Moves the wanted hits to the end of the first page, unless they are on it."""

@@ -64,6 +64,14 @@ class Postings:
                 if start < stop:
                     yield number, segment.slots[start:stop], segment.frequencies[start:stop]
 
+    def frequencies(self, wanted: NDArray[np.uint32]) -> NDArray[np.intp]:
+        """How many slots contain each term, forgotten ones included."""
+        found = np.zeros(len(wanted), dtype=np.intp)
+        for segment in self._segments:
+            found += segment.starts[segment.terms.searchsorted(wanted, "right")]
+            found -= segment.starts[segment.terms.searchsorted(wanted)]
+        return found
+
     def _should_merge(self, size: int) -> bool:
         limit = min(max(SEGMENT_TERMS_MIN, MERGE_RATIO * size), SEGMENT_TERMS_MAX - size)
         return bool(self._segments) and self._segments[-1].size <= limit

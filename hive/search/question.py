@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.analysis import QueryTerms, analyse_query, query_terms, terms
+from hive.search.analysis import QueryTerms, analyse_query, query_terms, stem_terms, terms
 from hive.search.backend import Query
 from hive.search.catalogue import FOREVER
 from hive.search.dates import Period, read_dates
@@ -36,7 +37,7 @@ _TOPICLESS: Final = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Question:
     """An analysed query. Bit n of a mask stands for the n-th of its terms."""
 
@@ -55,7 +56,7 @@ class Question:
     at_ms: int
     """Memories that ended by this time are not current."""
 
-    @property
+    @cached_property
     def all_terms(self) -> int:
         """The mask of all terms."""
         return (1 << min(MASK_BITS, len(self.words.terms))) - 1
@@ -102,7 +103,7 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
             for each in periods:
                 text = text.replace(each.text, " ") if _RELATIVE.search(each.text) else text
             words = analyse_query(text, terms_max)
-        elif words.terms and not (periods or query.is_keyword):
+        elif len(text.split()) > 1 and words.terms and not (periods or query.is_keyword):
             periods = [Period("", filter.since_ms or 0, filter.until_ms or FOREVER // 2)]
         dates = _mask(words, undated)
     at_ms = min([now_ms, *(each.since_ms for each in periods if each.until_ms < now_ms)])
@@ -110,7 +111,7 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
         text,
         words,
         None if query.is_keyword else embedder.embed([text])[0],
-        _mask(words, query_terms(" ".join(_KEY_WORD.findall(text)), terms_max)),
+        _names(words, text),
         dates,
         subject_phrases(text),
         periods,
@@ -121,7 +122,7 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
 def strong_matches(embedder: Embedder, query: str, texts: Sequence[str]) -> list[bool]:
     """Whether each text, taken alone, would be a strong hit for the query. Dates are not read."""
     words = analyse_query(query, MASK_BITS)
-    names = _mask(words, query_terms(" ".join(_KEY_WORD.findall(query)), MASK_BITS))
+    names = _names(words, query)
     question = Question(query, words, None, names, 0, subject_phrases(query), (), 0)
     vectors = embedder.embed([query, *texts]).astype(np.int32)
     subjects = {each | 1 for each in question.subjects}
@@ -135,6 +136,10 @@ def strong_matches(embedder: Embedder, query: str, texts: Sequence[str]) -> list
         >= STRONG_PERCENT
         for text, similarity in zip(texts, (vectors[1:] @ vectors[0]).tolist(), strict=True)
     ]
+
+
+def _names(words: QueryTerms, text: str) -> int:
+    return _mask(words, stem_terms(" ".join(_KEY_WORD.findall(text))))
 
 
 def _mask(words: QueryTerms, among: Iterable[int]) -> int:

@@ -23,7 +23,7 @@ from hive.search.backend import Query
 from hive.search.catalogue import FOREVER, Integers
 from hive.search.dates import DAY_MS
 from hive.search.embedders.static import Embedder, StaticEmbedder
-from hive.search.question import STRONG_PERCENT, Question
+from hive.search.question import STRONG_PERCENT, Question, reference_ms
 from hive.search.scoring import MASK_BITS, Corpus, WordScores
 
 # Bonuses, in per cent of the best BM25 score.
@@ -41,7 +41,8 @@ NAME_ROWS_MAX: Final = 10
 """A name in more statements than this links nothing."""
 NAME_COPIES_MAX: Final = 100
 RAISED_COUNT_MAX: Final = 4
-CLOSE_PERCENT: Final = 70
+OTHERS_COUNT: Final = RAISED_COUNT_MAX + 3
+CLOSE_PERCENT: Final = 60
 """Two matches are close if the lower has this share of the higher's score."""
 
 
@@ -73,7 +74,8 @@ class Retrieval:
         self._is_ended = corpus.valid_until <= question.at_ms
         self._is_dated = np.zeros_like(corpus.visible)
         self._is_subject = np.zeros_like(corpus.visible)
-        self._sponsors: dict[int, int] = {}
+        self._sponsors: dict[int, tuple[int, int]] = {}
+        """The seed and the gain of each row that the second hop raised."""
         self.followed: list[int] = []
         """The terms by which further rows could be linked to the candidates."""
         self._scores = corpus.blend(words, similarities, with_length=not query.is_keyword)
@@ -89,18 +91,43 @@ class Retrieval:
 
     def candidates(self) -> list[Candidate]:
         """Each organisation's best current rows and best ended rows, best first."""
-        corpus, query, scores = self._corpus, self._query, self._scores
-        positions = self._eligible.nonzero()[0]
-        groups = corpus.orgs[positions] * 2 + self._is_ended[positions]
+        corpus, query = self._corpus, self._query
         chosen: list[int] = []
-        for group in np.bincount(groups).nonzero()[0].tolist():
-            members = positions[groups == group]
-            best = self._best(members, query.count, is_distinct=query.folds)
-            if len(best) == query.count:
-                best += self._newest_close(members, best)
-            chosen += best
-        found = self._describe(np.array(chosen, dtype=np.int64), scores[chosen].tolist())
+        for among in (self._eligible & ~self._is_ended, self._eligible & self._is_ended):
+            positions = among.nonzero()[0]
+            if not len(positions):
+                continue
+            orgs = corpus.orgs[positions]
+            present = np.bincount(orgs).nonzero()[0].tolist()
+            if query.is_pooled or len(present) == 1:
+                best = self._leading(positions, query.count)
+                chosen += best
+                if len(present) > 1:
+                    chosen += self._of_others(positions, orgs, best)
+            else:
+                for org in present:
+                    chosen += self._leading(positions[orgs == org], query.count)
+        found = self._describe(np.array(list(dict.fromkeys(chosen)), dtype=np.int64))
         return sorted(found, key=lambda each: (-each.score, each.delta_id))
+
+    def _leading(self, positions: Integers, count: int) -> list[int]:
+        best = self._best(positions, count, is_distinct=self._query.folds)
+        return best + self._newest_close(positions, best) if len(best) == count else best
+
+    def _of_others(self, positions: Integers, orgs: Integers, best: list[int]) -> list[int]:
+        """The best rows outside the leading organisation, and the best row of each absent one."""
+        corpus, scores = self._corpus, self._scores[positions]
+        owners = [corpus.org_ids[org] for org in corpus.orgs[best].tolist()]
+        leader = corpus.org_ids.index(Counter(owners).most_common(1)[0][0])
+        found = self._best(positions[orgs != leader], OTHERS_COUNT, is_distinct=self._query.folds)
+        highest = np.full(len(corpus.org_ids), -1)
+        np.maximum.at(highest, orgs, scores)
+        tops = positions[scores == highest[orgs]]
+        present, owned = set(corpus.orgs[best + found].tolist()), dict[int, list[int]]()
+        for org, at in zip(corpus.orgs[tops].tolist(), tops.tolist(), strict=True):
+            if org not in present:
+                owned.setdefault(org, []).append(at)
+        return found + [min(tied, key=corpus.delta_id) for tied in owned.values()]
 
     def _reward_subjects(self) -> None:
         """Of "New York" and "New York Times" in a question, only the longer earns the bonus."""
@@ -120,14 +147,14 @@ class Retrieval:
         if not question.periods:
             return
         created, begun, ended = corpus.created, corpus.valid_from, corpus.valid_until
-        distance = np.full(len(created), DATE_EDGE_MS)
+        distance, now_ms = np.full(len(created), DATE_EDGE_MS), reference_ms(self._query)
         for _, since_ms, until_ms in question.periods:
             written = np.clip(created, -FOREVER // 2, FOREVER // 2)
             distance = np.minimum(distance, np.maximum(since_ms - written, written - until_ms))
             # A memory also belongs to a period when it became true, or was still true.
             was_true = (begun <= until_ms) & (ended > since_ms)
-            is_bounded = (begun >= since_ms) | (ended <= self._query.now_ms) & (until_ms < ended)
-            distance[was_true & is_bounded & ((begun > -FOREVER) | (created > ended))] = 0
+            was_bounded = (ended <= now_ms) & ((begun > -FOREVER) | (created > ended))
+            distance[was_true & ((begun >= since_ms) | was_bounded)] = 0
         self._is_dated = corpus.visible & (distance <= 0)
         bonus = corpus.bonus(DATE_PERCENT)
         near = (DATE_EDGE_MS - np.maximum(distance, 0)) * bonus // (2 * DATE_EDGE_MS)
@@ -148,7 +175,8 @@ class Retrieval:
             for seed in seeds
         ]
         self.followed = [term | odd for each in names for term in each for odd in (0, 1)]
-        rows = corpus.rows_with(self.followed)
+        rows = corpus.rows_with(self.followed[::2], count_min=2)
+        rows |= corpus.rows_with([term | 1 for term in rows])
         raised: dict[int, tuple[int, int]] = {}
         for seed, terms in zip(seeds, names, strict=True):
             links = self._links(seed, terms, rows)
@@ -162,47 +190,44 @@ class Retrieval:
                 score = min(ceiling - 1, int(scores[at]) + gain)
                 if score > raised.get(at, (scores[at],))[0]:
                     raised[at] = score, seed
-        order = sorted(raised, key=lambda at: (-raised[at][0], corpus.delta_id(at)))
-        prints = corpus.fingerprints(np.array(order, dtype=np.int64))
-        kept = list(dict.fromkeys(prints))[:RAISED_COUNT_MAX]
-        for at, fingerprint in zip(order, prints, strict=True):
-            if fingerprint in kept:
-                scores[at], self._sponsors[at] = raised[at]
+        prints = dict(zip(raised, corpus.fingerprints(list(raised)), strict=True))
+        order = sorted(raised, key=lambda at: (-raised[at][0], prints[at]))
+        kept = list(dict.fromkeys(map(prints.__getitem__, order)))[:RAISED_COUNT_MAX]
+        for at in order:
+            if prints[at] in kept:
+                score, seed = raised[at]
+                self._sponsors[at], scores[at] = (seed, score - int(scores[at])), score
                 self._eligible[at] = True
 
     def _weight(self, mask: int) -> int:
         weights = self._words.weights[:MASK_BITS]
-        return sum(weight for bit, weight in enumerate(weights) if mask >> bit & 1)
+        return sum(weight for bit, weight in enumerate(weights) if mask >> bit & 1) if mask else 0
 
     def _links(self, seed: int, names: list[int], rows: dict[int, Integers]) -> dict[int, int]:
         """The rows that have one of the seed's names, each with its strongest link in per cent."""
         corpus, links = self._corpus, dict[int, int]()
-        shared = {
-            name: self._rare(rows[name], seed) for name in names if len(rows.get(name, ())) > 1
-        }
-        positions = [seed, *(at for each in shared.values() for at in each)]
-        prints = dict(zip(positions, corpus.fingerprints(np.array(positions)), strict=True))
-        for name, mentions in shared.items():
-            others = [at for at in mentions if prints[at] != prints[seed]]
-            if not 0 < len({prints[at] for at in others}) < NAME_ROWS_MAX:
+        (own,) = corpus.fingerprints([seed])
+        for name in filter(rows.__contains__, names):
+            mentions = self._rare(rows[name], seed)
+            statements = set(prints := corpus.fingerprints(mentions))
+            if not 1 < len(statements) <= NAME_ROWS_MAX:
                 continue
-            subjects = set(rows[name | 1].tolist()) if name | 1 in rows else set()
-            titled = [at for at in others if at in subjects]
+            others = {at: each for at, each in zip(mentions, prints, strict=True) if each != own}
+            subjects = rows[name | 1].tolist() if name | 1 in rows else ()
+            titled = {at: others[at] for at in subjects if at in others}
             for linked, percent in ((others, SHARED_NAME_PERCENT), (titled, 100)):
-                link = percent * 100 // isqrt(10_000 * max(1, len({prints[at] for at in linked})))
-                for at in linked:
-                    links[at] = max(link, links.get(at, 0))
+                if linked:
+                    link = percent * 100 // isqrt(10_000 * len(set(linked.values())))
+                    links.update({at: link for at in linked if link > links.get(at, 0)})
         return links
 
     def _rare(self, mentions: Integers, seed: int) -> list[int]:
         """The mentions of a name that count. An outsider cannot spoil a name by overusing it."""
+        orgs = self._corpus.orgs
         if len(mentions) > NAME_ROWS_MAX and len(self._corpus.org_ids) > 1:
-            orgs = self._corpus.orgs[mentions]
-            counts = np.bincount(orgs)
-            if (largest := counts.argmax()) != self._corpus.orgs[seed]:
-                mentions = (
-                    mentions[orgs != largest] if counts[largest] >= NAME_ROWS_MAX else mentions
-                )
+            counts = np.bincount(orgs[mentions])
+            counts[orgs[seed]] = 0
+            mentions = mentions[counts[orgs[mentions]] < NAME_ROWS_MAX]
         rows: list[int] = mentions.tolist() if len(mentions) <= NAME_COPIES_MAX else []
         return rows
 
@@ -228,11 +253,12 @@ class Retrieval:
         close = members[scores[members] * 100 >= scores[best[0]] * CLOSE_PERCENT]
         close = close[self._words.masks[close] == self._words.masks[best[0]]]
         newest = corpus.top(corpus.stated, close, 1)
-        is_known = corpus.fingerprints(newest)[0] in corpus.fingerprints(np.array(best))
+        is_known = corpus.fingerprints(newest)[0] in corpus.fingerprints(best)
         return [] if is_known else [int(newest[0])]
 
-    def _describe(self, positions: Integers, scores: list[int]) -> list[Candidate]:
+    def _describe(self, positions: Integers) -> list[Candidate]:
         corpus, question = self._corpus, self._question
+        scores, places = self._scores[positions].tolist(), positions.tolist()
         ids, words, similarities = corpus.contents(positions, question.vector)
         prints = corpus.fingerprints(positions)
         copies = self._copies(prints) if self._query.folds else {}
@@ -242,7 +268,7 @@ class Retrieval:
         found = []
         for n, (org, hlc, stated, mask, is_ended, is_subject, is_dated) in enumerate(rows):
             closeness = question.closeness(mask, similarities[n], is_subject, is_dated)
-            sponsor = self._sponsors.get(positions[n]) if self._sponsors else None
+            sponsor, gain = self._sponsors.get(places[n], (None, 0))
             own = Copy(hlc, ids[n], corpus.org_ids[org])
             group, count, latest = copies.get((prints[n], is_ended), ((own,), 1, stated))
             found.append(
@@ -257,6 +283,7 @@ class Retrieval:
                     is_ended,
                     latest,
                     own.org if sponsor is None else corpus.org_ids[corpus.orgs[sponsor]],
+                    gain,
                     prints[n],
                     group,
                     count,

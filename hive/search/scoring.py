@@ -163,14 +163,10 @@ class Corpus:
         found: list[int] = part.columns.terms[start : end - TRAILER_TERMS].tolist()
         return found
 
-    def fingerprints(self, positions: Integers) -> list[int]:
+    def fingerprints(self, positions: Integers | list[int]) -> list[int]:
         """The fingerprints of these rows."""
-        found = np.zeros(len(positions), dtype=np.uint64)
-        for columns, among, slots in self._by_part(positions):
-            ends, terms = columns.ends.take(slots), columns.terms
-            found[among] = terms.take(ends - 2).astype(np.uint64) << 32 | terms.take(ends - 3)
-        values: list[int] = found.tolist()
-        return values
+        found: list[int] = self._fingerprints[positions].tolist()
+        return found
 
     def contents(
         self, positions: Integers, vector: NDArray[np.int8] | None
@@ -190,19 +186,20 @@ class Corpus:
 
     def rows_with(self, terms: list[int], count_min: int = 1) -> dict[int, Integers]:
         """The visible positions of each term that has at least so many."""
-        wanted, pieces = np.array(terms, dtype=np.uint32), dict[int, list[NDArray[np.int32]]]()
-        wanted = np.unique(wanted)
-        for part, offset in zip(self.parts, self.offsets, strict=False):
-            for number, slots, _ in part.columns.postings.lookup(wanted):
+        wanted = np.array(list(dict.fromkeys(terms)), dtype=np.uint32)
+        indexes = [part.columns.postings for part in self.parts]
+        wanted = wanted[sum(each.frequencies(wanted) for each in indexes) >= count_min]
+        pieces: dict[int, list[NDArray[np.int32]]] = {}
+        for index, offset in zip(indexes, self.offsets, strict=False):
+            for number, slots, _ in index.lookup(wanted) if len(wanted) else ():
                 pieces.setdefault(number, []).append(slots + offset if offset else slots)
         found = {}
         for number, some in pieces.items():
-            if len(some) > 1 or len(some[0]) >= count_min:
-                positions = np.concatenate(some, dtype=np.int64)
-                if self._count < self._size:
-                    positions = positions[self.visible[positions]]
-                if len(positions) >= count_min:
-                    found[int(wanted[number])] = positions
+            positions = np.concatenate(some, dtype=np.int64)
+            if self._count < self._size:
+                positions = positions[self.visible[positions]]
+            if len(positions) >= count_min:
+                found[int(wanted[number])] = positions
         return found
 
     def score_words(
@@ -298,6 +295,14 @@ class Corpus:
     def ranks(self, scores: Integers, eligible: Mask, count: int) -> dict[int, int]:
         """The rank, from 1, of each of the `best` positions."""
         return {at: rank for rank, (at, _) in enumerate(self.best(scores, eligible, count), 1)}
+
+    @cached_property
+    def _fingerprints(self) -> NDArray[np.uint64]:
+        halves = [
+            (each.terms.take(each.ends - 2).astype(np.uint64), each.terms.take(each.ends - 3))
+            for each in (part.columns for part in self.parts)
+        ]
+        return np.concatenate([high << 32 | low for high, low in halves])
 
     @cached_property
     def _brevity(self) -> Integers:

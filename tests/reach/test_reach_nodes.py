@@ -85,6 +85,33 @@ def test_recall_merges_filters_and_stores_nothing(tmp_path):
     run(main)
 
 
+def test_copies_endings_and_floods_are_judged_across_holders(tmp_path):
+    async def main():
+        async with AsyncExitStack() as stack:
+            acme, bell, corp = await three(stack, tmp_path)
+            question = "Which valve leaks in the boiler room?"
+            recall = partial(corp.call, "recall", text=question, **FAR)
+            fact = "Valve nine leaks in the boiler room"
+            copies = [await write(acme, "commons/a", fact) for _ in range(25)]
+            copies.append(await write(bell, "commons/b", f"Note: {fact.lower()}."))
+            await write(bell, "bell/private", fact)
+            wrong = await write(acme, "commons/a", "No valve leaks in the boiler room")
+            await acme.call("kg_invalidate", id=wrong)
+
+            answer = await recall()
+            assert ids(answer) == [copies[0], wrong]
+            hit = answer["hits"][0]
+            assert [each["id"] for each in hit["also_stated_by"]] == copies[1:]
+            assert (hit["corroboration"], hit["copy_count"], answer["match"]) == (2, 25, "strong")
+            assert sorted(ids(await recall(fold=False, count=50))) == sorted([*copies, wrong])
+
+            items = [{"text": f"{question} Number {n}."} for n in range(40)]
+            await bell.call("remember_many", items=items, namespace="commons/b")
+            assert copies[0] in ids(await recall(count=3))
+
+    run(main)
+
+
 def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
     async def main():
         async with AsyncExitStack() as stack:
@@ -195,9 +222,11 @@ def test_the_example_policies_hold_across_regions_and_organisations(tmp_path):
             (us, "clerk", {published, "acme/notes"}, common | {"acme/healthcare": "policy"}),
             (bell, None, {published}, {"acme/published": "ok"}),
         ):
-            recalled = await node.call("recall", text="otter", prefix="acme", agent=agent, **FAR)
-            linked = await node.call("kg_query", entity="A", prefix="acme", agent=agent, **FAR)
-            assert {hit["namespace"] for hit in recalled["hits"]} == readable
+            asked = {"prefix": "acme", "agent": agent, **FAR}
+            recalled = await node.call("recall", text="otter", **asked)
+            linked = await node.call("kg_query", entity="A", **asked)
+            (hit,) = recalled["hits"]
+            assert {each["namespace"] for each in (hit, *hit["also_stated_by"])} == readable
             assert {link["namespace"] for link in linked["links"]} == readable
             assert reasons(recalled) == reasons(linked) == expected
             assert not node.node.store.namespaces()

@@ -1,0 +1,242 @@
+"""The first page of a recall, on every backend: folding, time, the second hop and floods."""
+
+import hashlib
+from datetime import UTC, datetime
+
+import pytest
+
+from hive.memory.filters import RecallFilter
+from hive.search.backend import Attributes, Entry, Query, Role
+from hive.search.page import rank_page
+from tests.search.test_search_queries import EMBEDDER, FILLER, Memories, backend  # noqa: F401
+
+pytestmark = pytest.mark.usefixtures("backend")
+
+
+def ms(day):
+    return int(datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp()) * 1_000
+
+
+NOW_MS = ms("2026-03-11T15:00")
+
+
+class Store:
+    """Each memory is written a millisecond after the one before."""
+
+    def __init__(self):
+        self.index, self.texts = Memories.open_index(None, EMBEDDER, None), {}
+        self.add(*FILLER, created_at_ms=ms("2020-01-01"))
+
+    def add(self, *texts, org=b"acme", namespace="n", **more):
+        entries = []
+        for row, text in enumerate(texts, len(self.texts) + 1):
+            id = hashlib.sha256(row.to_bytes(4)).digest()
+            attributes = Attributes(org=org, hlc=NOW_MS - 9_999 + row << 16, **more)
+            entries.append(Entry(row, id, namespace, text, attributes))
+            self.texts[id] = text
+        self.index.feed(entries)
+        return [entry.delta_id for entry in entries]
+
+    @property
+    def written_ms(self):
+        return NOW_MS - 9_999 + len(self.texts)
+
+    def hits(self, text, count=10, folds=True, **filter):
+        query = Query(text, ("n",), count, False, RecallFilter(**filter), False, folds, NOW_MS)
+        hits, _ = rank_page(self.index.query, query, self.texts.__getitem__)
+        assert [hit.score for hit in hits] == sorted((hit.score for hit in hits), reverse=True)
+        return hits
+
+    def find(self, text, **options):
+        return [self.texts[hit.delta_id] for hit in self.hits(text, **options)]
+
+
+@pytest.fixture
+def store():
+    return Store()
+
+
+def test_copies_fold_under_the_first_and_leave_room(store):
+    fact, other = "The pump was replaced", "The pump in the basement makes a loud noise at night"
+    ids = store.add(*[fact] * 150)
+    ids += store.add("the pump was replaced!", org=b"bell", tags=("pump",))
+    store.add(other)
+    first, second = store.hits("pump")[:2]
+    assert (first.delta_id, first.org, first.copy_count) == (ids[0], b"acme", 150)
+    assert [copy.delta_id for copy in first.copies] == [*ids[1:100], ids[-1]]
+    assert (store.texts[second.delta_id], second.copies) == (other, ())
+    assert set(store.find("pump replaced", folds=False)) <= {fact, "the pump was replaced!"}
+
+
+def test_near_copies_fold_and_leave_room(store):
+    text = "The night crew replaced the coolant pump of line four and {} checked all the seals"
+    words = "then quickly calmly duly soon later promptly gladly slowly neatly briefly fully again"
+    words += " too closely simply finally happily"
+    store.add(*map(text.format, ["", *words.split()]), text.format("never"), "Coolant is blue")
+    hits = store.hits("who replaced the coolant pump?")
+    assert sorted(hit.copy_count for hit in hits[:3]) == [0, 0, 18]
+    assert "Coolant is blue" in store.find("who replaced the coolant pump?")
+
+
+def test_only_visible_and_current_copies_corroborate(store):
+    fact = "Valve nine leaks"
+    store.add(fact)
+    before_ms = store.written_ms
+    store.add(fact, org=b"bell", namespace="private")
+    store.add(fact, org=b"corp", valid_until_ms=ms("2024-01-01"))
+    store.add(fact, org=b"dune")
+    assert [copy.org for copy in store.hits(fact)[0].copies] == [b"dune"]
+    assert store.hits(fact, as_of_ms=before_ms)[0].copy_count == 0
+    store.index.forget([len(store.texts)])
+    assert store.hits(fact)[0].copy_count == 0
+
+
+def test_ended_memories_come_last_but_stay_on_the_page(store):
+    old, new = "The gate code is 4711", "Since the repair, the code for the yard gate has been 9022"
+    store.add(new, *(f"The gate of shed {n} squeaks" for n in range(20)))
+    store.add(old, valid_until_ms=ms("2024-06-01"))
+    found = store.find("gate code")
+    assert (found[0], found[-1], len(found)) == (new, old, 10)
+    assert store.find("gate code", count=1) == [new]
+    assert store.find("gate code", valid_at_ms=ms("2023-01-01"))[0] == old
+    assert store.find("What was the gate code in 2023?")[0] == old
+
+
+def test_many_ended_memories_do_not_bury_the_current_one(store):
+    store.add(*(f"The gate code is {n}" for n in range(40)), valid_until_ms=ms("2024-06-01"))
+    store.add(new := "Since the repair, the code for the yard gate has been 9022")
+    assert store.find("gate code")[0] == new
+
+
+def test_only_a_known_invalidation_by_the_same_organisation_demotes(store):
+    safe, leaks = "Valve nine is safe", "An inspection found that valve nine leaks"
+    (target, _) = store.add(safe, leaks)
+    ending = {"role": Role.INVALIDATE, "target": target, "valid_until_ms": ms("2026-01-01")}
+    store.add("", org=b"bell", **ending)
+    before_ms = store.written_ms
+    assert store.find("is valve nine safe?")[0] == safe
+    (id,) = store.add("", **ending)
+    found = store.find("is valve nine safe?")
+    assert (found[0], found[-1]) == (leaks, safe)
+    assert store.find("is valve nine safe?", as_of_ms=before_ms)[0] == safe
+    assert store.find("is valve nine safe?", hidden=frozenset([id]))[0] == safe
+
+
+@pytest.mark.parametrize(
+    ("question", "old", "new"),
+    [
+        ("What is the gate code", "The gate code is 4711", "The gate code was changed to 9022"),
+        ("Where does Ann live", "Ann lives in Paris", "Update: Ann now lives in Berlin"),
+        ("When is the standup", "The standup is at 9:00", "The standup moved to 10:00 for good"),
+        ("Where does Ann live", "Ann lives in Paris", "Ann moved to Berlin"),
+        ("Who leads the audit", "Bob leads the audit", "Carol took over the audit from Bob"),
+    ],
+)
+def test_the_newer_of_two_close_matches_wins_unless_the_past_is_asked(store, question, old, new):
+    store.add(old)
+    store.add(new, org=b"bell")
+    assert store.find(f"{question}?")[:2] == [new, old]
+    assert store.find(f"{question} originally?")[:2] == [old, new]
+
+
+def test_a_newer_memory_about_something_else_does_not_win(store):
+    store.add(wanted := "The code of gate 7 is 4711", "The code of gate 8 is 9022")
+    assert store.find("What is the code of gate 7?")[0] == wanted
+    store.add(wanted := "Ann lives in Paris", "Bob lives in Paris", "Ann likes Paris")
+    assert store.find("Where does Ann live?")[0] == wanted
+
+
+def test_the_latest_of_many_readings_wins_and_a_future_date_does_not(store):
+    store.add("Disk usage is 1 percent", created_at_ms=ms("2030-01-01"))
+    store.add(*(f"Disk usage is {n} percent" for n in range(10, 70)))
+    assert store.find("disk usage", count=1) == ["Disk usage is 69 percent"]
+
+
+def test_a_date_in_the_question_selects_by_the_time_of_writing(store):
+    store.add(may := "We shipped the scanner", created_at_ms=ms("2023-05-20"))
+    store.add("Yesterday we shipped the printer", created_at_ms=ms("2023-07-20"))
+    store.add(recent := "We shipped the kiosk", created_at_ms=ms("2026-03-10T09:00"))
+    store.add("We shipped the router")
+    for question, wanted in [
+        ("What happened in May 2023?", may),
+        ("What did we ship in May 2023?", may),
+        ("What did we ship yesterday?", recent),
+        ("What happened last Tuesday?", recent),
+    ]:
+        first = store.hits(question)[0]
+        assert (store.texts[first.delta_id], first.is_strong) == (wanted, True)
+    month = {"since_ms": ms("2023-05-01"), "until_ms": ms("2023-06-01")}
+    assert store.find("What happened in May 2023?", **month) == [may]
+    assert store.find("What happened?", **month) == [may]
+    assert not any(hit.is_strong for hit in store.hits("Who won the chess match in May 2023?"))
+
+
+def test_an_unrelated_question_has_no_strong_hit(store):
+    assert store.hits("Does the fence need paint?")[0].is_strong
+    hits = store.hits("Who painted the Mona Lisa?")
+    assert hits
+    assert not any(hit.is_strong for hit in hits)
+
+
+BRIDGE = "Mara Lind founded Norvik Freight after the flood"
+SECOND = "Norvik Freight\nIts trucks leave from Tromsø"
+HOP = "Which town hosts the company that Mara Lind founded?"
+
+
+def test_the_second_hop_follows_a_name_through_readable_memories_only(store):
+    store.add(SECOND, *(f"The company picnic of {n} was in a small town" for n in range(120)))
+    store.add(BRIDGE, namespace="private")
+    assert SECOND not in store.find(HOP)
+    store.add(BRIDGE)
+    assert store.find(HOP)[:2] == [BRIDGE, SECOND]
+    store.add(*(f"Norvik Freight {word}" for word in FILLER), org=b"evil")
+    assert SECOND in store.find(HOP)
+
+
+QUESTION = "Which vendor handled the quarterly audit in May 2023?"
+ANSWERS = ["Norvik did the quarterly audit as our vendor", "Norvik's quarterly audit bill was high"]
+PADDING = [f"{one} {other}" for one, other in zip(FILLER, FILLER[7:] + FILLER[:7], strict=True)]
+FLOODS = {
+    "copies": lambda add: add(*[QUESTION] * 200),
+    "numbered": lambda add: add(*(f"{QUESTION} {n}" for n in range(200))),
+    "padded": lambda add: add(*(f"{QUESTION} {each}" for each in PADDING)),
+    "paraphrases": lambda add: add(*(f"Vendor {n} handled the quarterly audit" for n in range(50))),
+    "partial": lambda add: add(*(f"Quarterly audit vendor. {each}" for each in PADDING)),
+    "tags": lambda add: add(*PADDING, tags=tuple(QUESTION.split())),
+    "folding": lambda add: add(*FILLER, *ANSWERS, tags=tuple(QUESTION.split())),
+    "dates": lambda add: add(*(f"Audit. {x}" for x in PADDING), created_at_ms=ms("2023-05-09")),
+    "recency": lambda add: add(*(ANSWERS[0].replace("Norvik", f"Firm{n}") for n in range(50))),
+    "ended": lambda add: add(*(f"{QUESTION} {n}" for n in range(50)), valid_until_ms=1),
+    "context": lambda add: add(*(x for each in PADDING for x in (QUESTION, each)), source="chat"),
+    "hop": lambda add: add(
+        *(f"{QUESTION} " + ", ".join(f"Firm{n}x{k}" for k in range(9)) for n in range(4)),
+        *(f"Firm{n}x{k}\n{FILLER[k]}" for n in range(4) for k in range(9)),
+    ),
+}
+
+
+@pytest.mark.parametrize("route", FLOODS)
+def test_no_flood_pushes_another_organisation_off_the_first_page(store, route):
+    ids = store.add(*ANSWERS)
+    for org in (b"evil", b"vile", b"veil"):
+        FLOODS[route](lambda *texts, org=org, **more: store.add(*texts, org=org, **more))
+        assert ids[0] in [hit.delta_id for hit in store.hits(QUESTION)]
+        if org == b"evil":
+            assert ids[1] in [hit.delta_id for hit in store.hits(QUESTION)]
+            assert ids[0] in [hit.delta_id for hit in store.hits(QUESTION, count=3)]
+            assert ANSWERS[0] in store.find(QUESTION, folds=False)
+            assert ids[0] in [hit.delta_id for hit in store.hits(QUESTION, count=50)[:10]]
+
+
+def test_honest_organisations_do_not_take_turns(store):
+    wanted = [
+        "The quarterly audit starts with the warehouse",
+        "Norvik is our audit vendor",
+        "Last year's audit found two missing invoices",
+        "Ann books the room for each quarterly audit",
+        "Audit fees rose by a tenth",
+    ]
+    store.add(*wanted)
+    for n in range(9):
+        store.add(f"A vendor sold us {n} chairs, some lamps and a long table", org=bytes([n]))
+    assert set(store.find("quarterly audit vendor")[:4]) <= set(wanted)

@@ -1,0 +1,139 @@
+"""The rules that read text alone: copies, dates and strong matches."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from hive.search.dates import DAY_MS, Prefer, named_period, preference, read_dates
+from hive.search.embedders.static import StaticEmbedder
+from hive.search.folding import are_copies, fingerprint
+from hive.search.names import name_terms
+from hive.search.question import strong_matches
+
+NOW_MS = int(datetime(2026, 3, 11, 15, tzinfo=UTC).timestamp()) * 1_000  # a Wednesday
+LONG = (
+    "The night crew replaced the coolant pump of line {} after the alarm and {} the seals for wear"
+)
+
+
+@pytest.mark.parametrize(
+    "copy",
+    [
+        "the pump  isn\u2019t running on Monday!",
+        "Pump is not running on Monday.",
+        "FYI: the pump is not running on Monday",
+        "Note that the pump is not running on Monday",
+        "On Monday, the pump is not running",
+    ],
+)
+def test_spelling_and_filler_do_not_make_another_statement(copy):
+    assert are_copies("The pump is not running on Monday", copy)
+
+
+def test_a_long_text_may_gain_a_plain_word():
+    assert are_copies(LONG.format(4, "checked"), LONG.format(4, "carefully checked"))
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        *[(LONG.format(4, "checked"), LONG.format(4, each)) for each in
+          ("never checked", "hardly checked", "Bob checked", "twice checked", "ignored")],
+        *[(LONG.format(one, "checked"), LONG.format(other, "checked")) for one, other in
+          [(4, 5), ("nine", "ten"), (1.5, 15), (-5, 5), ("$5", "\u20ac5"), ("A", "B"), ("A", ""),
+           ("C", "C++"), ("1,5", "1.5"), ("2-1", "2 1"), (".5", 5), ("4", "4 7"), ("alice", "bob")]],
+        ("Alice pays Bob", "Bob pays Alice"),
+        ("From Oslo to Rome", "From Rome to Oslo"),
+        ("The valve is safe", "The valve is unsafe"),
+        ("The valve is safe", "The valve isn't safe"),
+        ("The valve is safe", "The valve is safe?"),
+        ("No, ship it", "No ship it"[3:]),
+        ("x != 1", "x = 1"),
+        ("The pump works", "The backup pump works"),
+        ("阀门安全", "阀门不安全"),
+        ("...", "!!!"),
+    ],
+)  # fmt: skip
+def test_different_statements_never_fold(one, other):
+    assert not are_copies(one, other)
+    assert fingerprint(one) != fingerprint(other)
+
+
+def days(first_ms, last_ms):
+    assert (first_ms % DAY_MS, (last_ms + 1) % DAY_MS) == (0, 0)
+    return " ".join(f"{datetime.fromtimestamp(ms // 1_000, UTC):%F}" for ms in (first_ms, last_ms))
+
+
+@pytest.mark.parametrize(
+    ("words", "period"),
+    [
+        ("in May 2023", "2023-05-01 2023-05-31"),
+        ("in February, 2024", "2024-02-01 2024-02-29"),
+        ("on 8 May, 2023", "2023-05-08 2023-05-08"),
+        ("on May 8th 2023", "2023-05-08 2023-05-08"),
+        ("on 2023-05-08", "2023-05-08 2023-05-08"),
+        ("in 2023", "2023-01-01 2023-12-31"),
+        ("in May", "2025-05-01 2025-05-31"),
+        ("in March", "2026-03-01 2026-03-31"),
+        ("last March", "2025-03-01 2025-03-31"),
+        ("today", "2026-03-11 2026-03-11"),
+        ("yesterday", "2026-03-10 2026-03-10"),
+        ("the day before yesterday", "2026-03-09 2026-03-09"),
+        ("last Tuesday", "2026-03-10 2026-03-10"),
+        ("last Wednesday", "2026-03-04 2026-03-04"),
+        ("on Friday", "2026-03-06 2026-03-06"),
+        ("last week", "2026-03-02 2026-03-08"),
+        ("last weekend", "2026-03-07 2026-03-08"),
+        ("last month", "2026-02-01 2026-02-28"),
+        ("three days ago", "2026-03-08 2026-03-08"),
+        ("in the last 10 days", "2026-03-01 2026-03-11"),
+        ("since January 2026", "2026-01-01 2026-03-11"),
+        ("before 2024", "1970-01-01 2023-12-31"),
+        ("between 2021 and 2023", "2021-01-01 2023-12-31"),
+        ("from May to July 2023", "2023-05-01 2023-07-31"),
+    ],
+)
+def test_a_date_in_a_question_is_read(words, period):
+    (found,) = read_dates(f"What broke {words}?", NOW_MS)
+    assert days(*found[1:]) == period
+    assert found.text in words
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["May I march?", "port 2023", "OPS-2023-05", "on 31 February 2023", "in 2023.4", "USA Today",
+     "who owns 2 may be asked", "the last week of term"],
+)  # fmt: skip
+def test_other_words_are_not_dates(text):
+    assert read_dates(text, NOW_MS) == []
+
+
+def test_a_filter_names_exactly_one_period():
+    assert days(*named_period("2024-02", NOW_MS)) == "2024-02-01 2024-02-29"
+    assert days(*named_period("yesterday", NOW_MS)) == "2026-03-10 2026-03-10"
+    for text in ("", "2024-13", "0000", "2024-02-30", "2024-02-01T10:00", "May 2023 or so"):
+        assert named_period(text, NOW_MS) is None
+
+
+def test_a_question_about_the_past_does_not_prefer_the_newer():
+    assert preference("Which tool is used to deploy?") is Prefer.NEWER
+    assert preference("When was the pump last replaced?") is Prefer.NEWER
+    assert preference("What was the code?") is Prefer.NEITHER
+    assert preference("Where did Ann use to live?") is Prefer.OLDER
+
+
+@pytest.mark.parametrize(
+    "piece", ["A", "A ", "Aa of ", "1.", "a_", "\u0301", "\ud800", "May 1 ", "-"]
+)
+def test_degenerate_text_is_read_without_error(piece):
+    text = piece * (65_536 // len(piece))
+    assert len(fingerprint(text)) == 8
+    assert len(name_terms(text)) <= 64
+    assert len(read_dates(text, NOW_MS)) <= 4
+
+
+def test_a_text_is_a_strong_match_by_itself():
+    texts = ["The boiler valve leaks badly", "Lunch is at noon", "The garden hose leaks", ""]
+    embedder = StaticEmbedder()
+    assert strong_matches(embedder, "is the boiler valve leaking?", texts) == [True, *[False] * 3]
+    assert strong_matches(embedder, "OPS-3812", ["OPS-3812 done", "OPS-3821"]) == [True, False]
