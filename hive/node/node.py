@@ -168,6 +168,8 @@ class Node:
         self.whereabouts = AdvertisedAddresses(settings, self.peer.core.own, signer, seeds, log)
         self.orgs = RequestExchange(self.peer, RequestLedger(core, store, self.admit), signer, log)
         self.stop = trio.Event()
+        self.on_reload: list[Callable[[], None]] = []
+        """Called in order on SIGHUP. Each logs its own failure."""
         self._woken = trio.Event()
         self.is_reborn = False
         self.nursery: trio.Nursery
@@ -505,7 +507,7 @@ async def running(
                 await be_reborn(copy, is_online=is_online)
         async with _driven(Node(home, settings, keyring, store, log)) as node:
             if node.postgres:
-                await node.nursery.start(node.postgres.run)
+                await node.nursery.start(node.postgres.run, is_online)
             if not (node.postgres and node.postgres.searches):
                 await node.projector.forget_erased()
             await node.renew_what_is_due()
@@ -518,7 +520,7 @@ async def running(
             try:
                 yield node
                 if node.postgres:
-                    await node.postgres.finish()
+                    await node.postgres.finish(is_daemon=is_online)
                 await node.eraser.finish(is_daemon=is_online)
             finally:
                 with trio.CancelScope(shield=True):
@@ -567,17 +569,17 @@ async def up(
     control: Callable[..., Awaitable[None]],
     ready: Callable[[Node], None],
 ) -> None:
-    """The daemon: runs until SIGTERM, SIGINT or the `stop` verb."""
+    """The daemon: runs until SIGTERM, SIGINT or the `stop` verb. SIGHUP reloads."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     told = ready
-    with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
+    with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
         while True:
             async with (
                 running(home, settings, passphrase, is_online=True) as node,
                 trio.open_nursery() as nursery,
             ):
                 await nursery.start(control, node)
-                nursery.start_soon(_stop_on_signal, signals, node)
+                nursery.start_soon(_handle_signals, signals, node)
                 gc.freeze()  # full collections walked all that was imported: pauses of 35 ms
                 told(node)
                 await node.stop.wait()
@@ -591,6 +593,11 @@ def _tell_nobody(node: Node) -> None:
     """Who waited for the first start knows already."""
 
 
-async def _stop_on_signal(signals: AsyncIterator[int], node: Node) -> None:
-    async for _ in signals:
-        node.stop.set()
+async def _handle_signals(signals: AsyncIterator[int], node: Node) -> None:
+    async for number in signals:
+        if number != signal.SIGHUP:
+            node.stop.set()
+            continue
+        for reload in node.on_reload:
+            reload()
+        node.log.write("info", "reloaded")

@@ -19,7 +19,7 @@ from hive.node.views import View
 from hive.policy.regions import admits
 from hive.protocol.attestation.head_collection import known_nodes
 from hive.protocol.consensus.members import Member
-from hive.protocol.persistence.erasure import AskHolder, HolderAnswer
+from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, Progress
 from hive.protocol.ports import PutMeta, is_dropped, noted
 from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US
@@ -53,7 +53,10 @@ async def forget_status(
     rows: dict[str, View] = {}
 
     def saved() -> dict[str, View]:
-        return noted(store, key, json.loads) or {}
+        found: dict[str, View] = noted(store, key, json.loads) or {}
+        if call.node.eraser.progress(held) is Progress.PENDING:  # again, as after a failover
+            found.pop(call.core.own.inception.hex(), None)
+        return found
 
     async def ask(member: Member) -> None:
         async with limiter:

@@ -70,6 +70,7 @@ async def postgres_restore(
                 "the refusals, and --discard-refused deletes those deltas for good",
             )
         await trio.to_thread.run_sync(follower.mirror.take_over, last_row)
+        await follower.mark_stale()  # the previous owner may have left erased rows in the files
     await follower.catch_up()
     return {"deltas": count, "admitted": before - absent, "discarded": absent}
 

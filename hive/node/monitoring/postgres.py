@@ -22,22 +22,39 @@ def status(node: Node) -> View | None:
 
 
 def findings(node: Node) -> list[View]:
-    """A warning while the database cannot be used."""
+    """Warnings while the database cannot be used or erased, and a note on an old pgvector."""
     failure = node.postgres.failure if node.postgres else None
     if node.postgres is None and is_attached(node.store):
         failure = ConfigError(
             "this node copied its memories to Postgres, but postgres_url is no longer set",
             hint="set it again, or drop the database and run `hive postgres detach`",
         )
-    if failure is None:
-        return []
-    return [
-        {
-            "code": "postgres_failed",
-            "step": 13,
-            "severity": "warning",
-            "cause": "Postgres is not receiving this node's writes and erasures.",
-            "remedy": f"{failure.hint[:1].upper()}{failure.hint[1:]}.",
-            "detail": str(failure),
-        }
-    ]
+    found = []
+    if failure is not None:
+        cause = "Postgres is not receiving this node's writes and erasures."
+        found.append(_finding("postgres_failed", "warning", cause, failure.hint, str(failure)))
+    if node.postgres is None:
+        return found
+    from hive.store.postgres.database import OWNER_HINT, PGVECTOR_RECOMMENDED
+
+    if not node.postgres.may_rewrite:
+        cause = "Forgotten text stays in Postgres's files, so this node signs no erasure receipts."
+        detail = "hive's role may not vacuum its tables"
+        found.append(_finding("postgres_cannot_erase", "warning", cause, OWNER_HINT, detail))
+    if () < (version := node.postgres.pgvector_version) < PGVECTOR_RECOMMENDED:
+        cause = "This version of pgvector has known faults in building and vacuuming HNSW indexes."
+        wanted, installed = (".".join(map(str, each)) for each in (PGVECTOR_RECOMMENDED, version))
+        hint = f"install pgvector {wanted} or newer, then run `ALTER EXTENSION vector UPDATE`"
+        found.append(_finding("old_pgvector", "info", cause, hint, f"pgvector {installed}"))
+    return found
+
+
+def _finding(code: str, severity: str, cause: str, hint: str, detail: str) -> View:
+    return {
+        "code": code,
+        "step": 13,
+        "severity": severity,
+        "cause": cause,
+        "remedy": f"{hint[:1].upper()}{hint[1:]}.",
+        "detail": detail,
+    }

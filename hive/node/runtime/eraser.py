@@ -57,7 +57,9 @@ class Eraser:
         self._poll_s = min(POLL_S_MAX, within_s / 10)
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
         self._due_us = 0  # what an earlier process left is of unknown age
-        self._lock = trio.Lock()
+        self._lock, self._wake = trio.Lock(), trio.Event()
+        if postgres:
+            postgres.on_stale = self._erase_soon
         self.failure: HiveError | None = None
         """Why the last automatic pass failed, until a pass succeeds."""
 
@@ -70,6 +72,7 @@ class Eraser:
     def progress(self, held: Held) -> Progress:
         """Whether a forgotten or expired body has left the home's files and Postgres."""
         is_postgres_behind = self.pending_count > unscrubbed_count(self._store)
+        is_postgres_behind |= self._postgres is not None and not self._postgres.has_last_pass
         if is_postgres_behind or not is_scrubbed(self._store, held.row):
             return Progress.PENDING
         return Progress.OLD_STORE if self._home.replaced_stores else Progress.ERASED
@@ -80,9 +83,15 @@ class Eraser:
             now_us = clocks.read().monotonic_us
             if not self.pending_count:
                 self._due_us = now_us + self._delay_us
-            await trio.sleep(self._poll_s)
+            with trio.move_on_after(self._poll_s):
+                await self._wake.wait()
+            self._wake = trio.Event()
             if clocks.read().monotonic_us >= self._due_us:
                 await self._erase_pending()
+
+    def _erase_soon(self) -> None:
+        self._due_us = 0
+        self._wake.set()
 
     async def finish(self, *, is_daemon: bool) -> None:
         """Erases before the node closes, because nothing may run again before the deadline."""

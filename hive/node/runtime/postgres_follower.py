@@ -6,13 +6,13 @@ LMDB is written first and is the only queue, so an outage of any length needs no
 from __future__ import annotations
 
 import shutil
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
 import trio
 
-from hive.errors import HiveError
+from hive.errors import HiveError, StoreError
 from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.node.runtime.driver import Driver
@@ -23,9 +23,16 @@ from hive.protocol.ports import PutMeta, Row
 from hive.search.backend import SearchBackend
 from hive.store.lmdb.rewrite import erased_count
 from hive.store.lmdb.store import LmdbStore
-from hive.store.postgres.database import Database
-from hive.store.postgres.mirror import BATCH_ROWS, Mirror
-from hive.store.postgres.progress import ATTACHED_META, SCRUBBED_META, erasure_backlog, is_attached
+from hive.store.postgres.database import OWNER_HINT, Database
+from hive.store.postgres.mirror import BATCH_ROWS, ERASABLE_TABLES, Mirror
+from hive.store.postgres.progress import (
+    ATTACHED_META,
+    FILE_META,
+    SCRUBBED_META,
+    STALE_META,
+    erasure_backlog,
+    is_attached,
+)
 
 if TYPE_CHECKING:
     from hive.search.embedders.static import Embedder
@@ -35,6 +42,8 @@ BACKEND: Final = "postgres"
 POLL_S: Final = 1
 """The pause between retries, and between health checks of an idle connection."""
 SHUTDOWN_S: Final = 3
+DISCONNECT_S: Final = 9
+"""When a stopping daemon closes its connections: after its last writes and its last erasure."""
 ERASED_ROWS_MAX: Final = 65_536
 """With more erasures waiting, the list is dropped and all erased rows are compared."""
 
@@ -54,10 +63,20 @@ class PostgresFollower:
         """The last row known to be committed."""
         self.failure: HiveError | None = None
         """Why the last attempt failed, until one succeeds."""
+        self.may_rewrite = True
+        """False while the role is known to lack the right to vacuum."""
+        self.pgvector_version: tuple[int, ...] = ()
+        self.on_stale: Callable[[], None] = lambda: None
+        """Called when the server turns out to lack an erasure pass that had succeeded."""
         self._store, self._driver, self._zone = store, driver, settings.postgres_zone
+        self._reported_row = 0
+        """The last row for which receipts may be signed."""
         self._erased: list[int] = []
         self._attached_at: int | None = None
         """The database's `loss_count` when it was last compared with the store."""
+        self._checked_at: int | None = None
+        """The same for the comparison of its files with those of the last erasure pass."""
+        self._connected = trio.CancelScope()
         self._wake, self._lock = trio.Event(), trio.Lock()
         if self.searches and home.recall.exists():
             shutil.rmtree(home.recall)  # erasures would no longer reach it
@@ -66,6 +85,11 @@ class PostgresFollower:
     def unscrubbed_count(self) -> int:
         """How many erased rows may still have bytes in the tables' files."""
         return erasure_backlog(self._store)
+
+    @property
+    def has_last_pass(self) -> bool:
+        """Whether the server that answers now is known to have the last erasure pass."""
+        return self._checked_at == self.database.loss_count and not self._store.meta(STALE_META)
 
     def open_index(self, embedder: Embedder, config: SearchIndexConfig) -> SearchBackend:
         """Opens the search backend. Blocks."""
@@ -83,21 +107,34 @@ class PostgresFollower:
             self._erased, self._attached_at = [], None
         self._wake.set()
 
-    async def run(self, *, task_status: trio.TaskStatus[None]) -> None:
-        """Follows the store until cancelled. It starts after one attempt, successful or not."""
+    async def run(self, is_daemon: bool = False, *, task_status: trio.TaskStatus[None]) -> None:
+        """Follows the store until cancelled. Only a short command waits for the first attempt."""
         await self._report(0)
-        await self._attempt()
-        task_status.started()
-        while True:
-            if self.failure is not None:
-                await trio.sleep(POLL_S)
-            elif self.row >= self._store.last_row():
-                with trio.move_on_after(POLL_S):
-                    await self._wake.wait()
-            await self._attempt()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._disconnect_at_end)
+            if not is_daemon:
+                await self._attempt()
+            task_status.started()
+            while True:
+                if self.failure is not None:
+                    await trio.sleep(POLL_S)
+                elif self._attached_at is not None and self.row >= self._store.last_row():
+                    with trio.move_on_after(POLL_S):
+                        await self._wake.wait()
+                await self._attempt()
 
-    async def finish(self) -> None:
+    async def _disconnect_at_end(self) -> None:
+        """Cancellation does not reach a thread that waits for the server, but this does."""
+        try:
+            with self._connected:
+                await trio.sleep_forever()
+        finally:
+            self.database.close()
+
+    async def finish(self, *, is_daemon: bool = False) -> None:
         """Copies the last writes before the node closes. The next start copies any rest."""
+        if is_daemon:
+            self._connected.deadline = trio.current_time() + DISCONNECT_S
         with trio.move_on_after(SHUTDOWN_S):
             while not self.failure and (self._wake.is_set() or self.row < self._store.last_row()):
                 await self._attempt()
@@ -115,11 +152,26 @@ class PostgresFollower:
         async with self.paused():
             pass  # the next step compares every erased row
         await self.catch_up()
+        checked_at = self._checked_at
         async with self._lock:
             await trio.to_thread.run_sync(self.mirror.drop_leftovers)
         await trio.to_thread.run_sync(self.mirror.rewrite, abandon_on_cancel=True)
-        done = PutMeta(SCRUBBED_META, count.to_bytes(8))
-        await trio.to_thread.run_sync(self._store.apply, [done])
+        async with self._lock:
+            file = await trio.to_thread.run_sync(self.mirror.file)
+            if checked_at != self.database.loss_count:  # another server may still have the rows
+                raise StoreError(
+                    "the connection to Postgres was lost during the erasure pass",
+                    hint="run `hive compact`",
+                )
+            done = {SCRUBBED_META: count.to_bytes(8), FILE_META: file, STALE_META: b""}
+            writes = [PutMeta(key, value) for key, value in done.items()]
+            await trio.to_thread.run_sync(self._store.apply, writes)
+            self._checked_at, self.may_rewrite = checked_at, True
+
+    async def mark_stale(self) -> None:
+        """Withholds erasure receipts until another pass, and asks for that pass."""
+        await trio.to_thread.run_sync(self._store.apply, [PutMeta(STALE_META, b"1")])
+        self.on_stale()
 
     @asynccontextmanager
     async def paused(self) -> AsyncIterator[None]:
@@ -146,7 +198,9 @@ class PostgresFollower:
                     await self._attach()
                 has_work |= self.row < self._store.last_row()
                 work = self.mirror.copy_batch if has_work else self.mirror.verify
-                if (row := await trio.to_thread.run_sync(work)) != self.row:
+                row = await trio.to_thread.run_sync(work)
+                # A row that is merely visible may come from a commit that no standby confirmed.
+                if row < self.row or (has_work and row != self._reported_row):
                     await self._report(row)
                 while self._erased:
                     rows, self._erased = self._erased[:BATCH_ROWS], self._erased[BATCH_ROWS:]
@@ -154,6 +208,7 @@ class PostgresFollower:
             except BaseException as error:
                 self._attached_at = None
                 if isinstance(error, HiveError):  # the data may be lost, so sign no new receipts
+                    self._reported_row = 0
                     await self._driver.ask(BackendCommitted(BACKEND, self._zone, 0))
                 raise
             if self.failure is not None:
@@ -171,7 +226,9 @@ class PostgresFollower:
     async def _attach(self) -> None:
         """Finds out what the database has, and applies every erasure that it missed."""
         self._attached_at = self.database.loss_count
-        await self._report(await trio.to_thread.run_sync(self.mirror.verify))
+        if (row := await trio.to_thread.run_sync(self.mirror.verify)) < self._reported_row:
+            await self._report(row)
+        await self._check_server(self._attached_at)
         if not is_attached(self._store):
             await trio.to_thread.run_sync(self._store.apply, [PutMeta(ATTACHED_META, b"1")])
         last = Row(0)
@@ -183,6 +240,20 @@ class PostgresFollower:
         else:
             await trio.to_thread.run_sync(self.mirror.clear_search)
 
+    async def _check_server(self, loss_count: int) -> None:
+        file = await trio.to_thread.run_sync(self.mirror.file)
+        had_pass = any(self._store.meta(SCRUBBED_META) or b"")
+        is_known = self._store.meta(STALE_META) or file == self._store.meta(FILE_META)
+        if had_pass and not is_known and self._checked_at != loss_count:
+            self._driver.log.write("warning", "postgres_erasure_repeated")
+            await self.mark_stale()
+        self._checked_at = loss_count
+        self.pgvector_version = await trio.to_thread.run_sync(self.database.pgvector_version)
+        may_rewrite = await trio.to_thread.run_sync(self.database.may_rewrite, ERASABLE_TABLES)
+        if self.may_rewrite and not may_rewrite:
+            self._driver.log.write("warning", "postgres_cannot_erase", hint=OWNER_HINT)
+        self.may_rewrite = may_rewrite
+
     async def _report(self, row: int) -> None:
-        self.row = row
+        self.row = self._reported_row = row
         await self._driver.ask(BackendCommitted(BACKEND, self._zone, row))

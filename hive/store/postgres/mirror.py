@@ -20,6 +20,8 @@ from hive.store.postgres.schema import CLEAR_SEARCH, SEARCH_TABLES, Connection
 
 BATCH_ROWS: Final = 512
 GOVERNANCE_ROWS: Final = 64
+ERASABLE_TABLES: Final = f"{SEARCH_TABLES}, deltas"
+"""`deltas` is rewritten last, so a server that has its new file has those of the others too."""
 
 Position = tuple[int, bytes]
 """(hlc, id). In this order a delta follows its parents and its predecessor in the log."""
@@ -116,17 +118,22 @@ class Mirror:
 
     def drop_leftovers(self) -> None:
         """Deletes bodiless deltas of truncated logs, which the store does not list as erased."""
-        with self._database.transaction(writes=True) as connection:
-            connection.execute("SET LOCAL statement_timeout = 0")
-            with connection.cursor("bodiless") as cursor:
-                cursor.execute("SELECT id FROM deltas WHERE NOT has_body")
-                while page := cursor.fetchmany(BATCH_ROWS):
-                    gone = [id for (id,) in page if not self._store.has(id)]
-                    connection.execute("DELETE FROM deltas WHERE id = ANY(%b::bytea[])", [gone])
+        with (
+            self._database.transaction(writes=True, is_long=True) as connection,
+            connection.cursor("bodiless") as cursor,
+        ):
+            cursor.execute("SELECT id FROM deltas WHERE NOT has_body")
+            while page := cursor.fetchmany(BATCH_ROWS):
+                gone = [id for (id,) in page if not self._store.has(id)]
+                connection.execute("DELETE FROM deltas WHERE id = ANY(%b::bytea[])", [gone])
 
     def rewrite(self) -> None:
         """Removes erased data from the files of all tables."""
-        self._database.rewrite(f"deltas, {SEARCH_TABLES}")
+        self._database.rewrite(ERASABLE_TABLES)
+
+    def file(self) -> bytes:
+        """Identifies the last rewrite on this server. A lagging standby has an older one."""
+        return self._database.files("deltas")["hive.deltas"].encode()
 
     def clear_search(self) -> None:
         """Empties a search index that the node no longer keeps up to date."""
@@ -136,7 +143,7 @@ class Mirror:
 
     def begin_restore(self) -> tuple[int, int]:
         """The number of deltas, and the owner's last row, which `take_over` needs."""
-        with self._database.connection() as connection:
+        with self._database.transaction(any_owner=True) as connection:
             found = connection.execute(
                 "SELECT org, (SELECT count(*) FROM deltas), last_row FROM owner, log_state"
             ).fetchone()
@@ -148,7 +155,7 @@ class Mirror:
 
     def deltas_after(self, position: Position) -> list[tuple[Position, bool, bytes]]:
         """The next page of (position, has a body, untrusted envelope)."""
-        with self._database.connection() as connection:
+        with self._database.transaction(any_owner=True) as connection:
             found = connection.execute(
                 """SELECT hlc, id, has_body, envelope FROM deltas
                 WHERE (hlc, id) > (%s, %s) ORDER BY hlc, id LIMIT %s""",
@@ -159,7 +166,7 @@ class Mirror:
 
     def governance_after(self, position: int) -> list[tuple[int, bytes]]:
         """The next page of (position, untrusted body) of the archived governance log."""
-        with self._database.connection() as connection:
+        with self._database.transaction(any_owner=True) as connection:
             return connection.execute(
                 "SELECT position, body FROM governance WHERE position > %s ORDER BY 1 LIMIT %s",
                 [position, GOVERNANCE_ROWS],
@@ -168,8 +175,7 @@ class Mirror:
 
     def take_over(self, restored_row: int) -> None:
         """Makes this node the owner. The old deltas stay until the whole store is copied."""
-        with self._database.connection() as connection, connection.transaction():
-            connection.execute("SET LOCAL statement_timeout = 0")
+        with self._database.transaction(writes=True, any_owner=True, is_long=True) as connection:
             connection.execute("UPDATE owner SET node = %s", [self._database.node])
             if connection.execute("SELECT last_row FROM log_state").fetchone() != (restored_row,):
                 raise StateError(
@@ -185,7 +191,7 @@ def record_pages(database: Database) -> Iterator[list[bytes]]:
     """The untrusted envelopes of all trust records, in order of admission."""
     position = 0
     while True:
-        with database.connection() as connection:
+        with database.transaction(any_owner=True) as connection:
             page = connection.execute(
                 "SELECT position, envelope FROM records WHERE position > %s ORDER BY 1 LIMIT %s",
                 [position, BATCH_ROWS],

@@ -11,6 +11,10 @@ ATTACHED_META: Final = "postgres-attached"
 """Set before anything is copied, and cleared by `hive postgres detach`."""
 SCRUBBED_META: Final = "postgres-scrubbed"
 """How many erased rows the store had when the last rewrite of the tables began."""
+FILE_META: Final = "postgres-file"
+"""`Mirror.file` after that rewrite."""
+STALE_META: Final = "postgres-stale"
+"""Set while the server lacks that rewrite, as after a failover, so that it must be repeated."""
 
 
 def is_attached(store: LmdbStore) -> bool:
@@ -20,4 +24,6 @@ def is_attached(store: LmdbStore) -> bool:
 
 def erasure_backlog(store: LmdbStore) -> int:
     """How many erased rows may still have bytes in the tables' files."""
+    if store.meta(STALE_META):
+        return max(1, erased_count(store))
     return erased_count(store) - int.from_bytes(store.meta(SCRUBBED_META) or b"")
