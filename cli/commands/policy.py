@@ -13,7 +13,7 @@ import click
 from hive.errors import ConfigError
 
 from ..command import command, group
-from ..flags import warn_ignored
+from ..flags import warn, warn_ignored
 from ..inputs import read_file_bounded
 from ..output import outline, plain, table, unbroken
 from ..session import Session
@@ -53,16 +53,20 @@ def check(session: Session, file: Path, namespace: str, as_owner: bool) -> None:
     FILE is a TOML policy, a .cedar file of rules, or `-` for stdin. This needs no node unless you
     pass --as-owner. A mistake is reported with its line, and exit code 2.
     """
-    from hive.policy import document
+    from hive.policy import dead_rules, document
 
     if not as_owner:
         warn_ignored("without --as-owner", "--home", "--passphrase-fd")
     with _reading(file, namespace) as source:
         found = document.check(source)
+        dead_rules.require_none(found)
         if as_owner:
             session.call("policy_diff", source=source)
     data = {"namespace": found.namespace, "settings": found.settings(), "tests": len(found.tests)}
+    data["warnings"] = untested = dead_rules.untested(found)
     session.emit(data, f"The policy for {found.namespace} is valid. Tests passed: {data['tests']}.")
+    for each in untested:
+        warn(each)
 
 
 @command("test", example="hive policy test eu.toml")
@@ -70,7 +74,7 @@ def check(session: Session, file: Path, namespace: str, as_owner: bool) -> None:
 @_namespace
 def test(session: Session, file: Path, namespace: str) -> None:
     """Run a policy's own tests and show each decision."""
-    from hive.policy import document
+    from hive.policy import dead_rules, document
 
     warn_ignored("here: the tests need no node", "--home", "--passphrase-fd")
     with _reading(file, namespace) as source:
@@ -84,7 +88,10 @@ def test(session: Session, file: Path, namespace: str) -> None:
             for each in results
         ]
         session.emit({"tests": results}, table(rows) or "The policy has no [[tests]].")
-        document.check(source)
+        found = document.check(source)
+        dead_rules.require_none(found)
+    for warning in dead_rules.untested(found):
+        warn(warning)
 
 
 @command("diff", example="hive policy diff eu.toml")

@@ -114,7 +114,7 @@ def validate(text: str, namespace: str, first_line: int = 1) -> None:
 
     names: list[str] = []
     for rule in split_rules(text, first_line):
-        tree = _parse(rule)
+        tree = parse_rule(rule)
         if errors := cedarpy.validate_policies(rule.text, _schema()).errors:
             raise rule.error(min(each.error for each in errors), _SCHEMA_HINT)
         name = tree.get("annotations", {}).get("id")
@@ -131,10 +131,11 @@ def validate(text: str, namespace: str, first_line: int = 1) -> None:
 
 def namespaces_named(text: str) -> list[str]:
     """The namespaces that the rules mention; raises `PolicyError`."""
-    return [name for rule in split_rules(text) for name in _namespaces_in(_parse(rule))]
+    return [name for rule in split_rules(text) for name in _namespaces_in(parse_rule(rule))]
 
 
-def _parse(rule: Rule) -> Any:
+def parse_rule(rule: Rule) -> Any:
+    """The tree of a rule from `split_rules`, in Cedar's JSON format; raises `PolicyError`."""
     import cedarpy
 
     try:
@@ -172,7 +173,7 @@ def _compile(text: str) -> cedarpy.PolicySet:
 
     rules = split_rules(text)
     texts = [rule.text for rule in rules]
-    if all(_parse(rule)["effect"] == "forbid" for rule in rules):
+    if all(parse_rule(rule)["effect"] == "forbid" for rule in rules):
         texts.append("permit (principal, action, resource);")
     return cedarpy.PolicySet.from_str("\n".join(texts))
 

@@ -310,9 +310,7 @@ def parse(source: str) -> Policy:
 def run_tests(policy: Policy) -> list[tuple[Expectation, Decision]]:
     """Validates the rules, then decides each test by this policy alone."""
     if policy.rules:
-        line = policy.line_of("rules")
-        starts_below = re.search("""= *('''|\"\"\")$""", policy.source.split("\n")[line - 1])
-        cedar.validate(policy.rules, policy.namespace, line + bool(starts_below))
+        cedar.validate(policy.rules, policy.namespace, policy.rules_line)
     inside, outside = EffectivePolicy((policy,)), EffectivePolicy()
     results = []
     for test in policy.tests:

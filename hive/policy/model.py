@@ -126,6 +126,13 @@ class Policy:
         names = (*self.holders, *self.readers, *(each.partition("/")[0] for each in approvers))
         return tuple(dict.fromkeys((*names, *(each.org for each in self.aggregates))))
 
+    @property
+    def rules_line(self) -> int:
+        """The line of the file on which the text of `rules` starts."""
+        line = self.line_of("rules")
+        starts_below = re.search("""= *('''|\"\"\")$""", self.source.split("\n")[line - 1])
+        return line + bool(starts_below)
+
     def line_of(self, key: str) -> int:
         """The line of the file that sets a key."""
         return line_of(self.source, key)

@@ -33,6 +33,8 @@ def record(commit, code):
     (FIXTURES / commit).mkdir(exist_ok=True)
     for part in (surface.commands, surface.names, surface.signatures):
         save(part.__name__, part())
+    if commit == PROTOCOL_6:
+        walkthrough.INPUTS["spare.toml"] += walkthrough.DEAD_RULE
     outputs = {}
     for first, session in walkthrough.SESSIONS.items():
         if commit in since(first):

@@ -103,6 +103,21 @@ def test_governance_policies_graph_and_tokens_survive(hive, in_place, expected):
         assert client.recall("valve")["hits"]
 
 
+@pytest.mark.parametrize("commit", [PROTOCOL_6])
+def test_a_stored_rule_that_can_never_match_is_reported_and_may_be_kept(hive, in_place):
+    def findings():
+        return {each["code"]: each["detail"] for each in hive("doctor --home ruled")["findings"]}
+
+    assert 'rule "dead"' in findings()["dead_rule"]
+    source = Path("spare.toml").read_text()
+    Path("spare.toml").write_text(source + "retention_days = 9")
+    kept = hive("policy propose spare.toml --approve --home ruled")
+    assert (kept["state"], "cannot exist" in kept["changes"]["warnings"][0]) == ("active", True)
+    Path("spare.toml").write_text(source.replace('"legal"', '"org/legal"'))
+    hive("policy propose spare.toml --approve --home ruled")
+    assert "dead_rule" not in findings()
+
+
 @pytest.fixture
 def postgres_copy(files, postgres_url, monkeypatch):
     sql(postgres_url, Path("postgres.sql").read_text())

@@ -205,13 +205,17 @@ approvers = ["org/legal", "org/privacy", "org/security"]
 threshold = 2
 actions = ["forget"]
 """,
-    # This rule can never match. A log that already holds one must keep loading.
     "spare.toml": """
 namespace = "org/spare"
-rules = '@id("dead") forbid (principal == Hive::Agent::"legal", action, resource);'
 aggregates = [{ org = "org", rho = 1.0, unit = "memory" }]
 """,
 }
+
+
+DEAD_RULE = (
+    """rules = '@id("dead") forbid (principal == Hive::Agent::"legal", action, resource);'"""
+)
+"""Release dcc2cc0 accepted this rule, which can never match. Its log must keep loading."""
 
 
 def hive(line):

@@ -10,6 +10,7 @@ from hive.api.call import Call
 from hive.memory.copies import copies_needed
 from hive.node import clocks
 from hive.node.runtime.aggregator import INSTALL_HINT, has_opendp
+from hive.policy import dead_rules
 from hive.policy.actions import Proposal, approver_of
 from hive.policy.approvals import policy_of
 from hive.policy.grants import RHO_UNITS
@@ -54,6 +55,7 @@ def changes(call: Call, proposal: Proposal) -> Changes:
         ],
         "diff": "\n".join(unified_diff(*lines, "active", "proposed", lineterm="")),
         "warnings": [
+            *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
             *_warnings(call, new),
             *_asserted(call, new),
             *_grants(call, new),

@@ -14,7 +14,7 @@ from hive.api.policy.changes import Changes, changes
 from hive.errors import ConfigError, NotPermitted
 from hive.memory.delta import ACTION_OF
 from hive.node import clocks
-from hive.policy import document
+from hive.policy import dead_rules, document
 from hive.policy.actions import PROPOSE, Action, approver_of
 from hive.policy.decisions import DENY, Decision
 from hive.policy.model import ACTION_NAMES, AGENT_ACTIONS, AGGREGATE, Policy, PolicyError
@@ -184,7 +184,13 @@ def _checked(call: Call, source: str) -> Action:
     if not concerns(call, proposal.namespace):
         hint = "see `hive capabilities`"
         raise NotPermitted(f"this agent has no rights in {proposal.namespace}", hint=hint)
-    _require_converted(call, document.parse(proposal.source))
+    policy = document.parse(proposal.source)
+    _require_converted(call, policy)
+    # A faulty rule that is already in force gets a warning, so that the rest can still be changed.
+    active = call.core.policies.of(policy.namespace).active.policies
+    dead_rules.require_none(
+        policy, next((p for p in active if p.namespace == policy.namespace), None)
+    )
     return call.node.peer.policy.approvals.check_proposal(proposal, proposal.at_ms)
 
 

@@ -19,6 +19,7 @@ from hive.node.monitoring import (
     erasure,
     holder_checks,
     network_checks,
+    policy_checks,
     postgres,
     writes,
 )
@@ -244,6 +245,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *erasure.findings(node),
         *postgres.findings(node),
         *custody.findings(node),
+        *policy_checks.findings(node.peer.core),
         *holder_checks.findings(node.peer),
         *copies.findings(node.peer.core),
         *_other_findings(node),
