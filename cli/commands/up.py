@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -38,7 +39,8 @@ def up(
 ) -> None:
     """Run the node until SIGTERM, SIGINT or `hive down`.
 
-    In the foreground it logs to stderr and prints its addresses to stdout once it listens.
+    In the foreground it logs to stderr and prints its addresses to stdout once it listens. SIGHUP
+    reopens the log file and reloads the HTTP certificate.
     """
     if http and http.startswith("localhost:"):
         http = http.replace("localhost", "127.0.0.1")
@@ -54,6 +56,7 @@ def run(
     session: Session, bootstrap: tuple[str, ...], ready_fd: int | None, http: str | None = None
 ) -> None:
     """The daemon, in this process."""
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # also while the node starts and stops
     from functools import partial
 
     import trio
@@ -61,6 +64,7 @@ def run(
     from hive.custody.device import lacks_secret
     from hive.node import systemd
     from hive.node.home import Home
+    from hive.node.log_files import LogFiles
     from hive.node.node import up as node_up
     from hive.server.control import serve
     from hive.server.dashboard import server as dashboard
@@ -68,7 +72,7 @@ def run(
 
     home = Home(session.home)
     settings = home.settings(bootstrap=bootstrap or None, http=http)
-    pid_file = session.home / PID_FILE
+    pid_file, log_files = session.home / PID_FILE, LogFiles(session.home / LOG_FILE)
     passphrase = session.passphrase(home.keys)
     is_told, url = False, ""
     if settings.http:  # a slow import, so not on the running node's event loop
@@ -76,6 +80,7 @@ def run(
 
     async def servers(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
         nonlocal url
+        node.on_reload.append(partial(log_files.reopen, node.log))
         async with trio.open_nursery() as nursery:
             if settings.http:
                 url = await nursery.start(listener.serve, node)

@@ -343,3 +343,13 @@ def _from_hex(text: str) -> bytes:
     if len(octets) != DIGEST_BYTES or octets.hex() != text:
         raise MalformedFrame("the certificate's name is not a digest")
     return octets
+
+
+def is_pem_valid_at(pem: bytes, at_ms: int) -> bool:
+    """Whether the first certificate in a PEM file is within its validity period."""
+    try:
+        certificate = x509.load_pem_x509_certificate(pem)
+    except ValueError:
+        return False
+    first, last = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    return first.timestamp() <= at_ms / 1_000 <= last.timestamp()

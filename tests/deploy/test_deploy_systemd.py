@@ -5,6 +5,7 @@ import json
 import os
 import re
 import socket
+import subprocess
 from datetime import datetime
 
 import pytest
@@ -15,6 +16,7 @@ from hive.errors import ConfigError
 from hive.node.home import initialise
 from hive.node.logs import Log
 from hive.node.systemd import notify
+from tests.compatibility.release import eventually
 from tests.deploy.deploy_world import DEPLOY, HIVE, PATIENCE_S, output, service, tool
 
 UNIT = (DEPLOY / "hive.service").read_text().replace("/opt/hive/bin/hive", HIVE)
@@ -36,11 +38,17 @@ def test_the_service_serves_once_ready_and_reports_its_stop(environment, tmp_pat
         with connect(tmp_path / "node") as hive:
             assert not hive.is_embedded
             hive.remember("written as soon as the service was ready")
+        rotated = (tmp_path / "log").rename(tmp_path / "log.1")
+        reload = SETTINGS["ExecReload"].replace("$MAINPID", str(process.pid))
+        subprocess.run(reload.removeprefix("/bin/"), shell=True, check=True)
+        eventually((tmp_path / "log").exists)
         process.terminate()
         assert manager.recv(4_096) == b"STOPPING=1"
         assert process.wait(PATIENCE_S) == 0
-    lines = [json.loads(line) for line in (tmp_path / "log").read_text().splitlines()]
-    assert {"listening", "ready", "stopping"} <= {line["event"] for line in lines}
+    assert "stopping" not in rotated.read_text()
+    text = rotated.read_text() + (tmp_path / "log").read_text()
+    lines = [json.loads(line) for line in text.splitlines()]
+    assert {"listening", "ready", "reloaded", "stopping"} <= {line["event"] for line in lines}
     for line in lines:
         assert line["node"] == "acme-1"
         assert int(datetime.fromisoformat(line["time"]).timestamp()) == line["at"]

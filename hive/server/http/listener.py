@@ -12,6 +12,7 @@ import resource
 import socket
 import ssl
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
 
@@ -25,6 +26,7 @@ from starlette.types import ASGIApp
 
 from hive.api.service import Api
 from hive.errors import ConfigError, TransportError
+from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.logs import Log
 from hive.node.node import Node
@@ -32,6 +34,7 @@ from hive.server.control import BACKLOG_COUNT, DESCRIPTOR_SHARE, LAST_ANSWERS_S
 from hive.server.http.app import open_app
 from hive.server.http.connection import Connection
 from hive.transport.addresses import format_address, parse_address
+from hive.trust.tls import is_pem_valid_at
 
 CONNECTION_COUNT_MAX: Final = 256
 IDLE_S: Final = 5
@@ -60,6 +63,8 @@ async def serve_app(
     async with trio.open_nursery() as nursery:
         with listener.socket:
             server = _Server(node.log, tls)
+            if tls:
+                node.on_reload.append(partial(server.reload_certificate, node))
             with trio.CancelScope(shield=True):  # `run` ends only by `stopping`
                 await nursery.start(server.run, app)
             try:
@@ -86,6 +91,17 @@ class _Server:
         self._count_max = CONNECTION_COUNT_MAX
         if descriptors != resource.RLIM_INFINITY:
             self._count_max = min(self._count_max, descriptors // DESCRIPTOR_SHARE)
+
+    def reload_certificate(self, node: Node) -> None:
+        """New connections get the certificate in the files now, unless that one is unusable."""
+        now_ms = clocks.read().wall_us // 1_000
+        try:
+            self._tls = _tls_context(node.settings, node.home.path, valid_at_ms=now_ms)
+        except ConfigError as error:
+            hint = f"the previous certificate stays in use; {error.hint}"
+            self._log.write("error", "http_certificate_refused", reason=str(error), hint=hint)
+        else:
+            self._log.write("info", "http_certificate_reloaded")
 
     async def run(self, opened: AppContext, *, task_status: trio.TaskStatus[None]) -> None:
         """Owns the connections. After `stopping`, running requests get a moment to finish."""
@@ -152,7 +168,9 @@ def _listen(address: str, is_protected: bool) -> trio.SocketListener:
     return trio.SocketListener(trio.socket.from_stdlib_socket(bound))
 
 
-def _tls_context(settings: NodeConfig, home: Path) -> ssl.SSLContext | None:
+def _tls_context(
+    settings: NodeConfig, home: Path, valid_at_ms: int | None = None
+) -> ssl.SSLContext | None:
     if not (settings.http_cert_file or settings.http_key_file):
         return None
     certificate = home / Path(settings.http_cert_file).expanduser()
@@ -160,6 +178,9 @@ def _tls_context(settings: NodeConfig, home: Path) -> ssl.SSLContext | None:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
         context.load_cert_chain(certificate, key, password="")  # never prompt
+        if valid_at_ms is not None and not is_pem_valid_at(certificate.read_bytes(), valid_at_ms):
+            hint = "install a current certificate, or correct this machine's clock"
+            raise ConfigError(f"the certificate {certificate} is not valid now", hint=hint)
     except OSError as error:
         raise ConfigError(
             f"cannot load the certificate {certificate} with the key {key}: {error.strerror}",

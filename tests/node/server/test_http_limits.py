@@ -1,6 +1,8 @@
 """Bad requests, slow clients, limits and TLS."""
 
 import json
+import os
+import signal
 import socket
 import subprocess
 from contextlib import ExitStack
@@ -174,11 +176,11 @@ def test_settings_are_checked(tmp_path):
         listener._tls_context(config.NodeConfig(http_cert_file=file.name), tmp_path)
 
 
-def write_certificate(path):
+def write_certificate(path, until=2120):
     key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test")
     names = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
     builder = x509.CertificateBuilder(
-        name, name, key.public_key(), 1, datetime(2020, 1, 1), datetime(2120, 1, 1)
+        name, name, key.public_key(), 1, datetime(2020, 1, 1), datetime(until, 1, 1)
     )
     pem, plain = serialization.Encoding.PEM, serialization.NoEncryption()
     path.write_bytes(
@@ -187,7 +189,20 @@ def write_certificate(path):
     )
 
 
-def test_hive_up_serves_https_and_stops_with_a_connection_open(tmp_path, monkeypatch):
+def test_hive_up_serves_https_reloads_and_stops_with_a_connection_open(tmp_path, monkeypatch):
+    def hang_up():
+        """Rotates the log, sends SIGHUP and returns the new log."""
+        log = tmp_path / "node.log"
+        assert "Traceback" not in log.read_text()
+        log.replace(tmp_path / "node.log.1")
+        os.kill(json.loads(started)["pid"], signal.SIGHUP)
+        eventually(lambda: log.exists() and "http_certificate" in log.read_text(), "a reload")
+        return log.read_text()
+
+    def is_served(certificate):
+        with connect(url, token=token, ca_file=certificate) as client:
+            return client.capabilities()["agent"] == "me"
+
     initialise(tmp_path, listen="127.0.0.1:0")
     write_certificate(tmp_path / "http.pem")
     monkeypatch.setenv("HIVE_HTTP_CERT_FILE", "http.pem")
@@ -201,6 +216,16 @@ def test_hive_up_serves_https_and_stops_with_a_connection_open(tmp_path, monkeyp
                 clients.enter_context(connect(url, token=token)).capabilities()
             hive = clients.enter_context(connect(url, token=token, ca_file=tmp_path / "http.pem"))
             assert hive.capabilities()["agent"] == "me"
+
+            write_certificate(renewed := tmp_path / "renewed.pem")
+            (tmp_path / "http.pem").write_bytes(renewed.read_bytes())
+            assert "http_certificate_reloaded" in hang_up()
+            assert is_served(renewed)
+            write_certificate(tmp_path / "http.pem", until=2021)
+            assert "is not valid now" in hang_up()
+            (tmp_path / "http.pem").write_bytes(renewed.read_bytes()[:-100])
+            assert "cannot load" in hang_up()
+            clients.enter_context(connect(url, token=token, ca_file=renewed)).capabilities()
         finally:
             subprocess.run([*HIVE, "down"], check=True)
     assert "Traceback" not in (tmp_path / "node.log").read_text()
