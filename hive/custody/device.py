@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import atexit
 import hashlib
+import math
 import re
 import threading
 import time
@@ -24,14 +25,21 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Protocol, Self, TypeVar
 
 from hive.custody import pins
 from hive.custody.keyfile import DeviceKey, write_private
 from hive.custody.location import PKCS11, Location, is_device, parse
-from hive.custody.signer import CustodyUnavailable, Signer, WrongPin, require_genuine
+from hive.custody.signer import (
+    CustodyUnavailable,
+    Lifetime,
+    Signer,
+    Throttled,
+    WrongPin,
+    require_genuine,
+)
 from hive.errors import ConfigError, HiveError, StoreError
 from hive.trust.keys import ED25519, P256, PublicKey, from_point, low_s, signing_bytes
 from hive.wire.ids import ZERO_DIGEST, Digest
@@ -39,6 +47,7 @@ from hive.wire.ids import ZERO_DIGEST, Digest
 ALGORITHMS: Final = {ED25519: "ed25519", P256: "p256"}
 COOLDOWN_S: Final = 3.0
 """After a timeout, requests fail at once for this long, so that their waits do not add up."""
+RENEWAL_INTERVAL_S_MAX: Final = 600
 _NOT_RETRIED: Final = (
     "give the right one, in its file or with `hive keys unlock` if the node is running; hive does "
     "not retry a rejected one"
@@ -62,6 +71,9 @@ class Connection(Protocol):
     def sign(self, label: str, algorithm: str, message: bytes) -> bytes:
         """Returns 64 bytes; S may be high."""
 
+    def renew(self) -> Lifetime | None:
+        """Extends the secret's lifetime if that is due. None if it has none, or does not say."""
+
     def close(self) -> None:
         """May be called while another thread is blocked in a call."""
 
@@ -82,6 +94,25 @@ class Device:
         # By `secret_file`, and under None for the device itself.
         self._failures: dict[str | None, CustodyUnavailable] = {}
         self._failure_counts: Counter[str | None] = Counter()
+        self._lifetimes: dict[str, tuple[float, Lifetime | None]] = {}
+        """By `secret_file`: when the token was last looked up, and the answer."""
+        self._secrets: dict[str, str] = {}
+
+    def lifetime_at(self, location: Location) -> Lifetime | None:
+        """The remaining lifetime of this URI's token, if it is known to expire."""
+        at, known = self._lifetimes.get(location.secret_file, (0, None))
+        return known and replace(known, left_s=max(0, known.left_s + at - time.perf_counter()))
+
+    def is_renewal_due(self, location: Location) -> bool:
+        """True for a new token, and then several times within its remaining lifetime."""
+        at, known = self._lifetimes.get(location.secret_file, (-math.inf, None))
+        interval_s = min(RENEWAL_INTERVAL_S_MAX, known.left_s / 4 if known else math.inf)
+        return location.custody_class != PKCS11 and time.perf_counter() >= at + interval_s
+
+    def renew(self, location: Location, directory: Path | None = None) -> None:
+        """Keeps this URI's token alive. Raises `CustodyUnavailable`."""
+        known = self.request(location, lambda connection: connection.renew(), directory)
+        self._lifetimes[location.secret_file] = time.perf_counter(), known
 
     def failure_at(self, location: Location) -> CustodyUnavailable | None:
         """Why requests with this URI fail; None if the last one succeeded."""
@@ -123,12 +154,18 @@ class Device:
             except (HiveError, OSError) as error:
                 raise self._failed(location, error, location.secret_file) from None
             self._failures.pop(location.secret_file, None)
+            if self._secrets.get(location.secret_file) != secret:
+                self._secrets[location.secret_file] = secret
+                self._lifetimes.pop(location.secret_file, None)
             try:
                 result = self._request(location, action, secret)
             except WrongPin as error:
                 self.close()
                 rejected = self._reject(secret, str(error), marker)
                 raise self._failed(location, rejected, location.secret_file) from None
+            except Throttled as error:
+                self._retry_at = time.perf_counter() + (error.retry_after_s or COOLDOWN_S)
+                raise self._failed(location, error, None) from None
             except (HiveError, OSError) as error:
                 self.close()
                 raise self._failed(location, error, None) from None
@@ -158,7 +195,7 @@ class Device:
             try:
                 return self._timed(action, self._connection)
             except CustodyUnavailable as error:  # the session may predate a reconnection
-                if isinstance(error, WrongPin):
+                if isinstance(error, WrongPin | Throttled):
                     raise
         return self._timed(action, self._connect(location, secret))
 
@@ -202,6 +239,7 @@ class Device:
         try:
             self._timed(lambda opened: opened.login(secret), connection)
         except (CustodyUnavailable, TimeoutError) as error:
+            self.close()  # no later request may take it for logged in
             is_untested = location.custody_class == PKCS11 and secret != self._accepted
             if is_untested and not isinstance(error, WrongPin):  # the token may have counted it
                 why = str(error) or "timed out"

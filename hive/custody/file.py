@@ -114,7 +114,8 @@ class FileKeyring:
     def _generated(self, name: str, custody: str) -> Material:
         if not is_device(custody):
             return self._entropy(SEED_BYTES)
-        return device.generate(custody, f"hive-{name}-{self._entropy(8).hex()}", self._directory)
+        label = f"hive-{name[:18]}-{self._entropy(8).hex()}"  # a YubiHSM 2 allows 40 bytes
+        return device.generate(custody, label, self._directory)
 
     def _require_free(self, name: str) -> None:
         names = self.names()

@@ -34,6 +34,10 @@ _ERRORS: Final = {
         "check that the token is connected, and the module's settings in the node's environment",
     ),
     "MultipleTokensReturned": ("several tokens match", "add serial=NUMBER to the URI"),
+    "Piv": (
+        "PIV cards are not supported: they cannot generate labelled keys",
+        "use an HSM, a TPM or Vault; an agent can use a card through --custody ssh-agent",
+    ),
     "NoSuchKey": ("the key is not in the token", "connect the token that generated it"),
     "Extractable": ("the token made an extractable key", "configure it to protect private keys"),
 }
@@ -89,6 +93,9 @@ class TokenConnection:
     def sign(self, label: str, algorithm: str, message: bytes) -> bytes:
         """Signs with CKM_EDDSA, or with CKM_ECDSA over SHA-256."""
         return bytes.fromhex(self._call("sign", label, algorithm, message.hex()))
+
+    def renew(self) -> None:
+        """A PIN does not expire."""
 
     def close(self) -> None:
         """Kills the child process."""

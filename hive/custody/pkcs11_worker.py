@@ -27,6 +27,10 @@ class Extractable(Exception):
     """The token would let the private key be read or wrapped."""
 
 
+class Piv(Exception):
+    """A PIV card has fixed slots and labels, and only its security officer generates keys."""
+
+
 class Worker:
     """One session with one token. Each method is a request."""
 
@@ -44,6 +48,8 @@ class Worker:
         if len(found) != 1:
             raise pkcs11.MultipleTokensReturned if found else pkcs11.NoSuchToken
         self._token = found[0]
+        if self._token.label.startswith("YubiKey PIV"):
+            raise Piv
         offered = self._token.slot.get_mechanisms()
         return [name for name, curve in _CURVES.items() if curve[1] in offered]
 

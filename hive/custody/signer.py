@@ -46,6 +46,21 @@ class WrongPin(CustodyUnavailable):
     """A device rejected its PIN or token."""
 
 
+class Throttled(CustodyUnavailable):
+    """A device's rate limit was reached. Its connection is still good."""
+
+    retry_after_s: float = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Lifetime:
+    """How long a token stays valid, as of its last renewal or look-up."""
+
+    left_s: float
+    is_renewed: bool
+    """False if it is not renewable or has reached its maximum lifetime."""
+
+
 class Signer(Protocol):
     """A key that signs without being seen; `sign` may be slow: call it in a worker thread."""
 

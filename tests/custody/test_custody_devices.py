@@ -200,3 +200,22 @@ def test_vault_over_tls_needs_a_trusted_certificate(vault_server, tmp_path, pyte
         with pytest.raises(CustodyUnavailable, match="CERTIFICATE_VERIFY_FAILED"):
             signer_at(uri)
         assert works(signer_at(f"{uri}&ca-file={tmp_path}/crt"))
+
+
+@slow
+def test_labels_fit_a_yubihsm_and_longer_ones_are_still_found(softhsm, tmp_path):
+    ring, name = make_file_ring(tmp_path / "ring"), "agent-" + "n" * 57
+    ring.generate(name, softhsm)
+    assert [len(each["label"]) for each in ring.describe()] == [40, 40]
+    released = [device.generate(softhsm, f"hive-{name}-{digit * 16}") for digit in "01"]
+    ring.create("old", *released)
+    assert all(works(ring.signer(each)) for each in (name, "old"))
+
+
+@slow
+def test_a_piv_card_is_refused_before_its_pin_is_tried(softhsm, logins):
+    command = f"softhsm2-util --init-token --free --pin {PIN} --so-pin {PIN} --label".split()
+    subprocess.run([*command, "YubiKey PIV #1"], check=True, capture_output=True)
+    with pytest.raises(CustodyUnavailable, match="PIV cards are not supported"):
+        signer_at(softhsm.replace("token=hive", "token=YubiKey%20PIV%20%231"))
+    assert not logins

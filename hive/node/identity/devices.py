@@ -64,16 +64,20 @@ class DeviceMonitor:
         await self.statement_signed()
 
     async def run(self) -> None:
-        """Checks the devices until cancelled."""
+        """Checks the devices and renews their tokens until cancelled."""
         for turn in count():
             await trio.sleep(RETRY_S)
             for uri, signer in self._devices().items():
                 has_failed = _failure_count(signer) != self._failure_counts.get(uri, 0)
-                if has_failed or turn % HEALTHY_EVERY == 0:
+                is_due = device_at(signer.location).is_renewal_due(signer.location)
+                if has_failed or is_due or turn % HEALTHY_EVERY == 0:
                     await self._check(uri, signer, has_failed=has_failed)
 
     async def _check(self, uri: str, signer: DeviceSigner, *, has_failed: bool) -> None:
+        device = device_at(signer.location)
         try:
+            if device.is_renewal_due(signer.location):  # first: a bad key must not stop this
+                await signing.in_thread(device.renew, signer.location, signer.directory)
             await signing.in_thread(signer.check)
             if has_failed:
                 await self.resume()

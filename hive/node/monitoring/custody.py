@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Final
+
 from hive.custody.device import device_at, lacks_secret
 from hive.custody.location import Location
 from hive.custody.signer import WrongPin
 from hive.federation.file import issuers_of, newest
 from hive.node.node import Node
 from hive.node.views import View
+
+TOKEN_NOTICE_S: Final = 7 * 86_400
 
 
 def status(node: Node) -> list[View]:
@@ -21,7 +27,7 @@ def status(node: Node) -> list[View]:
 
 def _device(location: Location) -> View:
     device = device_at(location)
-    failure = device.failure_at(location)
+    failure, lifetime = device.failure_at(location), device.lifetime_at(location)
     state = "unavailable" if failure else "ready" if device.request_count else "unchecked"
     error, hint = str(failure or ""), failure.hint if failure else ""
     if lacks_secret(location) or isinstance(failure, WrongPin):
@@ -37,11 +43,12 @@ def _device(location: Location) -> View:
         "failures": device.failure_count,
         "error": error,
         "hint": hint,
+        "token_expires_in_s": None if lifetime is None else int(lifetime.left_s),
     }
 
 
 def findings(node: Node) -> list[View]:
-    """A warning for each failing device, and for an issuer key that has been rotated."""
+    """A warning for each failing device or expiring token, and for a rotated issuer key."""
     found = [
         _warning(
             f"custody_{each['state']}",
@@ -52,6 +59,7 @@ def findings(node: Node) -> list[View]:
         for each in status(node)
         if each["error"]
     ]
+    found += _expiring_tokens(node)
     held = node.desk.issuer()
     for each in newest(issuers_of(node.peer.core.trust)) if held else ():
         record = each.record
@@ -60,6 +68,20 @@ def findings(node: Node) -> list[View]:
             remedy = "Run `hive org standby --dir DIR` with the founder's keyring."
             found.append(_warning("issuer_rotated", cause, remedy, ""))
     return found
+
+
+def _expiring_tokens(node: Node) -> Iterator[View]:
+    locations = {each.location.uri: each.location for each in node.signers.in_devices.values()}
+    for _, location in sorted(locations.items()):
+        lifetime = device_at(location).lifetime_at(location)
+        if lifetime and not lifetime.is_renewed and lifetime.left_s < TOKEN_NOTICE_S:
+            yield _warning(
+                "custody_token_expiring",
+                f"The token for {location.name} cannot be renewed any further.",
+                "Replace it with a periodic token (`vault token create -period=24h`), or let "
+                "Vault Agent keep its file current.",
+                f"it expires in {timedelta(seconds=int(lifetime.left_s))}",
+            )
 
 
 def _warning(code: str, cause: str, remedy: str, detail: str) -> View:
