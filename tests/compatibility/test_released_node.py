@@ -88,3 +88,31 @@ def test_a_released_node_votes_signs_receipts_and_answers_queries(release, tmp_p
             eventually(lambda asker=other, query=query: call(asker, "recall", **query)["hits"])
         # The release's command line and client, against the current node.
         assert release.hive("recall otter --home acme")["hits"]
+
+
+@pytest.mark.parametrize("release", [PROTOCOL_6], indirect=True)
+def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
+    release, released_federation
+):
+    nodes = released_federation
+
+    def state(node, id):
+        return nodes.hive(node, f"show {id}")["state"]
+
+    def are_equal():
+        return len({nodes.hive(n, "status")["replica_digest"] for n in nodes.running}) == 1
+
+    nodes.start("acme", CURRENT)
+    nodes.start("bell", release)
+    eventually(lambda: nodes.hive("acme", "status")["freshness"]["is_fresh"])
+    eventually(lambda: nodes.hive("acme", "status")["peers"]["connected"])
+    nodes.hive("acme", "remember ferry -n commons --key boat")
+    brief = nodes.hive("acme", "remember 'brief ferry' -n commons --ttl 4")["id"]
+    eventually(lambda: are_equal() and state("acme", brief) == "expired")
+    assert nodes.hive("bell", "list")["memories"] == []
+
+    nodes.stop("bell")
+    nodes.start("bell", CURRENT)
+    eventually(lambda: state("bell", brief) == "expired")
+    assert nodes.hive("bell", "get -n commons --key boat --org acme")["text"] == "ferry"
+    assert state("acme", brief) == "expired"
