@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final, TypeVar
 
 import click
 
@@ -13,6 +13,15 @@ from .output import line, plain, quoted, unbroken, whose
 from .times import moment
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+NAMED_COUNT_MAX: Final = 5
+REASON_WIDTH: Final = 300
+_FLAWS: Final = {
+    **{each: f"which was {each}" for each in ("invalidated", "forgotten", "removed")},
+    "disputed": "which is disputed",
+    "revoked": "whose author's key was revoked",
+    "cut_off": "which was cut off",
+}
 
 
 def _combined(*options: Callable[[Any], Any]) -> Callable[[F], F]:
@@ -139,7 +148,48 @@ def shown(hit: Mapping[str, Any]) -> str:
     source = f"\n    from {line(hit['source'], 100)}" if hit.get("source") else ""
     title = f"\n    # {line(hit['title'], 100)}" if hit.get("title") else ""
     body = "\n".join(f"    {each}" for each in plain(hit["text"]).splitlines())
-    return f"{unbroken(head)}{source}{title}\n{body}"
+    # Marks are indented less than the text, so that no text can pass for a mark.
+    return f"{unbroken(head)}{source}{title}\n{body}" + "".join(f"\n  {x}" for x in marks(hit))
+
+
+def marks(hit: Mapping[str, Any]) -> Iterator[str]:
+    """What others say about a memory: `!` warns, `+` supports and `>` quotes."""
+    if hit.get("state", "current") != "current":
+        yield f"! {hit['state']}{_because(hit.get('state_reason'))}"
+    if hit.get("author_revoked"):
+        yield f"! its author's key was revoked{_because(hit['author_revoked'])}"
+    for each in hit.get("rests_on", ()):
+        yield f"! rests on {each['id'][:12]}, {_FLAWS[each['state']]}{_because(each['reason'])}"
+    for each in hit.get("disputed_by", ()):
+        yield f"! {_stance(each, 'disputed', 'contradicts')}"
+    for each in hit.get("confirmed_by", ()):
+        yield f"+ {_stance(each, 'confirmed', 'agrees with')}"
+    if copies := hit.get("also_stated_by"):
+        names = list(dict.fromkeys(whose(x["author_name"], x["org_name"]) for x in copies))
+        listed = ", ".join(names[:NAMED_COUNT_MAX]) + " and others" * (len(names) > NAMED_COUNT_MAX)
+        counts = f"copies: {hit['copy_count']}, organisations: {hit['corroboration']}"
+        yield f"+ also stated by {listed} ({counts})"
+    for each in hit.get("cited_by", ()):
+        verb, who = "corrected" if each["is_correction"] else "cited", _author(each)
+        yield f"> {verb} in {each['id'][:12]} by {who}{_because(each['text'])}"
+    if hit.get("evidence_truncated"):
+        yield "… more: see `hive lineage` and `hive kg query ID --direction in`"
+    if hit.get("match") == "weak":
+        yield "? weak match"
+
+
+def _stance(stance: Mapping[str, Any], verb: str, relation: str) -> str:
+    reason = f"{relation} {stance['memory'][:12]}" if "memory" in stance else stance["reason"]
+    earlier = " before an update" * stance.get("earlier_version", False)
+    return f"{verb}{earlier} by {_author(stance)}{_because(reason)}"
+
+
+def _author(statement: Mapping[str, Any]) -> str:
+    return whose(statement["author_name"], statement["org_name"])
+
+
+def _because(reason: str | None) -> str:
+    return f": {line(reason, REASON_WIDTH)}" if reason else ""
 
 
 def _span(hit: Mapping[str, Any]) -> str:

@@ -32,12 +32,14 @@ _EXPLANATIONS: Final = {
 }
 
 
+reach_option = click.option(
+    "--reach",
+    type=click.Choice(["local", "federation"]),
+    help="`federation` also asks holders of namespaces not kept here.  [default: local]",
+)
+
+
 def reach_options(function: F) -> F:
-    reach = click.option(
-        "--reach",
-        type=click.Choice(["local", "federation"]),
-        help="`federation` also asks holders of namespaces not kept here.  [default: local]",
-    )
     timeout = click.option(
         "--timeout",
         "timeout_s",
@@ -45,7 +47,7 @@ def reach_options(function: F) -> F:
         metavar="SECONDS",
         help="How long to wait for other nodes.  [default: 5]",
     )
-    return reach(timeout(function))
+    return reach_option(timeout(function))
 
 
 def check_reach(options: Mapping[str, Any]) -> None:
@@ -56,6 +58,8 @@ def check_reach(options: Mapping[str, Any]) -> None:
 
 def say_reach(session: Session, answer: Mapping[str, Any]) -> None:
     """Says who was asked, and what the answer lacks."""
+    if (gap := answer.get("evidence_incomplete")) and not session.is_json:
+        session.say(f"Disputes, retractions or links may be missing: {gap}.")
     report = answer.get("reach")
     if report is None or session.is_json:
         return

@@ -81,6 +81,10 @@ MOVED: Final[dict[str, tuple[str, dict[str, str]]]] = {
             "LOOK_S": "hive.api.admin.monitoring:LOOK_S",
         },
     ),
+    "hive.api.versions": (
+        "hive.api.versions",
+        {"mark_invalidated": "hive.api.graph.evidence:mark_invalidated"},
+    ),
     "hive.node.arguments": (
         "hive.api.arguments",
         {

@@ -24,9 +24,11 @@ from ..memories import (
     viewing_agent,
 )
 from ..output import line, outline, table, whose
+from ..reach import check_reach, reach_option, reach_options, say_reach
 from ..session import Session
 from ..times import moment
 from .log import shown as log_table
+from .watch import event_line
 
 SUMMARY_WIDTH: Final = 60
 
@@ -47,20 +49,31 @@ def list_(session: Session, **options: Any) -> None:
             each["namespace"],
             moment(each["created_at_ms"]),
             whose(each["author_name"], each["org_name"]),
-            "(invalidated) " * ("invalidated_from_ms" in each)
-            + line(each["title"] or each["text"], SUMMARY_WIDTH),
+            _labels(each) + line(each["title"] or each["text"], SUMMARY_WIDTH),
         )
         for each in page["memories"]
     ]
     _emit_page(session, page, table(rows), "No memories found.")
 
 
+def _labels(memory: Mapping[str, Any]) -> str:
+    labels = {
+        "invalidated": "invalidated_from_ms" in memory,
+        "ended": memory.get("state") == "ended",
+        "disputed": memory.get("disputed_by"),
+        "doubtful source": memory.get("rests_on"),
+    }
+    return "".join(f"({label}) " for label, applies in labels.items() if applies)
+
+
 @command("get", example="hive get 3f9a1c77")
 @click.argument("id", type=DELTA_ID, required=False)
 @key_options
 @viewing_agent
+@reach_options
 def get(session: Session, **options: Any) -> None:
     """Show the current version of a memory, given its key or the id of any version."""
+    check_reach(options)
     memory = session.call("get", **_named(options))
     fields = {name: memory[name] or None for name in ("tags", "kind", "priority", "supersedes")}
     fields["key"] = memory.get("key")
@@ -68,6 +81,7 @@ def get(session: Session, **options: Any) -> None:
     if memory["metadata"]:
         fields["metadata"] = json.dumps(memory["metadata"], ensure_ascii=False)
     session.emit(memory, f"{shown(memory)}\n{outline(given(fields))}".rstrip())
+    say_reach(session, memory)
 
 
 @command("history", example="hive history 3f9a1c77")
@@ -101,12 +115,19 @@ def namespaces(session: Session, **options: Any) -> None:
 @cursor_option
 @click.option("--wait", "wait_s", type=click.FloatRange(0, 60), help="Seconds to wait for one.")
 @click.option("--from-start", is_flag=True, help="Start at the oldest change instead of now.")
+@click.option("--query", help="Only memories, disputes and retractions relevant to this.")
+@reach_option
 def changes(session: Session, **options: Any) -> None:
     """List what reached this node after a cursor, in order of arrival."""
     if options["cursor"]:
         warn_ignored("with --cursor", "--from-start")
     page = session.call("changes", **given(options))
-    _emit_page(session, page, log_table({"entries": page["changes"], "forks": []}), "No changes.")
+    if options["query"]:
+        text = "\n".join(map(event_line, page["changes"]))
+    else:
+        text = log_table({"entries": page["changes"], "forks": []})
+    _emit_page(session, page, text, "No changes.")
+    say_reach(session, page)
 
 
 def _named(options: Mapping[str, Any]) -> dict[str, Any]:

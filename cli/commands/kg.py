@@ -52,6 +52,11 @@ _prefix = click.option(
 )
 _as_of = click.option("--as-of", metavar="TIME", help="Use only what had been written by then.")
 _invalidated = click.option("--include-invalidated", is_flag=True, help="Keep invalidated links.")
+_follow = click.option(
+    "--follow",
+    is_flag=True,
+    help="Also follow other spellings of a name, and other organisations' aliases.",
+)
 _writing = _options(
     click.option("-n", "--namespace", type=NAMESPACE, help="Write here instead of the default."),
     _agent,
@@ -96,7 +101,8 @@ def _paging(default: int) -> Callable[[F], F]:
 def kg() -> None:
     """Write to and query the temporal knowledge graph.
 
-    Times are ISO 8601, in UTC unless they have an offset. Names are case-sensitive.
+    Times are ISO 8601, in UTC unless they have an offset. Names are case-sensitive, and
+    queries suggest other spellings.
     """
 
 
@@ -306,43 +312,63 @@ def _report_import(
 
 @command("resolve", example='hive kg resolve "Acme Ltd"')
 @click.argument("alias")
-@_options(_as_of, _prefix, _agent)
+@_options(_as_of, _prefix, _agent, _follow)
 def resolve(session: Session, **arguments: Any) -> None:
     """Show the entity that a name refers to, for each organisation that defines it."""
-    found = session.call("entity_get_by_alias", **arguments)
+    found = session.call("entity_get_by_alias", **given(arguments))
     rows = [
-        (quoted(each["name"]), quoted(each["org_name"]), ", ".join(map(quoted, each["aliases"])))
+        (
+            quoted(each["name"]) + _via(each),
+            quoted(each["org_name"]),
+            ", ".join(map(quoted, each["aliases"])),
+        )
         for each in found["entities"]
     ]
     session.emit(found, table([("ENTITY", "DEFINED BY", "ALIASES"), *rows] if rows else []))
     if not rows and not session.is_json:
         session.say("No entity is registered under this name.")
+    _suggest(session, found, arguments)
+
+
+def _suggest(session: Session, found: Mapping[str, Any], arguments: Mapping[str, Any]) -> None:
+    names = [
+        f"{quoted(each['name'])} ({each['via']} used by {quoted(each['org_name'])})"
+        for each in found.get("suggestions", ())
+    ]
+    if names and not (session.is_json or arguments["follow"]):
+        session.say(f"Similar names: {', '.join(names)}. Add --follow to include them.")
+
+
+def _via(item: Mapping[str, Any]) -> str:
+    return f" (via {item['via']})" if "via" in item else ""
 
 
 @command("query", example="hive kg query Alice --depth 2 --valid-at 2025-01-01")
 @click.argument("entity")
-@_options(_depth(1), _direction("out"), _invalidated, _filters, reach_options, _paging(100))
+@_options(
+    _depth(1), _direction("out"), _invalidated, _filters, _follow, reach_options, _paging(100)
+)
 def query(session: Session, **arguments: Any) -> None:
     """List the links around an entity or memory, nearest first.
 
     Without --valid-at, links of every interval are listed, except invalidated ones.
     """
     _check_invalidated(arguments)
-    _ask(session, "kg_query", "links", arguments, _link_table)
+    _ask(session, "kg_query", "links", arguments, link_table)
 
 
 @command("timeline", example="hive kg timeline Alice")
 @click.argument("entity")
-@_options(_direction("both"), _filters, reach_options, _paging(100))
+@_options(_direction("both"), _filters, _follow, reach_options, _paging(100))
 def timeline(session: Session, **arguments: Any) -> None:
     """List an entity's links in the order in which they became true, invalidated ones included."""
-    _ask(session, "kg_timeline", "links", arguments, _link_table)
+    _ask(session, "kg_timeline", "links", arguments, link_table)
 
 
 @command("paths", example="hive kg paths Alice Rotterdam")
 @click.argument("source")
 @click.argument("target")
-@_options(_depth(5), _direction("both"), _filters, reach_options, _paging(10))
+@_options(_depth(5), _direction("both"), _filters, _follow, reach_options, _paging(10))
 def paths(session: Session, **arguments: Any) -> None:
     """Find the paths between two entities or memories, shortest first."""
     _ask(session, "find_paths", "paths", arguments, _group_tables)
@@ -351,7 +377,7 @@ def paths(session: Session, **arguments: Any) -> None:
 @command("contradictions", example="hive kg contradictions --relation works_at")
 @click.argument("entity", required=False)
 @click.option("--between-orgs", is_flag=True, help="Only where several organisations are involved.")
-@_options(_filters, reach_options, _paging(20))
+@_options(_filters, _follow, reach_options, _paging(20))
 def contradictions(session: Session, **arguments: Any) -> None:
     """Find links that give one subject and relation different objects at the same time.
 
@@ -443,6 +469,7 @@ def _ask(
         session.say(f"Cut short: {_WORK_LIMIT}; {_NARROW}.")
     elif not found:
         session.say(f"No {key} found.{_INCOMING if arguments.get('direction') == 'out' else ''}")
+    _suggest(session, answer, arguments)
 
 
 def _group_tables(groups: Sequence[Mapping[str, Any]]) -> str:
@@ -450,13 +477,13 @@ def _group_tables(groups: Sequence[Mapping[str, Any]]) -> str:
 
 
 def _group_table(group: Mapping[str, Any]) -> str:
-    text, shown = _link_table(group["links"]), len(group["links"])
+    text, shown = link_table(group["links"]), len(group["links"])
     if group.get("truncated"):
         text += f"\nCut short: the newest {shown} of {group['link_count']:,} links."
     return text
 
 
-def _link_table(links: Sequence[Mapping[str, Any]]) -> str:
+def link_table(links: Sequence[Mapping[str, Any]]) -> str:
     rows = [
         (
             link["id"][:12],
@@ -464,7 +491,7 @@ def _link_table(links: Sequence[Mapping[str, Any]]) -> str:
             _day_or_time(link["valid_from"]),
             _day_or_time(link["valid_until"])
             + (" (invalidated)" if link["invalidated_by"] else ""),
-            whose(link["author_name"], link["org_name"]),
+            whose(link["author_name"], link["org_name"]) + _via(link),
         )
         for link in links
     ]

@@ -17,8 +17,11 @@ from ..memories import (
     offset_option,
     shown,
 )
+from ..output import quoted
 from ..reach import check_reach, reach_options, say_reach
 from ..session import Session
+from ..times import moment
+from .kg import link_table
 
 CUT_OFF_MS: Final = 900_000
 """Recall warns when the node's knowledge of revocations is older than this."""
@@ -83,7 +86,13 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         found = client.call(operation, text=text, **options)
     session.warn(found)
     hits = found["hits"]
-    session.emit(found, "\n\n".join(shown(hit) for hit in hits))
+    links = [f"Links:\n{link_table(found['links'])}"] if found.get("links") else []
+    session.emit(found, "\n\n".join([*map(shown, hits), *links]))
+    for each in () if session.is_json else found.get("dates", ()):
+        period = f"{moment(each['since_ms'])} to {moment(each['until_ms'])}"
+        session.say(f"Read {quoted(each['text'])} as {period}.")
+    if found.get("match") == "weak" and not session.is_json:
+        session.say("No memory is a strong match: hive may not know the answer.")
     if found.get("final") and not session.is_json:
         session.say("Final: nothing will be added at or before that time.")
     if found.get("omitted") and not session.is_json:

@@ -35,6 +35,7 @@ from hive.node.pending_writes import request_approval
 from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.recall import reading_chain
 from hive.protocol.refusals import (
     APPROVAL_REQUIRED,
@@ -50,6 +51,8 @@ from hive.trust.records import AgentRecord
 from hive.wire.ids import DeltaId, Inception
 
 PREFIX_MATCH_COUNT_MAX: Final = 256
+WATCH_COUNT_MAX: Final = 256
+WATCHED_COUNT_MAX: Final = 2_048
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +72,19 @@ class Caller:
 OPERATOR: Final = Caller(None)
 
 
+class WatchState:
+    """What the change feed remembers of one caller's query between calls. It holds no text."""
+
+    def __init__(self) -> None:
+        self.matched: BoundedMap[bytes, str] = BoundedMap(WATCHED_COUNT_MAX)
+        """The relevant ids, with their namespaces."""
+        self.seen_us: BoundedMap[bytes, int] = BoundedMap(WATCHED_COUNT_MAX)
+        """When each event from another holder was first fetched."""
+        self.last_seen_us = 0
+        self.blind_until_row = 0
+        """Forgets up to this row came before the state, so any of them may be relevant."""
+
+
 class SharedState:
     """What all calls to one node share, whichever server they came through."""
 
@@ -76,6 +92,7 @@ class SharedState:
         self.tokens = TokenTable(node.home.path)
         self.cursors = Cursors()
         self.locks = LogLocks()
+        self.watches: BoundedMap[object, WatchState] = BoundedMap(WATCH_COUNT_MAX)
         self.editing = trio.Lock()
         """Serialises updates and forgets, so that neither misses a version being written."""
 

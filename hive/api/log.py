@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Annotated, Any, Final, NotRequired, TypedDict, cast
 
 import trio
@@ -9,10 +10,14 @@ import trio
 from hive.api.arguments import Cursor, Id, Prefix, require_namespace
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
+from hive.api.drafts import question
+from hive.api.graph.watching import Event, Watch
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
+from hive.api.reach.gathering import Reach
 from hive.api.results import Change, Changes, Entry, Provenance
 from hive.api.schema import Range
+from hive.errors import ConfigError
 from hive.memory.bodies import ForgetBody
 from hive.memory.log import Held
 from hive.node import views
@@ -24,6 +29,9 @@ LOG_COUNT_MAX: Final = 10_000
 WAIT_S_MAX: Final = 60
 POLL_S: Final = 0.05
 SCAN_COUNT: Final = 32
+REMOTE_POLL_S: Final = 2
+REMOTE_LAG_MS: Final = 3_600_000
+"""How late a delta may reach another holder and still be reported."""
 
 
 class Shown(Provenance):
@@ -104,7 +112,7 @@ async def log(
     }
 
 
-@operation(agents=True, read_only=True, needs=RECALL)
+@operation(agents=True, read_only=True, needs=RECALL, tool="memory_changes")
 async def changes(
     call: Call,
     cursor: Cursor = "",
@@ -112,37 +120,97 @@ async def changes(
     count: Annotated[int, Range(1, 1_000)] = 100,
     wait_s: Annotated[float, Range(0, WAIT_S_MAX), "How long to wait for a first change."] = 0,
     from_start: Annotated[bool, "Without a cursor, start at the oldest delta, not now."] = False,
+    query: Annotated[str, "Only memories, disputes and retractions relevant to this."] = "",
+    reach: Reach = "local",
 ) -> Changes:
     """Long-poll for deltas that reached this node after a cursor, in order of arrival."""
     if prefix:
         require_namespace(prefix)
+    if query and not query.strip():
+        raise ConfigError("the query is blank", hint="say what to watch for, or leave it out")
+    if reach == "federation" and not query:
+        raise ConfigError("reach `federation` needs a query", hint="say what to watch for")
     store, deadline = call.node.store, trio.current_time() + wait_s
-    row = 0 if from_start else store.last_row()
+    at = _Position(0, 0) if from_start else _Position(store.last_row(), call.now_ms)
     key = await call.shared.cursors.key(call.node, "changes", call.caller.agent, prefix)
     if cursor:
-        row = int.from_bytes(open_cursor(key, cursor))
+        at = _Position.parse(open_cursor(key, cursor), call.now_ms)
+    watch = await Watch.open(call, question(query), prefix, bool(cursor)) if query else None
+    page: Changes = {"changes": [], "cursor": ""}
+    ask_at = trio.current_time()
     while True:
         call.authorise()
-        found, row = await _scan(call, row, prefix, count)
-        if found or trio.current_time() >= deadline or call.node.stop.is_set():
-            return {"changes": found, "cursor": seal_cursor(key, row.to_bytes(8))}
+        page["changes"], at.row = await _scan(call, at.row, prefix, count, watch)
+        if watch and reach == "federation" and ask_at <= trio.current_time():
+            await _add_remote(call, watch, at, count, page)
+            ask_at = trio.current_time() + REMOTE_POLL_S
+        if page["changes"] or trio.current_time() >= deadline or call.node.stop.is_set():
+            page["cursor"] = seal_cursor(key, at.to_bytes(is_remote=reach == "federation"))
+            return page
         await trio.sleep(POLL_S)
 
 
-async def _scan(call: Call, row: int, prefix: str, count: int) -> tuple[list[Change], int]:
+@dataclass(slots=True)
+class _Position:
+    """The last row examined; for other holders, the oldest stamp wanted and the last event sent."""
+
+    row: int
+    since_ms: int
+    seen_us: int = 0
+
+    @classmethod
+    def parse(cls, position: bytes, now_ms: int) -> _Position:
+        row, *remote = (int.from_bytes(position[at : at + 8]) for at in range(0, len(position), 8))
+        return cls(row, *(remote or [now_ms]))
+
+    def to_bytes(self, *, is_remote: bool) -> bytes:
+        fields = (self.row, self.since_ms, self.seen_us) if is_remote else (self.row,)
+        return b"".join(each.to_bytes(8) for each in fields)
+
+
+async def _scan(
+    call: Call, row: int, prefix: str, count: int, watch: Watch | None
+) -> tuple[list[Change], int]:
     """Readable changes after a row, and the last row examined."""
     found: list[Change] = []
     store = call.node.store
     last = store.last_row()
     while row < last and (page := store.rows_after(Row(row), SCAN_COUNT)):
-        for held in page:
-            row, namespace = held.row, held.delta.header.namespace
-            if covers_namespace(prefix, namespace) and call.may_read(namespace):
-                found.append({**entry(call, held), "targets": _targets(held)})
-                if len(found) == count:
-                    return found, row
+        names = {held.delta.header.namespace for held in page}
+        names = {name for name in names if covers_namespace(prefix, name) and call.may_read(name)}
+        readable = [held for held in page if held.delta.header.namespace in names]
+        events = await watch.relevant(readable) if watch else [Event(x, "") for x in readable]
+        for event in events:
+            found.append(_change(call, event))
+            if len(found) == count:
+                return found, event.held.row
+        row = page[-1].row
         await trio.lowlevel.checkpoint()
     return found, row
+
+
+async def _add_remote(call: Call, watch: Watch, at: _Position, count: int, page: Changes) -> None:
+    events, page["reach"] = await watch.remote(at.since_ms)
+    now_us = max(call.now_ms * 1_000, at.seen_us + 1)
+    seen = {watch.first_seen_us(each, now_us): each for each in events}
+    new = sorted(each for each in seen if each > at.seen_us)
+    room = count - len(page["changes"])
+    for at.seen_us in new[:room]:
+        page["changes"].append(_change(call, seen[at.seen_us]))
+    if len(new) <= room and page["reach"]["complete"]:
+        at.since_ms = max(at.since_ms, call.now_ms - REMOTE_LAG_MS)
+
+
+def _change(call: Call, event: Event) -> Change:
+    change = cast("Change", {**entry(call, event.held), "targets": _targets(event.held)})
+    if event.name:
+        change["event"], change["reason"] = event.name, event.reason
+        change["targets"] = [id.hex() for id in event.targets]
+        change["about"] = event.about[: views.LINE_TEXT_MAX]
+    if event.name == "link":
+        change["text"] = event.text[: views.LINE_TEXT_MAX]
+        change["is_cut"] = len(event.text) > views.LINE_TEXT_MAX
+    return change
 
 
 def _targets(held: Held) -> list[str]:

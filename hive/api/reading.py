@@ -13,6 +13,7 @@ from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import question, refused
 from hive.api.filters import cursor_scope, parse_filter
 from hive.api.governance import past
+from hive.api.graph.evidence import add_evidence, mark_memories
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
@@ -22,12 +23,13 @@ from hive.api.results import (
     Hit,
     MemoryList,
     NamespaceCount,
+    ReachReport,
     Recollection,
     Statement,
     Taxonomy,
 )
 from hive.api.schema import Range
-from hive.api.versions import live_memories, mark_invalidated
+from hive.api.versions import live_memories
 from hive.errors import ConfigError
 from hive.memory.expiry import has_expired
 from hive.memory.filters import RecallFilter
@@ -111,10 +113,9 @@ async def _ranked(
     if reach == "federation":
         recalled, report = await recall_everywhere(call, command, timeout_s)
         recalled = replace(recalled, hits=recalled.hits[offset:])
-        return {
-            **await _recollection(call, recalled, command, budget_tokens, final=False),
-            "reach": report,
-        }
+        remote = report, timeout_s
+        found = await recollection(call, recalled, command, budget_tokens, remote, final=False)
+        return {**found, "reach": report}
     if command.prefix:
         require_namespace(command.prefix)
     then = await past(call, command.prefix, command.filter.as_of_ms)
@@ -124,17 +125,26 @@ async def _ranked(
     if not isinstance(answer, Recalled):
         raise refused(answer)
     answer = replace(answer, hits=answer.hits[offset:])
-    return await _recollection(call, answer, command, budget_tokens, final=then.final)
+    return await recollection(call, answer, command, budget_tokens, final=then.final)
 
 
-async def _recollection(
-    call: Call, answer: Recalled, asked: Recall, budget_tokens: int | None, *, final: bool
+async def recollection(
+    call: Call,
+    answer: Recalled,
+    asked: Recall,
+    budget_tokens: int | None,
+    remote: tuple[ReachReport, float] | None = None,
+    *,
+    final: bool,
 ) -> Recollection:
+    """The result for ranked hits. `remote` is a federation-wide recall's report and timeout."""
     found = await paced_map(lambda hit: _hit_view(call, hit), answer.hits)
     hits, tokens = await within_budget(found, budget_tokens)
-    await mark_invalidated(call, hits, asked.filter)
-    return {
+    spare_bytes = None if budget_tokens is None else (budget_tokens - tokens) * BYTES_PER_TOKEN
+    links, gap = await add_evidence(call, hits, answer, asked, remote, spare_bytes)
+    result: Recollection = {
         "hits": hits,
+        "links": [dict(each) for each in links],
         "match": _best_match(hits),
         "dates": _dates_read(asked),
         "namespaces": list(answer.namespaces),
@@ -144,6 +154,9 @@ async def _recollection(
         "omitted": len(found) - len(hits),
         "final": final,
     }
+    if gap:
+        result["evidence_incomplete"] = gap
+    return result
 
 
 def _hit_view(call: Call, hit: commands.Hit) -> Hit:
@@ -229,7 +242,7 @@ async def list_memories(
     if last and len(ids) > count:
         following = seal_cursor(key, last.delta.header.hlc.to_bytes(8) + last.delta.id)
     memories = await live_memories(call, ids[:count])
-    await mark_invalidated(call, memories, replace(wanted, hidden=then.hidden))
+    await mark_memories(call, memories, replace(wanted, hidden=then.hidden), prefix)
     return {"memories": memories, "cursor": following, "final": then.final}
 
 

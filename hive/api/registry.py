@@ -18,6 +18,7 @@ TOPICS: Final = (
     "capabilities",
     "graph.queries",
     "graph.links",
+    "graph.stances",
     "graph.entities",
     "graph.lineage",
     "admin.monitoring",

@@ -83,7 +83,60 @@ class Provenance(TypedDict):
     chain: list[ChainRecord]
 
 
-class Memory(Provenance):
+class _Remark(TypedDict):
+    """A signed delta that says something about a memory."""
+
+    id: str
+    target: Annotated[str, "The id that it names: this memory, another version or a folded copy."]
+    author: str
+    author_name: str
+    org: str
+    org_name: str
+    foreign: bool
+    hlc_ms: int
+
+
+class Stance(_Remark):
+    """A dispute or confirmation. Count organisations: one can issue any number of agents."""
+
+    reason: str
+    memory: NotRequired[Annotated[str, "The memory that contradicts or confirms it."]]
+    earlier_version: NotRequired[Annotated[bool, "It was made before the memory was updated."]]
+
+
+class Citing(_Remark):
+    """The current version of a memory that cites another."""
+
+    text: str
+    is_cut: Annotated[bool, "Whether `text` was truncated."]
+    is_correction: Annotated[bool, "A guess from its kind, tags and wording."]
+
+
+class FlawedSource(TypedDict):
+    """An ancestor that should not be relied on."""
+
+    id: str
+    state: Annotated[str, "forgotten, invalidated, removed, revoked, cut_off or disputed."]
+    reason: str
+    depth: Annotated[int, "1 for a parent."]
+
+
+class Evidence(TypedDict, total=False):
+    """What readable deltas say about a memory. Reads always set the first three keys."""
+
+    state: Annotated[str, "current, ended, invalidated or removed."]
+    disputed_by: list[Stance]
+    confirmed_by: list[Stance]
+    state_reason: str
+    invalidated_by: str
+    author_revoked: Annotated[str, "Why the key that signed it was revoked later."]
+    cited_by: Annotated[list[Citing], "Corrections first."]
+    rests_on: list[FlawedSource]
+    evidence_truncated: Annotated[bool, "A list above was cut short."]
+    evidence_incomplete: Annotated[str, "Why the keys above may lack something."]
+
+
+class Memory(Provenance, Evidence):
     """One version of a memory. Fields that its author left out are empty, 0 or null."""
 
     id: str
@@ -184,6 +237,8 @@ class Recollection(Warned):
     omitted: Annotated[int, "Hits left out to stay within `budget_tokens`."]
     final: Annotated[bool, "Whether nothing will ever be added at or before `as_of`."]
     reach: NotRequired[ReachReport]
+    links: NotRequired[Annotated[list[dict[str, Any]], "Relevant links, as in `kg_query`."]]
+    evidence_incomplete: NotRequired[Annotated[str, "Why marks or links may be missing."]]
 
 
 class Page(TypedDict):
@@ -251,6 +306,9 @@ class Change(Entry):
     """A delta that arrived at this node."""
 
     targets: Annotated[list[str], "The ids that it forgets, supersedes or invalidates."]
+    event: NotRequired[Annotated[str, "memory, link, dispute, confirmation or retraction."]]
+    reason: NotRequired[Annotated[str, "Of a dispute, confirmation or retraction."]]
+    about: NotRequired[Annotated[str, "The start of its target's text."]]
 
 
 class Changes(TypedDict):
@@ -258,6 +316,7 @@ class Changes(TypedDict):
 
     changes: list[Change]
     cursor: str
+    reach: NotRequired[ReachReport]
 
 
 class Grant(TypedDict):

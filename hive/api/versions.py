@@ -6,23 +6,22 @@ for the memory, so a client may keep the id that it got first.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Iterable
 from typing import Annotated, Unpack, cast
 
 from hive.api.arguments import Cursor, Id, Item, Key, KeyNamespace, KeyOrg, MemoryChanges
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
 from hive.api.drafts import checked_content, require_authority, written
+from hive.api.graph.evidence import get_everywhere, mark_memories
 from hive.api.memories.keys import current_of, find_memory
 from hive.api.memories.succession import given_date_ms, next_version, surviving_version
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
+from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.results import Memory, Page, Updated
 from hive.api.schema import Range
-from hive.errors import ConfigError, NotFound, StateError, StoreError
-from hive.memory.bodies import InvalidateBody
-from hive.memory.filters import RecallFilter
+from hive.errors import ConfigError, NotFound, StateError
 from hive.memory.log import Held, State
 from hive.node import views
 from hive.trust.capability import RECALL, SUPERSEDE
@@ -40,20 +39,6 @@ def live_memory(call: Call, held: Held | None) -> Memory | None:
 async def live_memories(call: Call, ids: Iterable[DeltaId]) -> list[Memory]:
     """The readable, live memories among these ids."""
     return list(filter(None, await paced_map(lambda id: live_memory(call, call.get(id)), ids)))
-
-
-async def mark_invalidated(
-    call: Call, memories: Sequence[Memory], known: RecallFilter | None = None
-) -> None:
-    """Sets `invalidated_from_ms`, by the invalidations that `known` does not hide."""
-    by_id, known = {bytes.fromhex(each["id"]): each for each in memories}, known or RecallFilter()
-    ids = await call.node.indexer.invalidations(list(by_id)) if by_id else []
-    for held in filter(None, await paced_map(call.get, ids)):
-        body, written_ms = views.body_of(held.delta), held.delta.header.hlc >> 16
-        is_later = known.as_of_ms is not None and written_ms > known.as_of_ms
-        if isinstance(body, InvalidateBody) and not (is_later or held.delta.id in known.hidden):
-            memory, end_ms = by_id[body.target], body.valid_until_ms or written_ms
-            memory["invalidated_from_ms"] = min(end_ms, memory.get("invalidated_from_ms", end_ms))
 
 
 async def version_ids(call: Call, held: Held) -> list[DeltaId]:
@@ -81,12 +66,17 @@ async def get(
     key: Key | None = None,
     namespace: KeyNamespace = None,
     org: KeyOrg = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
 ) -> Memory:
     """Get the current version of a memory by its key, or by the id of any of its versions."""
+    if reach == "federation":
+        if id is None or key is not None:
+            raise ConfigError("reach `federation` needs an id", hint="find it with `recall`")
+        return await get_everywhere(call, id, timeout_s)
     named = await find_memory(call, id, key, namespace, org)
     _, memory = await _current(call, named, is_current=key is not None)
-    with suppress(StoreError):  # `get` must outlast the index; the indexer reports the failure
-        await mark_invalidated(call, [memory])
+    await mark_memories(call, [memory])
     return memory
 
 

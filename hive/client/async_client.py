@@ -154,7 +154,7 @@ class AsyncClient(AsyncGraphMethods):
         """Finds memories that contain every word of the query."""
         return cast("results.Recollection", await self.call("search", text=text, **more))
 
-    async def get(self, id: str | None = None, **more: Unpack[shapes.KeyOptions]) -> results.Memory:
+    async def get(self, id: str | None = None, **more: Unpack[shapes.GetOptions]) -> results.Memory:
         """The current version of a memory, by id or `key`; raises `NotFound`."""
         return cast("results.Memory", await self.call("get", id=id, **more))
 

@@ -91,7 +91,7 @@ class Client(GraphMethods):
         """Finds memories that contain every word of the query."""
         return cast("results.Recollection", self.call("search", text=text, **more))
 
-    def get(self, id: str | None = None, **more: Unpack[shapes.KeyOptions]) -> results.Memory:
+    def get(self, id: str | None = None, **more: Unpack[shapes.GetOptions]) -> results.Memory:
         """The current version of a memory, by id or `key`; raises `NotFound`."""
         return cast("results.Memory", self.call("get", id=id, **more))
 

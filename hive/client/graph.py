@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import AsyncIterator, Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Final, cast
 
 if TYPE_CHECKING:
     from hive.api.graph.entities import EntitiesFound
-    from hive.api.graph.lineage import LineageFound
+    from hive.api.graph.lineage import Dependents, LineageFound
     from hive.api.graph.links import BatchWritten, LinkItem
     from hive.api.graph.queries import Contradictions, Links, Paths
-    from hive.api.results import Written
+    from hive.api.results import Change, Written
+
+WATCH_WAIT_S: Final = 10
 
 
 class GraphMethods(ABC):
@@ -68,6 +70,30 @@ class GraphMethods(ABC):
         """What informed a delta, and what it informed."""
         return cast("LineageFound", self.call("lineage", id=id, **more))
 
+    def dependents(self, id: str | None = None, **more: Any) -> Dependents:
+        """The current memories that rest on a memory, or on anything that an `author` wrote."""
+        return cast("Dependents", self.call("dependents", id=id, **more))
+
+    def dispute(self, id: str, because: str, **more: Any) -> Written:
+        """Says that a memory of any organisation is wrong."""
+        return cast("Written", self.call("dispute", id=id, because=because, **more))
+
+    def confirm(self, id: str, because: str = "", **more: Any) -> Written:
+        """Says that a memory of any organisation is right."""
+        return cast("Written", self.call("confirm", id=id, because=because, **more))
+
+    def watch(self, query: str, **more: Any) -> Iterator[Change]:
+        """The changes relevant to a query from this call on, without end."""
+        more = {"wait_s": WATCH_WAIT_S, **more, "query": query}
+        first = self.call("changes", **more | {"wait_s": 0})
+
+        def follow(page: dict[str, Any]) -> Iterator[Change]:
+            while True:
+                yield from page["changes"]
+                page = self.call("changes", **more | {"cursor": page["cursor"]})
+
+        return follow(first)
+
 
 class AsyncGraphMethods(ABC):
     """`GraphMethods` for the asynchronous client."""
@@ -113,3 +139,21 @@ class AsyncGraphMethods(ABC):
 
     async def lineage(self, id: str, **more: Any) -> LineageFound:
         return cast("LineageFound", await self.call("lineage", id=id, **more))
+
+    async def dependents(self, id: str | None = None, **more: Any) -> Dependents:
+        return cast("Dependents", await self.call("dependents", id=id, **more))
+
+    async def dispute(self, id: str, because: str, **more: Any) -> Written:
+        return cast("Written", await self.call("dispute", id=id, because=because, **more))
+
+    async def confirm(self, id: str, because: str = "", **more: Any) -> Written:
+        return cast("Written", await self.call("confirm", id=id, because=because, **more))
+
+    async def watch(self, query: str, **more: Any) -> AsyncIterator[Change]:
+        """Starts at the first iteration, unless it is given a `cursor`."""
+        more = {"wait_s": WATCH_WAIT_S, **more, "query": query}
+        while True:
+            page = await self.call("changes", **more)
+            for change in page["changes"]:
+                yield change
+            more["cursor"] = page["cursor"]

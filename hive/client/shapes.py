@@ -111,10 +111,17 @@ class PageOptions(Acting, total=False):
 
 
 class KeyOptions(Place, total=False):
-    """Options of `get`."""
+    """Names a memory by its key."""
 
     key: str | None
     org: str | None
+
+
+class GetOptions(KeyOptions, total=False):
+    """Options of `get`."""
+
+    reach: Literal["local", "federation"]
+    timeout_s: float
 
 
 class HistoryOptions(PageOptions, KeyOptions, total=False):
@@ -134,6 +141,8 @@ class ChangesOptions(PageOptions, Place, total=False):
     prefix: str
     wait_s: float
     from_start: bool
+    query: str
+    reach: Literal["local", "federation"]
 
 
 class TaxonomyOptions(Place, total=False):

@@ -9,27 +9,30 @@ from __future__ import annotations
 import hashlib
 import sqlite3
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import chain
 from pathlib import Path
 from typing import Final
 
 from hive import system
-from hive.errors import MalformedFrame
-from hive.graph.model import OPEN_END, Fact, Origin, fact_of
-from hive.memory.bodies import (
-    EntityBody,
-    InvalidateBody,
-    LinkBody,
-    LinkBodyV2,
-    parse_body_untrusted,
+from hive.graph.deltas import Deltas, FetchedDeltas, intact_body
+from hive.graph.marks import (
+    LANES_PER_ORG,
+    Marking,
+    MarkKind,
+    link_markings,
+    memory_markings,
+    stance_of,
 )
-from hive.memory.delta import Kind, commitment_of
+from hive.graph.model import OPEN_END, Fact, Origin, fact_of
+from hive.graph.words import ID, key_of, link_terms, spelling
+from hive.memory.bodies import EntityBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
+from hive.memory.delta import Header, Kind
 from hive.memory.log import Held, State
 from hive.memory.reissue import cited_parents
 
 FILE_NAME: Final = "graph.sqlite3"
-VERSION: Final = 1
+VERSION: Final = 2
 """A file of another version is rebuilt. Raise it when the schema or the indexed bodies change."""
 GRAPH_KINDS: Final = (Kind.LINK, Kind.INVALIDATE, Kind.ENTITY)
 CACHE_KIB: Final = 64 * 1_024
@@ -59,8 +62,21 @@ CREATE TABLE names (
 CREATE INDEX names_by_row ON names (row);
 CREATE INDEX names_by_name ON names (name);
 CREATE INDEX names_by_entity ON names (entity, org);
+-- What a delta says about another; see `marks`. A lane is read in descending order of `rank`.
+CREATE TABLE marks (
+    row INT, id BLOB, hlc INT, origin INT, space INT, org INT, lane INT, rank INT,
+    target TEXT, kind INT, text TEXT, other TEXT, valid_from INT, valid_until INT,
+    is_removal INT, has_sources INT);
+CREATE INDEX marks_by_row ON marks (row);
+CREATE INDEX marks_by_target ON marks (target, lane, rank);
+CREATE INDEX updates_by_id ON marks (other) WHERE kind = {MarkKind.UPDATE:d};
+-- The terms of each link, and each organisation's names by their spelling; see `words`.
+CREATE TABLE terms (
+    key INT, org INT, hlc INT, row INT, PRIMARY KEY (key, org, hlc, row)) WITHOUT ROWID;
+CREATE TABLE spellings (key INT, org INT, name TEXT, PRIMARY KEY (key, org, name)) WITHOUT ROWID;
 -- Lineage, by the first 8 bytes of ids. These are candidates, which readers check in the store.
-CREATE TABLE children (key INT, id INT, PRIMARY KEY (key, id)) WITHOUT ROWID;
+CREATE TABLE children (
+    key INT, org INT, id INT, space INT, PRIMARY KEY (key, org, id)) WITHOUT ROWID;
 CREATE TABLE blinded (key INT, id INT, PRIMARY KEY (key, id)) WITHOUT ROWID;
 PRAGMA user_version = {VERSION};
 COMMIT;
@@ -72,8 +88,9 @@ _Rows = dict[str, list[tuple[object, ...]]]
 class GraphIndex:
     """The index in one folder, for one thread at a time. Reopen it after a `sqlite3.Error`."""
 
-    def __init__(self, folder: Path | None) -> None:
+    def __init__(self, folder: Path | None, deltas: Deltas | None = None) -> None:
         """Without a folder the index lives in memory."""
+        self.deltas = FetchedDeltas() if deltas is None else deltas
         self._path = folder / FILE_NAME if folder else None
         self.origins: list[Origin] = []
         self.spaces: dict[str, int] = {}
@@ -112,14 +129,21 @@ class GraphIndex:
         self.db.close()
 
     def add(self, batch: Sequence[tuple[Held, Origin | None]]) -> None:
-        """Indexes deltas in the order of the store. Only `GRAPH_KINDS` need an origin."""
+        """Indexes deltas in the order of the store. Only some need an origin: `needs_origin`."""
         rows: _Rows = defaultdict(list)
         for held, origin in batch:
             key = _key(held.delta.id)
             rows["blinded"].append((_key(held.delta.blinded_id), key))
-            rows["children"] += [(_key(parent), key) for parent in cited_parents(held.delta.header)]
-            if origin is not None and held.state is State.LIVE:
-                self._add_statements(rows, held, origin)
+            space = org = -1
+            if origin is not None:
+                if origin not in self._origin_numbers:
+                    rows["origins"].append((len(self.origins), *origin))
+                    self._register(origin)
+                space, org = self.spaces[origin.namespace], self.orgs[origin.org]
+                if held.state is State.LIVE:
+                    self._add_statements(rows, held, origin)
+            parents = cited_parents(held.delta.header)
+            rows["children"] += [(_key(id), org, key, space) for id in parents]
         position = batch[-1][0].row, batch[-1][0].delta.id
         with self.db:
             for table, values in rows.items():
@@ -128,32 +152,37 @@ class GraphIndex:
         self.last_row, self.last_id = position
 
     def _add_statements(self, rows: _Rows, held: Held, origin: Origin) -> None:
-        """Ingress only hashes bodies, so any bytes may come here. Invalid ones say nothing."""
-        delta, header = held.delta, held.delta.header
-        if commitment_of(delta.body) != header.commitment or not delta.is_its_own:
-            return
-        try:
-            body = parse_body_untrusted(header.kind, delta.body)
-        except MalformedFrame:
-            return
-        if origin not in self._origin_numbers:
-            rows["origins"].append((len(self.origins), *origin))
-            self._register(origin)
-        numbers = self._origin_numbers[origin], self.spaces[origin.namespace], self.orgs[origin.org]
+        delta, header, org = held.delta, held.delta.header, self.orgs[origin.org]
+        numbers = self._origin_numbers[origin], self.spaces[origin.namespace], org
         common = (held.row, delta.id, header.hlc, *numbers)
-        match body:
+        markings: Iterable[Marking] = ()
+        match body := intact_body(delta):
             case LinkBody() | LinkBodyV2() if fact := fact_of(body):
                 fingerprint = _fingerprint(origin.namespace, origin.author, fact)
                 rows["links"].append((*common, *fact, fingerprint))
+                markings = link_markings(fact)
+                if stance_of(fact.relation, fact.object) is None:
+                    terms = link_terms(fact.subject, fact.relation, fact.object)
+                    rows["terms"] += [(key, org, header.hlc, held.row) for key in terms]
+                    rows["spellings"] += _spellings(org, (fact.subject, fact.object))
             case InvalidateBody():
                 end = min(body.valid_until_ms or header.hlc >> 16, OPEN_END)
                 rows["invalidations"].append((*common, body.target, end))
+                marking = Marking(body.target.hex(), MarkKind.INVALIDATION, body.reason)
+                markings = [marking._replace(valid_until_ms=end)]
             case EntityBody(operation="define" | "merge" | "split") if body.name:
                 entity = None if body.operation == "split" else body.name
                 aliases = sorted(set(body.aliases) - {"", body.name})
                 rows["names"] += [(*common, alias, entity) for alias in aliases]
                 if entity:
                     rows["names"].append((*common, entity, entity))
+                    rows["spellings"] += _spellings(org, (entity, *aliases))
+            case _ if content := content_of(body):
+                markings = memory_markings(delta, content)
+        for each in markings:
+            # The earliest end is the one that counts.
+            rank = -each.valid_until_ms if each.kind is MarkKind.INVALIDATION else header.hlc
+            rows["marks"].append((*common, org * LANES_PER_ORG + each.kind, rank, *each))
 
     def _register(self, origin: Origin) -> None:
         self._origin_numbers[origin] = len(self.origins)
@@ -173,13 +202,30 @@ class GraphIndex:
         with self.db:
             for start in range(0, len(rows), ROWS_PER_STATEMENT):
                 some = rows[start : start + ROWS_PER_STATEMENT]
-                for table in ("links", "invalidations", "names"):
-                    statement = f"DELETE FROM {table} WHERE row IN {_marks(some)}"
-                    deleted += self.db.execute(statement, some).rowcount
+                deleted += self._delete(some)
             if deleted:
                 self.db.execute("UPDATE progress SET needs_scrub = 1")
         if deleted:
             self.db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    def _delete(self, rows: Sequence[int]) -> int:
+        db, where = self.db, f"WHERE row IN {_marks(rows)}"
+        names = set(db.execute(f"SELECT org, name FROM names {where}", rows))
+        links = f"SELECT org, hlc, row, subject, relation, object FROM links {where}"
+        for org, hlc, row, subject, relation, object in db.execute(links, rows).fetchall():
+            names |= {(org, subject), (org, object)}
+            terms = [(key, org, hlc, row) for key in link_terms(subject, relation, object)]
+            db.executemany("DELETE FROM terms WHERE (key, org, hlc, row) = (?, ?, ?, ?)", terms)
+        tables = "links", "invalidations", "names", "marks"
+        count = sum(db.execute(f"DELETE FROM {table} {where}", rows).rowcount for table in tables)
+        db.executemany(
+            """DELETE FROM spellings WHERE key = :key AND org = :org AND name = :name
+            AND NOT EXISTS (SELECT 1 FROM links WHERE subject = :name AND org = :org)
+            AND NOT EXISTS (SELECT 1 FROM links WHERE object = :name AND org = :org)
+            AND NOT EXISTS (SELECT 1 FROM names WHERE name = :name AND org = :org)""",
+            [{"key": key_of(spelling(name)), "org": org, "name": name} for org, name in names],
+        )
+        return count
 
     def scrub(self) -> None:
         """Rewrites the file if anything was erased: page splits leave stale copies of rows."""
@@ -220,6 +266,20 @@ class GraphIndex:
         """Id prefixes of the deltas that may name this id as a parent."""
         return self._candidates("children", id)
 
+    def children_by_org(
+        self, id: bytes, namespaces: Iterable[str], count: int
+    ) -> list[list[bytes]]:
+        """Like `children` in some namespaces: the first `count` of each organisation."""
+        spaces = ",".join(str(self.spaces[name]) for name in namespaces if name in self.spaces)
+        sql = f"""SELECT id FROM children WHERE key = ? AND org = ?
+            AND space IN (-1{spaces and ","}{spaces}) ORDER BY id LIMIT ?"""
+        following = "SELECT min(org) FROM children WHERE key = ? AND org > ?"
+        found, key, org = [], _key(id), -2
+        while (org := self.db.execute(following, (key, org)).fetchone()[0]) is not None:
+            ids = self.db.execute(sql, (key, org, count))
+            found.append([each.to_bytes(8, signed=True) for (each,) in ids])
+        return sorted(filter(None, found))
+
     def unblinded(self, id: bytes) -> list[bytes]:
         """Id prefixes of the deltas whose blinded id this may be."""
         return self._candidates("blinded", id)
@@ -227,6 +287,15 @@ class GraphIndex:
     def _candidates(self, table: str, id: bytes) -> list[bytes]:
         found = self.db.execute(f"SELECT id FROM {table} WHERE key = ? ORDER BY id", (_key(id),))
         return [key.to_bytes(8, signed=True) for (key,) in found]
+
+
+def needs_origin(header: Header) -> bool:
+    """Whether the index stores anything that the delta says."""
+    return header.kind in GRAPH_KINDS or header.kind == Kind.SUPERSEDE or bool(header.parents)
+
+
+def _spellings(org: int, names: Iterable[str]) -> list[tuple[object, ...]]:
+    return [(key_of(spelling(name)), org, name) for name in names if not ID.fullmatch(name)]
 
 
 def _marks(values: Sequence[object]) -> str:

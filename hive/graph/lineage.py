@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from itertools import chain, zip_longest
 from typing import Final, Literal, NamedTuple
 
+from hive.graph.deltas import Deltas
 from hive.graph.index import GraphIndex
 from hive.memory.expiry import replaced_by
 from hive.memory.log import Held
@@ -12,6 +14,8 @@ from hive.memory.reissue import cited_parents
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import DeltaId
 
+CHILD_COUNT_MAX: Final = 10_001
+"""Of one delta and organisation: one more than the longest list of descendants."""
 _PREFIX_MATCH_COUNT_MAX: Final = 16
 
 
@@ -26,18 +30,25 @@ class Relative(NamedTuple):
 class Lineage:
     """The lineage within some readable namespaces. It never passes through any other delta."""
 
-    def __init__(self, index: GraphIndex, store: StoreReader, namespaces: Collection[str]) -> None:
+    def __init__(
+        self, index: GraphIndex, store: StoreReader | Deltas, namespaces: Collection[str]
+    ) -> None:
         self._index = index
         self._store = store
         self._namespaces = namespaces
 
     def walk(self, start: Held, direction: Literal["up", "down"]) -> Iterator[Relative]:
         """Each relative once, nearest first."""
-        relatives_of = self.parents if direction == "up" else self._children
-        frontier, seen, depth = [start], {bytes(start.delta.id)}, 0
+        return self.walk_from([start], direction)
+
+    def walk_from(
+        self, frontier: list[Held], direction: Literal["up", "down"]
+    ) -> Iterator[Relative]:
+        """Like `walk`. Going down, organisations and parents take turns in each generation."""
+        seen, depth = {bytes(each.delta.id) for each in frontier}, 0
         while frontier:
             following, depth = [], depth + 1
-            for id, held in (relative for each in frontier for relative in relatives_of(each)):
+            for id, held in self._generation(frontier, direction):
                 if id not in seen:
                     seen.add(id)
                     yield Relative(id, depth, held)
@@ -45,23 +56,42 @@ class Lineage:
                         following.append(held)
             frontier = following
 
+    def _generation(
+        self, frontier: list[Held], direction: Literal["up", "down"]
+    ) -> Iterator[tuple[bytes, Held | None]]:
+        if direction == "up":
+            return chain.from_iterable(map(self.parents, frontier))
+        children = self.children_of([id for each in frontier for id in _ids(each)])
+        return ((each.delta.id, each) for each in children)
+
     def parents(self, child: Held) -> Iterator[tuple[bytes, Held | None]]:
         """The parents by their real ids where they are readable, else by the ids cited."""
         for cited in cited_parents(child.delta.header):
-            candidates = self._readable([cited, *self._index.unblinded(cited)])
-            held = next((each for each in candidates if cited in _ids(each)), None)
+            held = self.cited(cited)
             yield (held.delta.id if held else cited), held
+
+    def cited(self, id: bytes) -> Held | None:
+        """The readable delta with this real or blinded id."""
+        if held := self._store.delta(DeltaId(id)):
+            return held if held.delta.header.namespace in self._namespaces else None
+        return next((x for x in self._readable(self._index.unblinded(id)) if id in _ids(x)), None)
 
     def next_versions(self, version: Held) -> list[Held]:
         """The deltas that claim to replace this one. The caller checks their authority."""
-        children = (held for _, held in self._children(version) if held)
+        children = self.children_of(_ids(version))
         return [held for held in children if version.delta.id in replaced_by(held.delta.header)]
 
-    def _children(self, parent: Held) -> Iterator[tuple[bytes, Held | None]]:
-        for cited in _ids(parent):
-            for held in self._readable(self._index.children(cited)):
-                if cited in held.delta.header.parents:
-                    yield held.delta.id, held
+    def children_of(self, ids: Iterable[bytes]) -> Iterator[Held]:
+        """The deltas that cite one of these real or blinded ids."""
+        lanes = [
+            [(cited, prefix) for prefix in prefixes]
+            for cited in ids
+            for prefixes in self._index.children_by_org(cited, self._namespaces, CHILD_COUNT_MAX)
+        ]
+        for cited, prefix in filter(None, chain.from_iterable(zip_longest(*lanes))):
+            for held in self._readable([prefix]):
+                if cited in cited_parents(held.delta.header):
+                    yield held
 
     def _readable(self, prefixes: Iterable[bytes]) -> Iterator[Held]:
         for prefix in prefixes:

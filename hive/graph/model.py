@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Final, Literal, NamedTuple
@@ -72,6 +72,8 @@ class Link(NamedTuple):
     observed_by: str
     invalidated_by: bytes | None
     origin: Origin
+    via: str = ""
+    """How a query reached it other than by the name asked: `spelling`, `alias` or `version`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +89,8 @@ class Scope:
     """Keep invalidated links. With `valid_at_ms` the interval alone decides."""
     hidden: frozenset[bytes] = frozenset()
     """Ids of deltas to treat as never written."""
+    follow: bool = field(default=False, repr=False)
+    """Treat other spellings of a name, and every organisation's aliases, as that name."""
 
 
 def fact_of(body: LinkBody | LinkBodyV2) -> Fact | None:

@@ -19,12 +19,13 @@ from typing import Any, Final, Generic, NamedTuple, TypeVar
 from hive.errors import ConfigError, StateError
 from hive.graph.index import GraphIndex
 from hive.graph.model import Scope
-from hive.graph.queries import Graph
+from hive.graph.queries import Graph, Variant
 from hive.graph.view import STEP_COUNT_MAX, View, WorkLimitReached
 
 T = TypeVar("T")
 
 SUSPENDED_COUNT_MAX: Final = 2
+SUGGESTION_COUNT_MAX: Final = 20
 _EMPTY_DIGEST: Final = hashlib.sha256(b"hive/graph-answer").digest()
 _TAG_BYTES: Final = 8
 _RESTART_HINT: Final = "run the query again without a cursor"
@@ -45,17 +46,20 @@ class Page(NamedTuple, Generic[T]):
     digest: str
     cursor: str | None
     truncated: bool
+    suggestions: tuple[Variant, ...] = ()
 
 
 class Query(NamedTuple, Generic[T]):
     """A function of `hive.graph.results` with its arguments after the graph.
 
-    If it `seeks`, it takes the key to continue after as a last argument.
+    If it `seeks`, it takes the key to continue after as a last argument. Its pages suggest
+    variants of `names`.
     """
 
     run: Callable[..., Iterator[Item[T]]]
     arguments: tuple[object, ...] = ()
     seeks: bool = False
+    names: tuple[str, ...] = ()
 
 
 class Pager:
@@ -74,8 +78,15 @@ class Pager:
     def page(
         self, index: GraphIndex, scope: Scope, query: Query[T], count: int, cursor: str | None
     ) -> Page[T]:
+        page = self._page(index, scope, query, count, cursor)
+        graph = Graph(self._view(index, scope, self._steps))
+        return page._replace(suggestions=suggestions(graph, query.names))
+
+    def _page(
+        self, index: GraphIndex, scope: Scope, query: Query[T], count: int, cursor: str | None
+    ) -> Page[T]:
         filters = replace(scope, namespaces=(), hidden=frozenset())
-        name = ascii((query.run.__name__, query.arguments, filters)).encode()
+        name = ascii((query.run.__name__, query.arguments, filters)).encode() + b"+" * scope.follow
         digest, key = _decode(name, cursor) if cursor else (_EMPTY_DIGEST, b"")
         values: list[T] = []
         try:
@@ -107,6 +118,14 @@ class Pager:
             if after and not any(item.key == after for item in items):
                 raise StateError("the cursor's position has left the answer", hint=_RESTART_HINT)
         return next(items, None), items
+
+
+def suggestions(graph: Graph, names: tuple[str, ...]) -> tuple[Variant, ...]:
+    """Other names to try. They are advice, so running out of steps only leaves them out."""
+    try:
+        return tuple(x for name in names for x in graph.variants(name)[:SUGGESTION_COUNT_MAX])
+    except WorkLimitReached:
+        return ()
 
 
 def _tag(query: bytes, state: bytes) -> bytes:

@@ -13,17 +13,24 @@ from functools import partial
 from typing import TypeVar
 
 from hive.errors import StateError
+from hive.graph.deltas import Deltas, FetchedDeltas
 from hive.graph.index import GraphIndex
+from hive.graph.marks import MarkKind
 from hive.graph.model import Link, Origin, Scope
 from hive.graph.paging import Page, Pager, Query
-from hive.graph.view import End, Naming, View, WorkLimitReached
+from hive.graph.view import End, Naming, Version, View, WorkLimitReached
+from hive.graph.words import ID
 from hive.memory.delta import Delta
 from hive.memory.log import Held, State
 
 T = TypeVar("T")
 
 Lookup = tuple[str, str]
-"""`subject`, `object` or `name` with a name; or `all`."""
+"""`subject`, `object`, `name`, `spelling` or `versions` with a name; `all`; or a kind of
+`hive.graph.evidence_lookups`.
+
+A node before protocol 7 reads a kind that it does not know as `object`.
+"""
 
 
 def statements(
@@ -35,7 +42,7 @@ def statements(
     """
     view, found = View(index, scope), dict[bytes, None]()
     try:
-        for lookup in sorted(lookups, key=lambda each: each[0] != "name"):
+        for lookup in sorted(lookups, key=lambda each: each[0] not in ("name", "versions")):
             for id in _read(view, *lookup):
                 if id not in found and len(found) == count_max:
                     return list(found), True
@@ -48,6 +55,12 @@ def statements(
 def _read(view: View, what: str, name: str) -> Iterator[bytes]:
     if what == "name":
         yield from view.naming_ids(name)
+        return
+    if what == "spelling":
+        yield from (id for _, id, _ in view.spellings(name))
+        return
+    if what == "versions":
+        yield from (bytes.fromhex(each.id) for each in view.versions(name))
         return
     end: End = "subject" if what == "subject" else "object"
     for link in view.links_by_subject() if what == "all" else view.links_at(end, name, None):
@@ -76,6 +89,16 @@ class _RecordingView(View):
         self._lookups["name", name] = None
         return super().namings(name)
 
+    def spellings(self, name: str) -> list[tuple[str, bytes, Origin]]:
+        if not ID.fullmatch(name):
+            self._lookups["spelling", name] = None
+        return super().spellings(name)
+
+    def versions(self, name: str) -> list[Version]:
+        if ID.fullmatch(name):
+            self._lookups["versions", name] = None
+        return super().versions(name)
+
     def names_given_to(self, entity: str, org: str) -> Iterator[str]:
         self._lookups["name", entity] = None
         return super().names_given_to(entity, org)
@@ -84,33 +107,39 @@ class _RecordingView(View):
 class PartialGraph:
     """The statements fetched so far for one query. Nothing is written to disk."""
 
-    def __init__(self) -> None:
-        self._index = GraphIndex(None)
+    def __init__(self, local: Deltas | None = None) -> None:
+        self._deltas = FetchedDeltas(local)
+        self.index = GraphIndex(None, self._deltas)
         self._fetched: set[Lookup] = set()
-        self._ids: set[bytes] = set()
 
     def __len__(self) -> int:
-        return len(self._ids)
+        return len(self._deltas)
 
     def close(self) -> None:
-        self._index.close()
+        self.index.close()
 
     def add(self, lookups: Iterable[Lookup], found: Sequence[tuple[Delta, Origin | None]]) -> None:
         """Adds the verified deltas that some lookups gave."""
         self._fetched.update(lookups)
         batch = []
         for delta, origin in found:
-            if delta.id not in self._ids:
-                self._ids.add(delta.id)
-                batch.append((Held(len(self._ids), delta, State.LIVE), origin))
+            if delta.id not in self._deltas:
+                held = Held(len(self._deltas) + 1, delta, State.LIVE)
+                self._deltas.add(held, origin.org if origin else "")
+                batch.append((held, origin))
         if batch:
-            self._index.add(batch)
+            self.index.add(batch)
+
+    def lacks(self, lookup: Lookup) -> bool:
+        return lookup not in self._fetched
 
     def sources(self, names: Iterable[str]) -> dict[str, set[str]]:
         """For each name, the namespaces of the fetched statements that mention it."""
-        spaces, db = list(self._index.spaces), self._index.db
-        sql = """SELECT space FROM links WHERE subject = :name OR object = :name
-            UNION SELECT space FROM names WHERE name = :name OR entity = :name"""
+        spaces, db = list(self.index.spaces), self.index.db
+        sql = f"""SELECT space FROM links WHERE subject = :name OR object = :name
+            UNION SELECT space FROM names WHERE name = :name OR entity = :name
+            UNION SELECT space FROM marks WHERE target = :name
+            UNION SELECT space FROM marks WHERE other = :name AND kind = {MarkKind.UPDATE:d}"""
         return {name: {spaces[n] for (n,) in db.execute(sql, {"name": name})} for name in names}
 
     def run(
@@ -118,11 +147,11 @@ class PartialGraph:
     ) -> tuple[Page[T] | StateError, list[Lookup]]:
         """The page so far, or the error of a cursor not yet reached, and the lookups to fetch."""
         lookups: dict[Lookup, None] = {}
-        scope = replace(scope, namespaces=tuple((name, 0) for name in self._index.spaces))
+        scope = replace(scope, namespaces=tuple((name, 0) for name in self.index.spaces))
         pager = Pager(view=partial(_RecordingView, lookups))
         page: Page[T] | StateError
         try:
-            page = pager.page(self._index, scope, query, count, cursor)
+            page = pager.page(self.index, scope, query, count, cursor)
         except StateError as error:
             page = error
         return page, [each for each in lookups if each not in self._fetched]

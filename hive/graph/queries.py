@@ -13,14 +13,14 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.graph.entities import Entities
+from hive.graph.marks import CONTRADICTS, MarkKind, in_turns, stance_of
 from hive.graph.model import Direction, Link
-from hive.graph.view import End, View
+from hive.graph.view import SPELLINGS_PER_ORG, End, View
+from hive.graph.words import spelling
 
 T = TypeVar("T")
 
 SORT_COUNT: Final = 4_096
-CONTRADICTS: Final = "contradicts"
-"""The relation by which an author declares a contradiction."""
 
 _NEAR_ENDS: Final[dict[Direction, tuple[End, ...]]] = {
     "out": ("subject",),
@@ -46,12 +46,47 @@ class Contradiction(NamedTuple):
     links: list[Link]
 
 
+class Variant(NamedTuple):
+    """Another name that may mean the same entity, and an organisation that uses it."""
+
+    name: str
+    via: str
+    org_name: str
+
+
 class Graph:
     """The queries over one view."""
 
     def __init__(self, view: View) -> None:
         self.view = view
         self.entities = Entities(view)
+        self._followed: dict[str, dict[str, str]] = {}
+
+    def variants(self, name: str) -> list[Variant]:
+        """The other spellings of a name, and the aliases that any organisation has for them."""
+        found = [
+            Variant(each, "spelling", by.org_name) for each, _, by in self.view.spellings(name)
+        ]
+        for each in dict.fromkeys((name, *(variant.name for variant in found))):
+            if self.entities.references(each):
+                orgs = {one.origin.org: one.origin.org_name for one in self.view.namings(each)}
+                for org, org_name in sorted(orgs.items()):
+                    others = [alias for alias in self.entities.names(org, each) if alias != each]
+                    found += [Variant(x, "alias", org_name) for x in others[:SPELLINGS_PER_ORG]]
+        unique: dict[str, Variant] = {}
+        for variant in in_turns(found, lambda variant: variant.org_name):
+            unique.setdefault(variant.name, variant)
+        return [variant for variant in unique.values() if variant.name != name]
+
+    def followed(self, name: str) -> dict[str, str]:
+        """The names whose links count as this name's in every organisation, each with why."""
+        if name not in self._followed:
+            found = {each.id: "version" for each in self.view.versions(name) if each.id != name}
+            if self.view.scope.follow:
+                found |= {each.name: each.via for each in self.variants(name)}
+            self.view.charge(len(found))
+            self._followed[name] = found
+        return self._followed[name]
 
     def traverse(self, start: str, depth: int, direction: Direction) -> Iterator[tuple[Link, int]]:
         """Breadth-first: each link within `depth` hops once, with its distance from the start."""
@@ -71,13 +106,13 @@ class Graph:
     def timeline(self, entity: str, direction: Direction) -> Iterator[Link]:
         """An entity's links in order of the start of their intervals."""
         streams = [
-            self.view.links_at(end, name, org, by_validity=True)
-            for name, org in self._spellings(entity)
+            _marked(self.view.links_at(end, name, org, by_validity=True), via)
+            for name, org, via in self._spellings(entity)
             for end in _NEAR_ENDS[direction]
         ]
         merged = heapq.merge(*streams, key=lambda link: (link.valid_from_ms, link))
-        for link, _ in groupby(merged):  # a loop is in two streams
-            yield link
+        for _, same in groupby(merged, key=lambda link: link.id):  # a loop is in two streams
+            yield next(same)
 
     def paths(
         self, source: str, target: str, depth: int, direction: Direction
@@ -92,22 +127,28 @@ class Graph:
         def extend(
             path: tuple[Link, ...], names: Sequence[str], visited: set[str], left: int
         ) -> Iterator[tuple[Link, ...]]:
+            also = {x: via for name in names for x, via in self.followed(name).items()}
+            also = dict.fromkeys(names, "") | {x: via for x, via in also.items() if x not in names}
             if not left:
-                if target in names:
-                    yield path
+                if target in also:
+                    yield (*path[:-1], *_marked(path[-1:], also[target]))
                 return
             steps: Iterable[Step]
             if left < len(toward):
-                steps = (step for name in names for step in toward[left].get(name, ()))
+                steps = (
+                    step._replace(link=step.link._replace(via=via or step.link.via))
+                    for name, via in also.items()
+                    for step in toward[left].get(name, ())
+                )
             else:
                 steps = self._steps(names, direction)
-            taken: set[Step] = set()
+            taken: set[tuple[bytes, str, str]] = set()
             for step in steps:
                 self.view.charge()
                 reached = self._reached(step)
-                if step not in taken and visited.isdisjoint(reached):
-                    taken.add(step)
-                    further = visited.union(reached)
+                if (key := (step.link.id, *step[1:])) not in taken and visited.isdisjoint(reached):
+                    taken.add(key)
+                    further = visited.union(reached, also)
                     yield from extend((*path, step.link), reached, further, left - 1)
 
         for length in range(1, depth + 1):
@@ -127,7 +168,8 @@ class Graph:
         for subject, links in self._links_per_subject(entity):
             by_relation: dict[str, list[Link]] = defaultdict(list)
             for link in links:
-                by_relation[link.relation].append(link)
+                if stance_of(link.relation, link.object) is not MarkKind.CONFIRMATION:
+                    by_relation[link.relation].append(link)
             for relation in _sorted(list(by_relation)):
                 found = _sorted(by_relation[relation])
                 if relation != CONTRADICTS:
@@ -139,14 +181,15 @@ class Graph:
 
     def _links_per_subject(self, entity: str | None) -> Iterator[tuple[str, list[Link]]]:
         if entity is not None:
-            yield entity, [step.link for step in self._steps([entity], "out")]
+            links = {step.link.id: step.link for step in [*self._steps([entity], "out")][::-1]}
+            yield entity, list(links.values())
             return
         done: set[str] = set()
-        for subject, links in groupby(self.view.links_by_subject(), key=lambda link: link.subject):
-            if not self.entities.references(subject):
-                yield subject, list(links)
+        for subject, same in groupby(self.view.links_by_subject(), key=lambda link: link.subject):
+            if not self.entities.references(subject) and not self.followed(subject):
+                yield subject, list(same)
                 continue
-            for name in sorted({name for name, _ in self._spellings(subject)} - done):
+            for name in sorted({name for name, _, _ in self._spellings(subject)} - done):
                 done.add(name)
                 yield from self._links_per_subject(name)
 
@@ -161,6 +204,8 @@ class Graph:
                 continue
             # Two objects agree if they share their written or canonical name.
             names = frozenset((link.object, self.entities.canonical(link.origin.org, link.object)))
+            if self.view.scope.follow:
+                names = frozenset(map(spelling, (*names, *self.followed(link.object))))
             self.view.charge(len(undisputed))
             for other in [each for each in undisputed if names.isdisjoint(each)]:
                 found += [each for each in undisputed.pop(other) if each.valid_until_ms > start]
@@ -188,22 +233,27 @@ class Graph:
         """The steps from these names: name by name, outgoing before incoming, oldest first."""
         done: set[tuple[str, str | None]] = set()
         for entity in names:
-            for name, org in self._spellings(entity):
+            for name, org, via in self._spellings(entity):
                 if (name, org) in done or (name, None) in done:
                     continue
                 done.add((name, org))
                 for end in _NEAR_ENDS[direction]:
-                    for link in self.view.links_at(end, name, org):
+                    for link in _marked(self.view.links_at(end, name, org), via):
                         yield Step(link, name, link.object if end == "subject" else link.subject)
 
-    def _spellings(self, name: str) -> Iterator[tuple[str, str | None]]:
-        """The name in every organisation's links, and each alias in its own organisation's."""
-        yield name, None
+    def _spellings(self, name: str) -> Iterator[tuple[str, str | None, str]]:
+        """The name in every organisation's links, each alias in its own, and what is followed."""
+        yield name, None, ""
         for org in self.entities.references(name):
-            yield from ((alias, org) for alias in self.entities.names(org, name) if alias != name)
+            yield from ((x, org, "") for x in self.entities.names(org, name) if x != name)
+        yield from ((other, None, via) for other, via in self.followed(name).items())
 
     def _reached(self, step: Step) -> tuple[str, ...]:
         return self.entities.names(step.link.origin.org, step.far)
+
+
+def _marked(links: Iterable[Link], via: str) -> Iterable[Link]:
+    return (link._replace(via=via) for link in links) if via else links
 
 
 def _sorted(items: Sequence[T], key: Callable[[T], Any] = lambda item: item) -> list[T]:

@@ -16,7 +16,8 @@ CONTRADICTION_LINK_COUNT_MAX: Final = 100
 
 class LinkView(TypedDict):
     """A link with its interval and provenance. `subject` and `object` are as signed;
-    `subject_entity` and `object_entity` are their canonical names in the author's organisation."""
+    `subject_entity` and `object_entity` are their canonical names in the author's organisation.
+    `via` marks one that was reached by another `spelling`, an `alias` or a memory's `version`."""
 
     id: str
     subject: str
@@ -38,6 +39,7 @@ class LinkView(TypedDict):
     writer: str
     writer_name: str
     depth: NotRequired[int]
+    via: NotRequired[str]
 
 
 class PathView(TypedDict):
@@ -108,10 +110,9 @@ def _group(graph: Graph, links: Sequence[Link]) -> tuple[bytes, bytes, list[Link
     return key, content, [item.value for item in items]
 
 
-def _link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
+def link_view(link: Link, subject: str, object: str) -> LinkView:
+    """`subject` and `object` are the canonical names of its ends."""
     origin = link.origin
-    subject = graph.entities.canonical(origin.org, link.subject)
-    object = graph.entities.canonical(origin.org, link.object)
     view: LinkView = {
         "id": link.id.hex(),
         "subject": link.subject,
@@ -133,6 +134,15 @@ def _link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
         "writer": origin.writer,
         "writer_name": origin.writer_name,
     }
+    if link.via:
+        view["via"] = link.via
+    return view
+
+
+def _link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
+    subject = graph.entities.canonical(link.origin.org, link.subject)
+    object = graph.entities.canonical(link.origin.org, link.object)
+    view = link_view(link, subject, object)
     if depth:
         view["depth"] = depth
     # The two ids commit to everything that was signed; the rest is what the query derived.

@@ -6,14 +6,23 @@ scope therefore affects neither an answer nor the point at which it is cut short
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import json
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, Literal, NamedTuple
 
 from hive.graph.index import GraphIndex
+from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Link, Origin, Scope
+from hive.graph.words import ID, key_of, spelling
+from hive.memory.delta import Kind
+from hive.memory.log import Held
+from hive.wire.ids import DeltaId
 
 STEP_COUNT_MAX: Final = 500_000
 """Lookups and rows that one query may use, over all of its pages."""
+VERSION_COUNT_MAX: Final = 256
+"""Updates followed in each direction."""
+SPELLINGS_PER_ORG: Final = 8
 _HLC_MAX: Final = 2**63 - 1
 
 End = Literal["subject", "object"]
@@ -31,11 +40,24 @@ class Naming(NamedTuple):
     origin: Origin
 
 
+class Version(NamedTuple):
+    """One version of a memory, with its ids in hex. Versions sort oldest first."""
+
+    hlc: int
+    id: str
+    blinded_id: str
+    is_removal: bool = False
+    has_sources: bool = True
+
+
 class View:
     """Reads the links and entity statements in a scope, within a budget of steps."""
 
     def __init__(self, index: GraphIndex, scope: Scope, steps: int = STEP_COUNT_MAX) -> None:
         self._index = index
+        self.scope = scope
+        self.deltas = index.deltas
+        self._expired_ms = dict(scope.namespaces)
         self.steps_left = steps
         as_of = _HLC_MAX if scope.as_of_ms is None else scope.as_of_ms << 16 | 0xFFFF
         self._values: dict[str, object] = {
@@ -51,7 +73,20 @@ class View:
         self._hidden = ",".join(f"x'{id.hex()}'" for id in scope.hidden)
         self._links_sql = self._select_links(scope)
         self._names_sql = f"FROM names n WHERE {self._in_scope('n')}"
-        self.has_names = bool(index.db.execute("SELECT 1 FROM names LIMIT 1").fetchall())
+        self.has_names, self.has_links = index.db.execute(
+            "SELECT EXISTS (SELECT 1 FROM names), EXISTS (SELECT 1 FROM links)"
+        ).fetchone()
+
+    def sees(self, held: Held) -> bool:
+        """Whether a delta is readable and had been written. It may be forgotten or expired."""
+        header, as_of_ms = held.delta.header, self.scope.as_of_ms
+        is_written = as_of_ms is None or header.hlc >> 16 <= as_of_ms
+        is_readable = header.namespace in self._expired_ms
+        return is_readable and is_written and held.delta.id not in self.scope.hidden
+
+    def has_expired(self, held: Held) -> bool:
+        header = held.delta.header
+        return header.hlc >> 16 <= self._expired_ms.get(header.namespace, 0)
 
     def _in_scope(self, table: str) -> str:
         # The unary plus keeps the planner from choosing an index for these conditions.
@@ -64,10 +99,13 @@ class View:
             sql += f" AND ({table}.hlc >> 16) > CASE {table}.space {' '.join(cases)} ELSE -1 END"
         return sql
 
+    def _binding(self, table: str) -> str:
+        """An invalidation counts only in its target's namespace and from its organisation."""
+        return f"""FROM invalidations i WHERE i.target = {table}.id AND i.org = {table}.org
+            AND i.space = {table}.space AND {self._in_scope("i")}"""
+
     def _select_links(self, scope: Scope) -> str:
-        # An invalidation counts only in the link's namespace and from the link's organisation.
-        binding = f"""FROM invalidations i WHERE i.target = l.id AND i.org = l.org
-            AND i.space = l.space AND {self._in_scope("i")}"""
+        binding = self._binding("l")
         end = "min(l.valid_until, max(l.valid_from, coalesce(e.valid_until, l.valid_until)))"
         sql = f"""SELECT l.hlc, l.id, subject, relation, object, valid_from, {end}, observed_by,
                 e.id, l.origin
@@ -109,7 +147,7 @@ class View:
         origins = self._index.origins
         for row in self._index.db.execute(f"{self._links_sql} {clause}", self._values | values):
             self.charge()
-            yield Link._make((*row[:-1], origins[row[-1]]))
+            yield Link._make((*row[:-1], origins[row[-1]], ""))
 
     def namings(self, name: str) -> list[Naming]:
         """The statements about a name, oldest first."""
@@ -134,3 +172,118 @@ class View:
         for (name,) in self._index.db.execute(sql, values):
             self.charge()
             yield name
+
+    def marks(self, targets: Sequence[str], now_ms: int, count: int) -> list[Mark]:
+        """The newest `count` marks of each target, kind and organisation that hold at a time."""
+        sql = f"""{_lanes("marks", "target", "lane")}
+            SELECT hlc, id, target, kind, text, other, valid_until, origin
+            FROM lanes CROSS JOIN marks WHERE marks.rowid IN (
+                SELECT m.rowid FROM marks m WHERE m.target = lanes.wanted AND m.lane = lanes.number
+                AND {self._in_scope("m")} AND (m.kind >= {MarkKind.INVALIDATION:d} OR (
+                    m.valid_from <= :now AND :now < m.valid_until AND NOT EXISTS (
+                        SELECT 1 {self._binding("m")} AND i.valid_until <= max(:now, i.hlc >> 16))))
+                ORDER BY m.rank DESC, m.id DESC LIMIT :count)"""
+        values = self._values | {"wanted": json.dumps(targets), "now": now_ms, "count": count}
+        rows, origins = self._index.db.execute(sql, values), self._index.origins
+        return [Mark._make((*row[:-1], origins[row[-1]])) for row in rows]
+
+    def links_with_terms(self, keys: Iterable[int], count: int) -> list[Link]:
+        """The newest `count` links of each term and organisation."""
+        rows = f"""{_lanes("terms", "key", "org")}
+            SELECT found.row FROM lanes CROSS JOIN links found WHERE found.row IN (
+                SELECT t.row FROM terms t CROSS JOIN links k ON k.row = t.row
+                WHERE t.key = lanes.wanted AND t.org = lanes.number AND {self._in_scope("k")}
+                ORDER BY t.hlc DESC, k.id DESC LIMIT :count)"""
+        return list(self._links(f"AND l.row IN ({rows})", wanted=json.dumps([*keys]), count=count))
+
+    def links_of(self, marks: Iterable[Mark]) -> list[Link]:
+        """The links that made these marks."""
+        clause = """AND l.row IN (SELECT row FROM marks WHERE target = :target AND lane = :lane
+            AND rank = :hlc AND id = :id)"""
+        found: list[Link] = []
+        for each in marks:
+            lane = self._index.orgs[each.origin.org] * LANES_PER_ORG + each.kind
+            found += self._links(clause, target=each.target, lane=lane, hlc=each.hlc, id=each.id)
+        return found
+
+    def spellings(self, name: str) -> list[tuple[str, bytes, Origin]]:
+        """The other spellings of a name, each with a statement that uses it, sorted."""
+        uses = " UNION ALL ".join(
+            f"""SELECT * FROM (SELECT hlc, id, origin FROM {table} x WHERE {column} = :name
+                AND org = :org AND {self._in_scope("x")} ORDER BY hlc, id LIMIT 1)"""
+            for table, column in (("links", "subject"), ("links", "object"), ("names", "name"))
+        )
+        names = "SELECT name FROM spellings WHERE key = ? AND org = ? AND name != ? ORDER BY name"
+        db, key, found = self._index.db, key_of(spelling(name)), []
+        orgs = f"{_lanes('spellings', 'key', 'org')} SELECT number FROM lanes WHERE number >= 0"
+        for (org,) in db.execute(orgs, {"wanted": f"[{key}]"}).fetchall():
+            count = 0
+            for (other,) in db.execute(names, (key, org, name)):
+                rows = db.execute(uses, self._values | {"name": other, "org": org}).fetchall()
+                if rows and spelling(other) == spelling(name):
+                    self.charge()
+                    _, id, origin = min(rows)
+                    found.append((other, id, self._index.origins[origin]))
+                    if (count := count + 1) == SPELLINGS_PER_ORG:
+                        break
+        return sorted(found)
+
+    def versions(self, name: str) -> list[Version]:
+        """The versions of the memory with this id, oldest first; none if it was never updated."""
+        db, update = self._index.db, f"kind = {MarkKind.UPDATE:d}"
+        is_updated = f"""SELECT 1 FROM marks WHERE other = :id AND {update}
+            UNION ALL SELECT 1 FROM marks WHERE target = :id LIMIT 1"""
+        if not ID.fullmatch(name) or not db.execute(is_updated, {"id": name}).fetchall():
+            return []
+        held = self.deltas.delta(DeltaId(bytes.fromhex(name)))
+        return self.versions_of(held) if held and self.sees(held) else []
+
+    def versions_of(self, held: Held) -> list[Version]:
+        """Like `versions`. An update counts only within its namespace and organisation."""
+        db, namespace, org = (
+            self._index.db,
+            held.delta.header.namespace,
+            self.deltas.org(held.delta),
+        )
+        if namespace not in self._index.spaces or org not in self._index.orgs:
+            return []
+        values = self._values | {
+            "id": held.delta.id.hex(),
+            "lane": self._index.orgs[org] * LANES_PER_ORG + MarkKind.UPDATE,
+            "space": self._index.spaces[namespace],
+        }
+        binds = f"m.lane = :lane AND m.space = :space AND {self._in_scope('m')}"
+        up = f"""WITH RECURSIVE v(id) AS (SELECT :id UNION ALL SELECT m.target
+            FROM v CROSS JOIN marks m ON m.other = v.id AND m.kind = {MarkKind.UPDATE:d} AND {binds}
+            LIMIT {VERSION_COUNT_MAX + 1}) SELECT id FROM v"""
+        earlier = [id for (id,) in db.execute(up, values)][1:]
+        first = held
+        for id in earlier[:-3:-1]:  # only the oldest can be absent or another organisation's
+            found = self.deltas.delta(DeltaId(bytes.fromhex(id)))
+            if found is None or found.delta.header.kind not in (Kind.MEMORY, Kind.SUPERSEDE):
+                continue
+            if (found.delta.header.namespace, self.deltas.org(found.delta)) == (namespace, org):
+                first = found
+                break
+        down = f"""WITH RECURSIVE v(hlc, id, blinded, is_removal, has_sources) AS (
+            SELECT :hlc, :id, :blinded, 0, 1 UNION ALL
+            SELECT m.hlc, m.other, m.text, m.is_removal, m.has_sources
+            FROM v CROSS JOIN marks m ON m.target = v.id AND {binds}
+            ORDER BY 1, 2 LIMIT {2 * VERSION_COUNT_MAX + 1}) SELECT * FROM v"""
+        delta = first.delta
+        values |= {"hlc": delta.header.hlc, "id": delta.id.hex(), "blinded": delta.blinded_id.hex()}
+        versions = list(map(Version._make, db.execute(down, values)))
+        return versions if len(versions) > 1 else []
+
+
+def _lanes(table: str, key: str, lane: str) -> str:
+    """A skip scan: the distinct values of `lane` for each key in the JSON list `:wanted`.
+
+    Reading each lane up to a limit costs the same however many rows one organisation has added.
+    """
+    return f"""WITH RECURSIVE lanes(wanted, number) AS (
+        SELECT j.value, (SELECT min(x.{lane}) FROM {table} x WHERE x.{key} = j.value)
+        FROM json_each(:wanted) j WHERE EXISTS (SELECT 1 FROM {table} x WHERE x.{key} = j.value)
+        UNION ALL SELECT wanted,
+            (SELECT min(x.{lane}) FROM {table} x WHERE x.{key} = wanted AND x.{lane} > number)
+        FROM lanes WHERE number IS NOT NULL)"""

@@ -156,6 +156,10 @@ class RevocationIndex:
             return Sealed(entry.reason, entry.id)
         return None
 
+    def all_reaching(self, org: bytes, subjects: tuple[Subject, ...]) -> list[RecordId]:
+        """Every revocation that ends any of the subjects."""
+        return [entry.id for entry in self._reaching(org, subjects)]
+
     def standing(
         self,
         org: bytes,

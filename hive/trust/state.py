@@ -444,6 +444,10 @@ class TrustState:
         """A revocation that ends any identity of the chain."""
         return self._revocations.first_reaching(chain.org, chain.subjects)
 
+    def revocations_of(self, chain: Chain) -> list[RecordId]:
+        """Every revocation that ends an identity of the chain."""
+        return self._revocations.all_reaching(chain.org, chain.subjects)
+
     def revocation_ids(self) -> tuple[RecordId, ...]:
         """The ids of all revocations, sorted."""
         return self._revocations.ids()

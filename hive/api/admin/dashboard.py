@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Final, Protocol, TypedDict
+from collections.abc import Iterable
+from itertools import chain
+from typing import Annotated, Final, NotRequired, Protocol, TypedDict
 
 from hive.api.arguments import Prefix
 from hive.api.call import Call
@@ -10,17 +12,21 @@ from hive.api.charters import org_names
 from hive.api.drafts import question
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
-from hive.api.reading import Count, taxonomy
-from hive.api.results import Memory, NamespaceCount
+from hive.api.reading import Count, recollection, taxonomy
+from hive.api.results import Hit, NamespaceCount, Recollection
 from hive.api.schema import Range
-from hive.api.versions import live_memories
+from hive.api.versions import live_memory
 from hive.errors import StateError
+from hive.memory.log import Held
+from hive.memory.ranking import Candidate
 from hive.node.monitoring import status
 from hive.node.node import Node
 from hive.node.views import View
+from hive.protocol import commands
 from hive.protocol.refusals import REASONS
+from hive.search.backend import Query
 from hive.trust.records import DAY_MS
-from hive.wire.ids import Digest
+from hive.wire.ids import Digest, Inception
 
 NAMESPACE_COUNT_MAX: Final = 1_000
 
@@ -47,9 +53,10 @@ HOSTS: Final[dict[Node, DashboardHost]] = {}
 
 
 class Found(TypedDict):
-    """Memories, best first."""
+    """Memories, best first, and the rest of a recall's result."""
 
-    memories: list[Memory]
+    memories: list[Hit]
+    recall: NotRequired[Recollection]
 
 
 class NamespaceView(NamespaceCount):
@@ -113,8 +120,22 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
     text, namespaces = question(text), call.namespaces(prefix)
     if not (namespaces and text.strip()):
         return {"memories": []}
-    hits, _ = await call.node.indexer.search(text, namespaces, count, is_exact=False)
-    return {"memories": await live_memories(call, (id for id, _ in hits))}
+    asked = commands.Recall(Inception(b""), text, prefix, count, now_ms=call.now_ms)
+    ranked, _ = await call.node.indexer.rank(Query(text, namespaces, count, folds=True))
+
+    def live(ids: Iterable[bytes]) -> tuple[Held, ...]:
+        return tuple(held for held in map(call.get, ids) if held and live_memory(call, held))
+
+    def hits(each: Candidate) -> list[commands.Hit]:
+        copies = live(copy.delta_id for copy in each.copies)
+        return [
+            commands.Hit(held, each.score, each.is_strong, copies, each.copy_count)
+            for held in live([each.delta_id])
+        ]
+
+    answer = commands.Recalled(tuple(chain(*await paced_map(hits, ranked))), namespaces, False)
+    found = await recollection(call, answer, asked, None, final=False)
+    return {"memories": found["hits"], "recall": {**found, "hits": []}}
 
 
 @operation(read_only=True)

@@ -11,12 +11,13 @@ from hive.api.arguments import Namespace, Prefix
 from hive.api.call import Call
 from hive.api.graph.arguments import BATCH_COUNT_MAX, AsOf, require_citable, scope_of, write_lock
 from hive.api.graph.links import BatchWritten
-from hive.api.graph.queries import past_scope
+from hive.api.graph.queries import Follow, Suggestion, past_scope, suggested
 from hive.api.operation import operation
 from hive.api.results import Written
 from hive.api.schema import Range
 from hive.errors import ConfigError, StateError
 from hive.graph.model import Scope, checked_name
+from hive.graph.paging import suggestions
 from hive.graph.queries import Graph
 from hive.graph.view import View, WorkLimitReached
 from hive.memory.authoring import Draft
@@ -45,11 +46,13 @@ class EntityView(TypedDict):
     org: str
     org_name: str
     ids: list[str]
+    via: NotRequired[Annotated[str, "`spelling` or `alias`, if found by a suggested name."]]
 
 
 class EntitiesFound(TypedDict):
     entities: list[EntityView]
     final: bool
+    suggestions: NotRequired[list[Suggestion]]
 
 
 @operation(agents=True, tool="memory_entity_register", needs=ENTITY)
@@ -159,12 +162,12 @@ async def entity_split(call: Call, name: str, namespace: Namespace | None = None
 
 @operation(agents=True, read_only=True, tool="memory_entity_get_by_alias", needs=RECALL)
 async def entity_get_by_alias(
-    call: Call, alias: str, prefix: Prefix = "", as_of: AsOf = None
+    call: Call, alias: str, prefix: Prefix = "", as_of: AsOf = None, follow: Follow = False
 ) -> EntitiesFound:
     """Look up an entity by any of its names: one result for each organisation that defines it."""
-    name = checked_name(alias, "alias")
+    asked = checked_name(alias, "alias")
 
-    def look_up(graph: Graph) -> list[EntityView]:
+    def look_up(graph: Graph, name: str) -> list[EntityView]:
         found: dict[str, EntityView] = {}
         for _, id, origin in graph.view.namings(name):
             if origin.org not in found:
@@ -176,8 +179,17 @@ async def entity_get_by_alias(
             found[origin.org]["ids"].append(id.hex())
         return list(found.values())
 
+    def with_variants(graph: Graph) -> tuple[list[EntityView], list[Suggestion]]:
+        found = {(each["org"], each["name"]): each for each in look_up(graph, asked)}
+        variants = suggestions(graph, (asked,))
+        for variant in variants if follow else ():
+            for each in look_up(graph, variant.name):
+                found.setdefault((each["org"], each["name"]), {**each, "via": variant.via})
+        return list(found.values()), suggested(variants)
+
     scope, then = await past_scope(call, prefix, as_of)
-    return {"entities": await _read(call, scope, look_up), "final": then.final}
+    entities, similar = await _read(call, scope, with_variants)
+    return {"entities": entities, "final": then.final, "suggestions": similar}
 
 
 async def _read(call: Call, scope: Scope, function: Callable[[Graph], T]) -> T:

@@ -2,26 +2,44 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Annotated, Final, Literal, NotRequired, TypedDict
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from itertools import chain, islice
+from typing import Annotated, Final, Literal, NotRequired, TypedDict, TypeVar
+
+import trio
 
 from hive.api import exports
 from hive.api.arguments import Id
 from hive.api.call import Call
+from hive.api.graph.arguments import scope_of
+from hive.api.graph.evidence import stance, with_revocation
+from hive.api.graph.stances import find_anywhere
 from hive.api.log import entry
 from hive.api.operation import operation
 from hive.api.pacing import from_base64, paced_map, to_base64
+from hive.api.reach.evidence import RemoteEvidence
+from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
+from hive.api.results import Stance
 from hive.api.schema import Range
-from hive.errors import DeltaTooLarge
+from hive.errors import ConfigError, DeltaTooLarge
+from hive.graph.evidence import EvidenceReader
 from hive.graph.index import GraphIndex
 from hive.graph.lineage import Lineage, Relative
+from hive.graph.tracing import Traced, resting_on, trace
 from hive.memory.bodies import InvalidateBody, searchable_text
 from hive.memory.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
 from hive.memory.lineage import write_lineage
+from hive.memory.log import Held
 from hive.node import views
+from hive.protocol.ports import StoreReader
 from hive.trust.capability import RECALL
+from hive.wire.ids import DeltaId, Inception
+
+T = TypeVar("T")
 
 COUNT_MAX: Final = 10_000
+WRITTEN_COUNT_MAX: Final = 50_000
 
 
 class LineageItem(TypedDict):
@@ -39,9 +57,21 @@ class LineageItem(TypedDict):
     foreign: NotRequired[bool]
     hlc_ms: NotRequired[int]
     text: NotRequired[str]
+    reason: NotRequired[Annotated[str, "Why it has this state."]]
+    states: NotRequired[Annotated[list[str], "Every state that applies, worst first."]]
+    disputed_by: NotRequired[list[Stance]]
 
 
-class LineageFound(TypedDict):
+class _Gap(TypedDict, total=False):
+    evidence_incomplete: Annotated[str, "Why a federation-wide answer may lack something."]
+
+
+class Dependents(_Gap):
+    dependents: list[LineageItem]
+    truncated: bool
+
+
+class LineageFound(_Gap):
     item: LineageItem
     ancestors: list[LineageItem]
     descendants: list[LineageItem]
@@ -64,34 +94,112 @@ async def lineage(
     direction: Literal["up", "down", "both"] = "both",
     depth: Annotated[int, Range(1, COUNT_MAX), "The most generations to follow."] | None = None,
     count: Annotated[int, Range(1, COUNT_MAX), "The most items in each direction."] = 100,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
 ) -> LineageFound:
     """Trace what informed a memory or link (up) and what it informed (down), nearest first."""
-    held, readable = call.find(id), frozenset(call.namespaces())
-    start = Relative(held.delta.id, 0, held)
-    found: dict[str, list[Relative]] = {"up": [], "down": []}
-    parents: dict[bytes, list[str]] = {}
+    held = await find_anywhere(call, id, reach, timeout_s)
 
-    def walk(index: GraphIndex) -> bool:
-        graph, truncated = Lineage(index, call.node.store, readable), False
-        for way in ("up", "down"):
-            if direction in (way, "both"):
-                found[way], is_cut = _take(graph.walk(held, way), count, depth or count)
-                truncated |= is_cut
-        for each in (start, *found["up"], *found["down"]):
-            cited = graph.parents(each.held) if each.held else ()
-            parents[each.id] = [parent.hex() for parent, _ in cited]
-        return truncated
+    def walk(reader: EvidenceReader) -> tuple[list[list[Traced]], bool]:
+        graph, limits = reader.lineage, (count, depth or count)
+        up, is_up_cut = _take(graph.walk(held, "up") if direction != "down" else (), *limits)
+        roots = _earlier_versions(reader, held) if direction != "up" else []
+        down, is_down_cut = _take(graph.walk_from(roots, "down"), *limits)
+        reader.ask_children([*roots, *(each.held for each in down if each.held)])
+        groups = [Relative(held.delta.id, 0, held)], up, down
+        return [trace(reader, each) for each in groups], is_up_cut or is_down_cut
 
-    def item(relative: Relative) -> LineageItem:
-        return _item(call, relative, parents[relative.id])
-
-    truncated = await call.node.graph.read(walk)
+    ((start,), up, down), truncated, gap = await _read(call, walk, held, reach, timeout_s)
     return {
-        "item": item(start),
-        "ancestors": await paced_map(item, found["up"]),
-        "descendants": await paced_map(item, found["down"]),
+        "item": _traced_item(call, start),
+        "ancestors": await paced_map(partial(_traced_item, call), up),
+        "descendants": await paced_map(partial(_traced_item, call), down),
         "truncated": truncated,
+        **gap,
     }
+
+
+@operation(agents=True, read_only=True, needs=RECALL, tool="memory_dependents")
+async def dependents(
+    call: Call,
+    id: Id | None = None,
+    author: Annotated[str | None, "Instead of `id`: agents with this name or inception."] = None,
+    kind: Annotated[str | None, "Only memories of this kind, such as decision."] = None,
+    count: Annotated[int, Range(1, COUNT_MAX), "The most memories to return."] = 100,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
+) -> Dependents:
+    """List the current memories that rest on a memory, or on anything that an author wrote."""
+    if bool(id) == bool(author):
+        raise ConfigError("dependents needs either `id` or `author`", hint="give one of them")
+    held, written, is_cut = None, list[DeltaId](), False
+    if id:
+        held = await find_anywhere(call, id, reach, timeout_s)
+    elif reach == "federation":
+        hint = "give a memory's `id`, or add the author's namespaces to this node's `interest`"
+        raise ConfigError("an author's dependents are found on this node only", hint=hint)
+    else:
+        authors, names = views.authors(call.core.trust, author or ""), call.namespaces()
+        written, is_cut = await trio.to_thread.run_sync(_written, call.node.store, authors, names)
+
+    def walk(reader: EvidenceReader) -> tuple[list[Traced], bool]:
+        roots = _earlier_versions(reader, held) if held else []
+        reader.ask_children(roots)
+        ids = [id for each in roots for id in (each.delta.id, each.delta.blinded_id)]
+        found, has_more = resting_on(reader, ids or written, kind, count)
+        return trace(reader, found), has_more
+
+    found, truncated, gap = await _read(call, walk, held, reach, timeout_s)
+    items = await paced_map(partial(_traced_item, call), found)
+    return {"dependents": items, "truncated": truncated or is_cut, **gap}
+
+
+def _written(
+    store: StoreReader, authors: Iterable[Inception], namespaces: Sequence[str]
+) -> tuple[list[DeltaId], bool]:
+    """The real and blinded ids of what some agents wrote, and whether there are more."""
+    heads = [
+        x for each in sorted(authors) for x in store.heads_of(each) if x.namespace in namespaces
+    ]
+    logs = chain.from_iterable(views.log_of(store, head) for head in heads)
+    ids = [id for x in islice(logs, WRITTEN_COUNT_MAX) for id in (x.delta.id, x.delta.blinded_id)]
+    return ids, sum(head.sequence for head in heads) > WRITTEN_COUNT_MAX
+
+
+def _earlier_versions(reader: EvidenceReader, held: Held) -> list[Held]:
+    """The delta, then the versions that it replaced. Later versions are its descendants."""
+    earlier = [x for x in reader.standing(held).versions if x.hlc < held.delta.header.hlc]
+    return [held, *filter(None, (reader.cited(bytes.fromhex(each.id)) for each in earlier))]
+
+
+async def _read(
+    call: Call,
+    walk: Callable[[EvidenceReader], tuple[T, bool]],
+    start: Held | None,
+    reach: Reach,
+    timeout_s: float,
+) -> tuple[T, bool, _Gap]:
+    scope, now_ms = scope_of(call, call.namespaces()), call.now_ms
+    if reach == "local" or start is None:
+        read = call.node.graph.read
+        return *await read(lambda index: walk(EvidenceReader(index, scope, now_ms))), {}
+    everywhere = RemoteEvidence(call, Gathering(call, "", timeout_s), scope, now_ms)
+    found, is_cut = await everywhere.read(walk, [start.delta])
+    return found, is_cut, {"evidence_incomplete": everywhere.gap} if everywhere.gap else {}
+
+
+def _traced_item(call: Call, traced: Traced) -> LineageItem:
+    held = traced.relative.held
+    item = _item(call, traced.relative, traced.parents)
+    flaws = with_revocation(call, held, traced.flaws, call.now_ms)
+    if flaws and item["state"] != "expired":
+        item["state"], item["reason"] = flaws[0]
+        item["states"] = [each.state for each in flaws]
+    if held and traced.standing.disputes:
+        item["disputed_by"] = [
+            stance(call, x, held, traced.standing) for x in traced.standing.disputes
+        ]
+    return item
 
 
 @operation(agents=True, read_only=True, needs=RECALL)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Annotated, Any, Final, NotRequired, TypedDict, TypeVar
 
@@ -17,6 +18,7 @@ from hive.api.schema import Range
 from hive.graph import results
 from hive.graph.model import Direction, Scope, format_time
 from hive.graph.paging import Page, Query
+from hive.graph.queries import Variant
 from hive.graph.results import ContradictionView, LinkView, PathView
 from hive.trust.capability import RECALL
 
@@ -30,6 +32,17 @@ Relation = Annotated[str | None, "Only links with this relation."]
 LinkCount = Annotated[int, Range(1, 1_000), "The page size."]
 GroupCount = Annotated[int, Range(1, 100), "The page size."]
 Cursor = Annotated[str | None, "The previous page's cursor; repeat its as_of and valid_at too."]
+Follow = Annotated[
+    bool, "Also follow names that differ in case or spacing, and other organisations' aliases."
+]
+
+
+class Suggestion(TypedDict):
+    """Another name that may mean the same entity. `via` is `spelling` or `alias`."""
+
+    name: str
+    via: str
+    org_name: str
 
 
 class Answer(TypedDict):
@@ -43,6 +56,7 @@ class Answer(TypedDict):
     valid_at: str | None
     final: bool
     reach: NotRequired[ReachReport]
+    suggestions: NotRequired[list[Suggestion]]
 
 
 class Links(Answer):
@@ -72,15 +86,19 @@ async def kg_query(
     cursor: Cursor = None,
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
+    follow: Follow = False,
 ) -> Links:
     """List the links around an entity or memory, nearest first, with interval and provenance.
 
     Without valid_at, links of every interval are returned, except invalidated ones.
     """
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation, include_invalidated)
-    query = Query(results.neighbourhood, (node_name(call, entity), depth, direction))
+    name = node_name(call, entity)
+    query = Query(results.neighbourhood, (name, depth, direction), names=(name,))
     gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
-    page, answer = await _run(call, gathering, scope, then, query, count, cursor)
+    page, answer = await _run(
+        call, gathering, replace(scope, follow=follow), then, query, count, cursor
+    )
     return {"links": page.items, **answer}
 
 
@@ -114,14 +132,18 @@ async def kg_timeline(
     cursor: Cursor = None,
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
+    follow: Follow = False,
 ) -> Links:
     """List an entity's links in the order in which they became true, invalidated ones included."""
     scope, then = await past_scope(
         call, prefix, as_of, valid_at, relation, include_invalidated=True
     )
-    query = Query(results.timeline, (node_name(call, entity), direction))
+    name = node_name(call, entity)
+    query = Query(results.timeline, (name, direction), names=(name,))
     gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
-    page, answer = await _run(call, gathering, scope, then, query, count, cursor)
+    page, answer = await _run(
+        call, gathering, replace(scope, follow=follow), then, query, count, cursor
+    )
     return {"links": page.items, **answer}
 
 
@@ -140,13 +162,16 @@ async def find_paths(
     cursor: Cursor = None,
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
+    follow: Follow = False,
 ) -> Paths:
     """Find the paths between two entities or memories, shortest first."""
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation)
     ends = node_name(call, source, "source"), node_name(call, target, "target")
-    query = Query(results.paths, (*ends, depth, direction))
+    query = Query(results.paths, (*ends, depth, direction), names=ends)
     gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
-    page, answer = await _run(call, gathering, scope, then, query, count, cursor)
+    page, answer = await _run(
+        call, gathering, replace(scope, follow=follow), then, query, count, cursor
+    )
     return {"paths": page.items, **answer}
 
 
@@ -163,6 +188,7 @@ async def kg_contradictions(
     cursor: Cursor = None,
     reach: Reach = "local",
     timeout_s: Timeout = TIMEOUT_S,
+    follow: Follow = False,
 ) -> Contradictions:
     """Find links that give one subject and relation different objects at the same time.
 
@@ -171,9 +197,13 @@ async def kg_contradictions(
     """
     scope, then = await past_scope(call, prefix, as_of, valid_at, relation)
     subject = None if entity is None else node_name(call, entity)
-    query = Query(results.contradictions, (subject, between_orgs))
+    query = Query(
+        results.contradictions, (subject, between_orgs), names=(subject,) if subject else ()
+    )
     gathering = Gathering(call, prefix, timeout_s) if reach == "federation" else None
-    page, answer = await _run(call, gathering, scope, then, query, count, cursor)
+    page, answer = await _run(
+        call, gathering, replace(scope, follow=follow), then, query, count, cursor
+    )
     return {"contradictions": page.items, **answer}
 
 
@@ -218,4 +248,9 @@ def _answer(scope: Scope, then: PastView, page: Page[Any]) -> Answer:
         "as_of": None if scope.as_of_ms is None else format_time(scope.as_of_ms),
         "valid_at": None if scope.valid_at_ms is None else format_time(scope.valid_at_ms),
         "final": then.final,
+        "suggestions": suggested(page.suggestions),
     }
+
+
+def suggested(variants: Iterable[Variant]) -> list[Suggestion]:
+    return [{"name": name, "via": via, "org_name": org_name} for name, via, org_name in variants]

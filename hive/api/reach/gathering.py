@@ -43,6 +43,10 @@ class Gathering:
         self.local_namespaces: tuple[str, ...] = ()
         self.is_truncated = False
 
+    def follow_up(self, earlier: ReachReport) -> None:
+        """Asks only about the prefixes that an earlier gathering got answers for."""
+        self._selection = {x["prefix"]: x["status"] == ANSWERED for x in earlier["prefixes"]}
+
     @property
     def left_s(self) -> float:
         return max(0.0, self._deadline - trio.current_time())

@@ -1,7 +1,7 @@
 """Keeps the graph index up to date with the store, and runs graph queries in a worker thread.
 
-The index is created by the first query. From then on a running node updates it in the background,
-and every query first catches up, so that it sees each acknowledged write and erasure.
+The index is created by the first query or recall. From then on a running node updates it in the
+background, and every query first catches up, so that it sees each acknowledged write and erasure.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from typing import Final, TypeVar
 import trio
 
 from hive.errors import MalformedFrame, StoreError
-from hive.graph.index import GRAPH_KINDS, GraphIndex
+from hive.graph.deltas import StoredDeltas
+from hive.graph.index import GraphIndex, needs_origin
 from hive.graph.model import Origin, Scope
 from hive.graph.paging import Page, Pager, Query
 from hive.memory.delta import Delta
@@ -41,6 +42,7 @@ class GraphIndexer:
     def __init__(self, folder: Path, store: StoreReader, trust: TrustState, log: Log) -> None:
         self._folder = folder
         self._store = store
+        self.deltas = StoredDeltas(store)
         self._trust = trust
         self._log = log
         self._index: GraphIndex | None = None
@@ -131,7 +133,7 @@ class GraphIndexer:
         return await trio.to_thread.run_sync(function, index)
 
     def _open(self) -> GraphIndex:
-        index = self._index = GraphIndex(self._folder)
+        index = self._index = GraphIndex(self._folder, self.deltas)
         last = self._store.delta(DeltaId(index.last_id)) if index.last_row else None
         if index.last_row != (last.row if last else 0):
             raise sqlite3.DatabaseError("it does not match the store")
@@ -159,7 +161,7 @@ class GraphIndexer:
 
         def origin_of(delta: Delta) -> Origin | None:
             header = delta.header
-            if header.kind not in GRAPH_KINDS:
+            if not needs_origin(header):
                 return None
             key = header.namespace, header.leaf, header.writer
             if key not in origins:

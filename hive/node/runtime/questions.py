@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from itertools import zip_longest
 from typing import Final
 
 import trio
 
 from hive.errors import HiveError, MalformedFrame
+from hive.graph.evidence_lookups import ANSWERED, is_about_evidence, used_by
 from hive.graph.model import Scope
 from hive.graph.partial import statements
 from hive.memory.delta import Delta
 from hive.memory.log import State
+from hive.node import clocks
 from hive.node.runtime.aggregator import Aggregator
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.graph_indexer import GraphIndexer
@@ -95,7 +98,7 @@ class Questions:
     async def _statements(self, job: Evaluate) -> Findings:
         asked = GraphQuestion.from_body_untrusted(job.untrusted_payload)
         if not job.namespaces:
-            return Findings()
+            return Findings(payload=ANSWERED)
         expiry, as_of_ms = self._peer.stores.expiry, unpack_time(asked.as_of)
         scope = Scope(
             tuple((name, expiry.expired_up_to_ms(name)) for name in job.namespaces),
@@ -105,6 +108,12 @@ class Questions:
             asked.include_invalidated,
             self._hidden(job.namespaces, as_of_ms),
         )
+        if is_about_evidence(asked.lookups):
+            now_ms = clocks.read().wall_us // 1_000
+            ids = await self._graph.read(lambda index: used_by(index, scope, asked.lookups, now_ms))
+            is_cut = len(ids) > DELTA_COUNT_MAX
+            found = await trio.to_thread.run_sync(self._load, ids[:DELTA_COUNT_MAX], is_cut)
+            return replace(found, payload=ANSWERED)
         ids, is_truncated = await self._graph.read(
             lambda index: statements(index, scope, asked.lookups, DELTA_COUNT_MAX)
         )

@@ -29,6 +29,8 @@ class StreamQuery(BaseModel, extra="forbid"):
     prefix: str = ""
     cursor: str = ""
     from_start: bool = False
+    query: str = ""
+    reach: str = "local"
 
 
 def router(api: Api) -> APIRouter:
@@ -40,7 +42,7 @@ def router(api: Api) -> APIRouter:
         query.cursor = request.headers.get("last-event-id") or query.cursor
         # Read before the headers go out, so that a bad cursor gets an error status.
         first = await api.call("changes", query.model_dump(), request.auth)
-        return _EventStream(api, request.auth, query.prefix, first)
+        return _EventStream(api, request.auth, query.model_dump(exclude={"from_start"}), first)
 
     return routes
 
@@ -67,10 +69,12 @@ async def while_connected(receive: Receive, run: Callable[[], Awaitable[T]]) -> 
 class _EventStream(Response):
     """Reads the next page only after sending the last, so a slow client needs no queue."""
 
-    def __init__(self, api: Api, caller: Caller, prefix: str, first: dict[str, Any]) -> None:
+    def __init__(
+        self, api: Api, caller: Caller, asked: dict[str, Any], first: dict[str, Any]
+    ) -> None:
         super().__init__(media_type="text/event-stream", headers={"X-Accel-Buffering": "no"})
         del self.headers["content-length"]
-        self._api, self._caller, self._prefix, self._page = api, caller, prefix, first
+        self._api, self._caller, self._asked, self._page = api, caller, asked, first
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
@@ -83,7 +87,7 @@ class _EventStream(Response):
             events = "".join(_event("change", each) for each in self._page["changes"])
             events += f"id: {cursor}\n" + _event("checkpoint", {"cursor": cursor})
             await send({"type": "http.response.body", "body": events.encode(), "more_body": True})
-            arguments = {"cursor": cursor, "prefix": self._prefix, "wait_s": HEARTBEAT_S}
+            arguments = self._asked | {"cursor": cursor, "wait_s": HEARTBEAT_S}
             try:
                 self._page = await self._api.call("changes", arguments, self._caller)
             except HiveError as error:

@@ -1,0 +1,331 @@
+"""Marks memories with what other deltas say about them, and finds the links for a recall."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final, cast
+
+from hive.api.call import Call
+from hive.api.graph.stances import find_anywhere
+from hive.api.pacing import paced_map
+from hive.api.reach.evidence import RemoteEvidence
+from hive.api.reach.gathering import Gathering
+from hive.api.results import Citing, FlawedSource, Memory, ReachReport, Stance
+from hive.errors import NotFound, StoreError
+from hive.graph.entities import Entities
+from hive.graph.evidence import (
+    Ancestor,
+    Citation,
+    Evidence,
+    EvidenceReader,
+    Flaw,
+    Standing,
+    reference_ms,
+)
+from hive.graph.evidence_lookups import WORDS
+from hive.graph.marks import Mark
+from hive.graph.model import Link, Scope, format_time
+from hive.graph.relevance import relevant_links
+from hive.graph.results import LinkView, link_view
+from hive.graph.view import WorkLimitReached
+from hive.memory.bodies import NAME_TEXT_BYTES_MAX, Content, InvalidateBody
+from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.log import Held, State
+from hive.node import views
+from hive.protocol.commands import Recall, Recalled
+from hive.trust.capability import covers_namespace
+from hive.trust.records import RevocationRecord
+from hive.trust.revocation import ROTATED
+from hive.wire.ids import RecordId
+
+CITED_TEXT_MAX: Final = 1_000
+FLAW_COUNT_MAX: Final = 16
+ALIAS_STEP_COUNT_MAX: Final = 2_000
+REMOTE_TIME_SHARE: Final = 0.5
+"""Of a recall's timeout: the further time that holders get to send the evidence."""
+
+
+async def add_evidence(
+    call: Call,
+    hits: Sequence[Memory],
+    answer: Recalled,
+    asked: Recall,
+    remote: tuple[ReachReport, float] | None = None,
+    spare_bytes: int | None = None,
+) -> tuple[list[LinkView], str]:
+    """Marks a recall's hits, and returns the relevant links and why something may be missing.
+
+    `remote` is the report and timeout of a federation-wide recall. `spare_bytes` is what the hits
+    left of a token budget, for the texts of citing memories and for links.
+    """
+    by_id = {each.held.delta.id.hex(): each.held for each in answer.hits}
+    held = [by_id[hit["id"]] for hit in hits]
+    copies = {bytes(each.held.delta.id): each.copies for each in answer.hits if each.copies}
+    filter, is_confined = asked.filter, asked.is_exact or asked.filter.as_of_ms is not None
+    names = answer.namespaces if is_confined or not asked.prefix else _readable(call, asked)
+    scope = _scope(call, names, filter)
+    now_ms, wanted = reference_ms(scope, call.now_ms), _link_filter(asked)
+
+    def read(reader: EvidenceReader) -> tuple[list[Evidence], list[LinkView]]:
+        found = reader.read(held, copies)
+        on_hits = [mark for each in found for mark in each.standing.links]
+        links = relevant_links(reader.view, asked.text, on_hits, wanted, now_ms)
+        return found, _link_views(reader, links)
+
+    gap = ""
+    try:
+        if remote and any(each["status"] == "answered" for each in remote[0]["holders"]):
+            gathering = Gathering(call, asked.prefix, remote[1] * REMOTE_TIME_SHARE)
+            gathering.follow_up(remote[0])
+            words = asked.text.encode()[:NAME_TEXT_BYTES_MAX].decode(errors="ignore")
+            everywhere = RemoteEvidence(call, gathering, scope, call.now_ms)
+            found, links = await everywhere.read(read, [x.delta for x in held], [(WORDS, words)])
+            gap = everywhere.gap
+        else:
+            found, links = await call.node.graph.read(
+                lambda index: read(EvidenceReader(index, scope, call.now_ms))
+            )
+    except StoreError as error:
+        return [], await _without_graph(call, hits, filter, error)
+    await _describe_all(call, hits, held, found, now_ms)
+    if spare_bytes is not None:
+        links = _within(spare_bytes, hits, links)
+    return links, gap
+
+
+def _within(spare_bytes: int, hits: Sequence[Memory], links: Sequence[LinkView]) -> list[LinkView]:
+    """Empties the citing texts that do not fit, and returns the links that do."""
+
+    def fits(*texts: str) -> bool:
+        nonlocal spare_bytes
+        size = sum(len(each.encode()) for each in texts)
+        is_fitting = size <= spare_bytes
+        spare_bytes -= size * is_fitting
+        return is_fitting
+
+    for citing in (each for hit in hits for each in hit.get("cited_by", ())):
+        if not fits(citing["text"]):
+            citing["text"], citing["is_cut"] = "", True
+    return [each for each in links if fits(each["subject"], each["relation"], each["object"])]
+
+
+async def mark_memories(
+    call: Call, memories: Sequence[Memory], filter: RecallFilter = NO_FILTER, prefix: str = ""
+) -> None:
+    """Marks memories of this node's store."""
+    stored = await paced_map(lambda each: call.get(bytes.fromhex(each["id"])), memories)
+    memories = [each for each, found in zip(memories, stored, strict=True) if found]
+    held = [each for each in stored if each]
+    if not held:
+        return
+    scope = _scope(call, call.namespaces("" if filter.as_of_ms is None else prefix), filter)
+    now_ms = reference_ms(scope, call.now_ms)
+    try:
+        found = await call.node.graph.read(
+            lambda index: EvidenceReader(index, scope, call.now_ms).read(held, {})
+        )
+    except StoreError as error:
+        gap = await _without_graph(call, memories, filter, error)
+        for each in memories:
+            each["evidence_incomplete"] = gap
+        return
+    await _describe_all(call, memories, held, found, now_ms)
+
+
+async def get_everywhere(call: Call, id: str, timeout_s: float) -> Memory:
+    """The current version of a memory, with what every holder knows about it."""
+    named = await find_anywhere(call, id, "federation", timeout_s)
+
+    def read(reader: EvidenceReader) -> tuple[Held, Content | None, Evidence]:
+        versions = reader.standing(named).versions
+        held = (reader.cited(bytes.fromhex(versions[-1].id)) if versions else None) or named
+        return held, reader.content(held), reader.read([held], {})[0]
+
+    scope = _scope(call, call.namespaces(), NO_FILTER)
+    everywhere = RemoteEvidence(call, Gathering(call, "", timeout_s), scope, call.now_ms)
+    held, content, evidence = await everywhere.read(read, [named.delta])
+    if content is None:
+        raise NotFound(f"{id[:12]} is not a live memory", hint="see `hive lineage` for its state")
+    memory = cast("Memory", views.memory_view(call.core, held.delta, content))
+    describe(call, memory, held, evidence, call.now_ms)
+    if everywhere.gap:
+        memory["evidence_incomplete"] = everywhere.gap
+    return memory
+
+
+async def mark_invalidated(
+    call: Call, memories: Sequence[Memory], known: RecallFilter | None = None
+) -> None:
+    """Sets `invalidated_from_ms` from the search index, by the invalidations not hidden."""
+    by_id, known = {bytes.fromhex(each["id"]): each for each in memories}, known or RecallFilter()
+    ids = await call.node.indexer.invalidations(list(by_id)) if by_id else []
+    for held in filter(None, await paced_map(call.get, ids)):
+        body, written_ms = views.body_of(held.delta), held.delta.header.hlc >> 16
+        is_later = known.as_of_ms is not None and written_ms > known.as_of_ms
+        if isinstance(body, InvalidateBody) and not (is_later or held.delta.id in known.hidden):
+            memory, end_ms = by_id[body.target], body.valid_until_ms or written_ms
+            memory["invalidated_from_ms"] = min(end_ms, memory.get("invalidated_from_ms", end_ms))
+
+
+async def _without_graph(
+    call: Call, memories: Sequence[Memory], filter: RecallFilter, error: StoreError
+) -> str:
+    """A read must outlast its indexes, as on a full disk. Returns what to tell the caller."""
+    try:
+        await mark_invalidated(call, memories, filter)
+    except StoreError as other:
+        return f"{error}; {other}"
+    return str(error)
+
+
+def _readable(call: Call, asked: Recall) -> Sequence[str]:
+    """A recall runs as an agent, also for the operator. The dashboard's has none."""
+    if not asked.agent:
+        return call.namespaces()
+    core, chain = call.core, call.chain
+    return [x for x in call.node.store.namespaces() if core.may_recall(chain, x, call.now_ms)]
+
+
+def _scope(call: Call, readable: Iterable[str], filter: RecallFilter) -> Scope:
+    expired_ms = call.node.peer.stores.expiry.expired_up_to_ms
+    namespaces = tuple((name, expired_ms(name)) for name in readable)
+    return Scope(namespaces, filter.as_of_ms, filter.valid_at_ms, hidden=filter.hidden)
+
+
+def _link_filter(asked: Recall) -> Callable[[Link], bool]:
+    """Links have no tags, kind or source, so a filter on one of those matches none."""
+    filter = asked.filter
+
+    def matches(link: Link) -> bool:
+        origin, at_ms = link.origin, link.hlc >> 16
+        return (
+            not (filter.tags or filter.kinds or filter.source is not None)
+            and not (filter.where or filter.key_prefix)
+            and covers_namespace(asked.prefix, origin.namespace)
+            and (not filter.orgs or bytes.fromhex(origin.org) in filter.orgs)
+            and (not filter.authors or bytes.fromhex(origin.author) in filter.authors)
+            and (filter.since_ms is None or filter.since_ms <= at_ms)
+            and (filter.until_ms is None or at_ms <= filter.until_ms)
+        )
+
+    return matches
+
+
+def _link_views(reader: EvidenceReader, links: Sequence[Link]) -> list[LinkView]:
+    entities, reader.view.steps_left = Entities(reader.view), ALIAS_STEP_COUNT_MAX
+
+    def canonical(link: Link, name: str) -> str:
+        try:
+            return entities.canonical(link.origin.org, name)
+        except WorkLimitReached:
+            return name
+
+    return [link_view(x, canonical(x, x.subject), canonical(x, x.object)) for x in links]
+
+
+async def _describe_all(
+    call: Call,
+    memories: Sequence[Memory],
+    held: Sequence[Held],
+    found: Sequence[Evidence],
+    now_ms: int,
+) -> None:
+    rows = zip(memories, held, found, strict=True)
+    await paced_map(lambda row: describe(call, *row, now_ms), rows)
+
+
+def describe(call: Call, memory: Memory, held: Held, evidence: Evidence, now_ms: int) -> None:
+    """Adds the keys of `results.Evidence` to a memory."""
+    standing, ending = evidence.standing, evidence.standing.invalidation
+    memory["state"] = "current"
+    if 0 < memory["valid_until_ms"] <= now_ms:
+        until = format_time(memory["valid_until_ms"])
+        memory["state"], memory["state_reason"] = "ended", f"true until {until}"
+    if ending:
+        memory["invalidated_from_ms"] = ending.valid_until_ms
+        memory["invalidated_by"] = ending.id.hex()
+        if ending.valid_until_ms <= max(now_ms, ending.hlc >> 16):
+            memory["state"], memory["state_reason"] = "invalidated", ending.text
+    if any(each.is_removal and each.id == memory["id"] for each in standing.versions):
+        memory["state"] = "removed"
+    memory["disputed_by"] = [stance(call, x, held, standing) for x in standing.disputes]
+    memory["confirmed_by"] = [stance(call, x, held, standing) for x in standing.confirmations]
+    if reason := revocation_reason(call, held, now_ms):
+        memory["author_revoked"] = reason
+    if evidence.citations:
+        memory["cited_by"] = [_citing(call, each) for each in evidence.citations]
+    flawed = [x for each in evidence.ancestors if (x := _flawed(call, each, now_ms))]
+    if flawed:
+        flawed.sort(key=lambda each: each["state"] == "disputed")  # anybody can add disputes
+        memory["rests_on"] = flawed[:FLAW_COUNT_MAX]
+    if evidence.is_cut or len(flawed) > FLAW_COUNT_MAX:
+        memory["evidence_truncated"] = True
+
+
+def stance(call: Call, mark: Mark, about: Held, standing: Standing) -> Stance:
+    origin = mark.origin
+    found: Stance = {
+        "id": mark.id.hex(),
+        "target": mark.target,
+        "author": origin.author,
+        "author_name": origin.author_name,
+        "org": origin.org,
+        "org_name": origin.org_name,
+        "foreign": origin.org != call.core.own.org.hex(),
+        "hlc_ms": mark.hlc >> 16,
+        "reason": mark.text,
+    }
+    if mark.other:
+        found["memory"] = mark.other
+    if any(x.id == mark.target and x.hlc < about.delta.header.hlc for x in standing.versions):
+        found["earlier_version"] = True
+    return found
+
+
+def _citing(call: Call, citation: Citation) -> Citing:
+    header, text = citation.held.delta.header, citation.content.text
+    leaf = call.core.trust.chain_of(RecordId(header.leaf))
+    return {
+        "id": citation.held.delta.id.hex(),
+        "target": citation.target,
+        "author": header.author.hex(),
+        "author_name": leaf.name if leaf else "",
+        "org": leaf.org.hex() if leaf else "",
+        "org_name": leaf.org_name if leaf else "",
+        "foreign": leaf is None or leaf.org != call.core.own.org,
+        "hlc_ms": header.hlc >> 16,
+        "text": text[:CITED_TEXT_MAX],
+        "is_cut": len(text) > CITED_TEXT_MAX,
+        "is_correction": citation.is_correction,
+    }
+
+
+def _flawed(call: Call, ancestor: Ancestor, now_ms: int) -> FlawedSource | None:
+    flaws = with_revocation(call, ancestor.held, ancestor.flaws, now_ms)
+    if not flaws:
+        return None
+    state, reason = flaws[0]
+    return {"id": ancestor.id.hex(), "state": state, "reason": reason, "depth": ancestor.depth}
+
+
+def with_revocation(
+    call: Call, held: Held | None, flaws: Sequence[Flaw], now_ms: int
+) -> list[Flaw]:
+    """Adds what only the trust state knows, which worker threads may not read."""
+    found = list(flaws)
+    if held and (reason := revocation_reason(call, held, now_ms)):
+        found.append(Flaw("revoked", reason))
+    elif held and held.state is State.VOID and not held.row:
+        found.append(Flaw("cut_off", "a revocation or a fork cut it from its log"))
+    return sorted(found, key=lambda each: each.state in ("disputed", "ended", "superseded"))
+
+
+def revocation_reason(call: Call, held: Held, now_ms: int) -> str:
+    """Why its author's key had been revoked by a time; "" if it was not, or only rotated."""
+    trust = call.core.trust
+    chain = trust.chain_of(RecordId(held.delta.header.leaf)) if trust.revocation_index else None
+    signed = map(trust.recalled, trust.revocations_of(chain) if chain else ())
+    records = [x.record for x in signed if x and isinstance(x.record, RevocationRecord)]
+    is_now = now_ms == call.now_ms  # an issuer's clock may be ahead
+    reasons = [x.reason for x in records if x.reason != ROTATED and (is_now or x.at_ms <= now_ms)]
+    return min(reasons, default="")

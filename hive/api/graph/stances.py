@@ -1,0 +1,110 @@
+"""Operations that dispute and confirm a memory or link of any organisation."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Annotated
+
+from hive.api.arguments import Id, Namespace
+from hive.api.call import Call
+from hive.api.graph.arguments import scope_of
+from hive.api.operation import operation
+from hive.api.reach.evidence import RemoteEvidence
+from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
+from hive.api.results import Written
+from hive.api.schema import Range
+from hive.errors import ConfigError, NotFound, NotPermitted, StateError
+from hive.graph.evidence_lookups import SOURCE
+from hive.graph.marks import CONFIRMS, CONTRADICTS
+from hive.graph.model import checked_fact, checked_name
+from hive.graph.words import ID
+from hive.memory.authoring import Draft
+from hive.memory.delta import SALT_BYTES, Kind
+from hive.memory.log import Held
+from hive.node import clocks, views
+from hive.trust.capability import LINK
+
+Because = Annotated[str, "Why, in up to 1,024 bytes. Every reader of the memory sees it."]
+Grounds = Annotated[Sequence[Id], Range(0, 32), "Ids of the memories that support this."]
+
+
+@operation(agents=True, tool="memory_dispute", needs=LINK)
+async def dispute(
+    call: Call,
+    id: Id,
+    because: Because,
+    parents: Grounds = (),
+    namespace: Namespace | None = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
+) -> Written:
+    """Say that a memory of any organisation is wrong. It keeps its rank and shows `disputed_by`."""
+    reason = checked_name(because, "because")
+    target = await find_anywhere(call, id, reach, timeout_s)
+    return await _write(call, target, CONTRADICTS, reason, parents, namespace)
+
+
+@operation(agents=True, tool="memory_confirm", needs=LINK)
+async def confirm(
+    call: Call,
+    id: Id,
+    because: Because = "",
+    parents: Grounds = (),
+    namespace: Namespace | None = None,
+    reach: Reach = "local",
+    timeout_s: Timeout = TIMEOUT_S,
+) -> Written:
+    """Say that a memory of any organisation is right. It then shows `confirmed_by`."""
+    reason = checked_name(because, "because") if because.strip() else ""
+    target = await find_anywhere(call, id, reach, timeout_s)
+    return await _write(call, target, CONFIRMS, reason, parents, namespace)
+
+
+async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> Held:
+    """Like `Call.find`. With `federation`, it asks other holders for an absent full id."""
+    try:
+        return call.find(id)
+    except NotFound as error:
+        if reach == "local" or not ID.fullmatch(id := id.lower()):
+            error.hint += "; for another node's memory, give all 64 digits and reach `federation`"
+            raise
+    gathering = Gathering(call, "", timeout_s)
+    everywhere = RemoteEvidence(call, gathering, scope_of(call, ()), call.now_ms)
+    found = await everywhere.read(
+        lambda reader: reader.cited(bytes.fromhex(id)), (), [(SOURCE, id)]
+    )
+    if found is None:
+        raise NotFound(
+            f"no holder returned the delta {id[:12]}",
+            hint=everywhere.gap or "it is forgotten, or this agent may not read it",
+        )
+    return found
+
+
+async def _write(
+    call: Call,
+    target: Held,
+    relation: str,
+    reason: str,
+    parents: Sequence[str],
+    namespace: str | None,
+) -> Written:
+    id, header = target.delta.id.hex(), target.delta.header
+    if header.kind not in (Kind.MEMORY, Kind.SUPERSEDE, Kind.LINK):
+        raise ConfigError(f"{id[:12]} is not a memory or link", hint=f"see `hive show {id[:12]}`")
+    if not views.as_of_now(call.node.peer.stores.expiry, target).delta.body:
+        raise StateError(f"the content of {id[:12]} is gone", hint=f"see `hive show {id[:12]}`")
+    home, core = header.namespace, call.core
+    where = call.namespace(namespace or (home if call.allows(LINK, home) else None))
+    if not (core.may_be_in(core.law.regions(where), home) and core.holders.may_cite(where, home)):
+        raise NotPermitted(
+            f"{id[:12]} is in {home}, and {where} is replicated more widely",
+            hint=f"give a namespace that only holders of {home} hold, such as {home}",
+        )
+    if not set(core.holders.of(home)) <= set(core.holders.of(where)):
+        call.warnings.append(f"written in {where}, which not every holder of {home} can read")
+    fact = checked_fact(reason or id, relation, id, observed_by=call.chain.name)
+    cited = tuple(call.find(parent).delta.id for parent in parents)
+    draft = Draft(Kind.LINK, fact.to_body(clocks.entropy(SALT_BYTES)), cited)
+    (written,) = await call.write(where, (draft,))
+    return call.written(written)

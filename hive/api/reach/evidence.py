@@ -1,0 +1,119 @@
+"""Reads evidence with the help of other holders, in about one round of questions per generation.
+
+As in graph queries, an id goes only to nodes that may hold the namespace in which it was found.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import closing
+from dataclasses import replace
+from typing import Final, TypeVar
+
+import trio
+
+from hive.api.call import Call
+from hive.api.pacing import paced_map
+from hive.api.reach.gathering import Gathering
+from hive.api.reach.graph import ROUND_TIME_SHARE, STATEMENT_COUNT_MAX
+from hive.graph.evidence import EvidenceReader
+from hive.graph.evidence_lookups import ABOUT, ANSWERED, CHILDREN, SOURCE
+from hive.graph.model import Scope
+from hive.graph.partial import Lookup, PartialGraph
+from hive.memory.delta import Delta
+from hive.node.runtime.graph_indexer import delta_origin
+from hive.protocol.events import Evaluate
+from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time
+from hive.wire.ids import DeltaId
+
+T = TypeVar("T")
+
+ROUND_COUNT_MAX: Final = 24
+OLD_HOLDER: Final = "an older holder reported only disputes and confirmations"
+UNANSWERED: Final = "some holders did not answer in full, or may not see these ids"
+
+
+class RemoteEvidence:
+    """`scope` has the local namespaces to use. `gap` says what the answer may lack."""
+
+    def __init__(self, call: Call, gathering: Gathering, scope: Scope, now_ms: int) -> None:
+        self._call, self._gathering, self._scope, self._now_ms = call, gathering, scope, now_ms
+        self._namespaces = dict(scope.namespaces)
+        self.gap = ""
+        self.fetched: dict[bytes, Delta] = {}
+
+    async def read(
+        self,
+        function: Callable[[EvidenceReader], T],
+        known: Iterable[Delta] = (),
+        typed: Sequence[Lookup] = (),
+    ) -> T:
+        """Runs a function until it asks nothing new. Any holder may see the `typed` lookups."""
+        with closing(PartialGraph(self._call.node.graph.deltas)) as graph:
+
+            def run() -> tuple[T, dict[Lookup, str]]:
+                scope = replace(self._scope, namespaces=tuple(self._namespaces.items()))
+                reader = EvidenceReader(graph.index, scope, self._now_ms)
+                result = function(reader)
+                return result, _missing(graph, reader)
+
+            await self._add(graph, (), known)
+            result, missing = await trio.to_thread.run_sync(run)
+            missing = dict.fromkeys(typed, "") | missing
+            for _ in range(ROUND_COUNT_MAX):
+                if not missing or len(graph) >= STATEMENT_COUNT_MAX:
+                    break
+                await self._fetch(graph, missing)
+                result, missing = await trio.to_thread.run_sync(run)
+        report = self._gathering.report()
+        if missing or not report["complete"]:
+            self.gap = self.gap or UNANSWERED
+        return result
+
+    async def _fetch(self, graph: PartialGraph, missing: Mapping[Lookup, str]) -> None:
+        """Asks the lookups that the same nodes may see. Those that fewest may see come last,
+        because a gathering does not return to a prefix whose holder was not allowed a question."""
+        core, scope = self._call.core, self._scope
+        audiences = {
+            name: (core.holders.of(name), core.admissible_set(name)) if name else None
+            for name in missing.values()
+        }
+        source = max(audiences, key=lambda name: (not name, len(core.holders.of(name))))
+        lookups = [each for each, name in missing.items() if audiences[name] == audiences[source]]
+        question = GraphQuestion(
+            lookups=tuple(lookups[:LOOKUP_COUNT_MAX]),
+            as_of=pack_time(scope.as_of_ms),
+            valid_at=pack_time(scope.valid_at_ms),
+        )
+        findings = await self._gathering.ask(
+            question, ROUND_TIME_SHARE, (source,) if source else ()
+        )
+        if any(each.payload != ANSWERED for each in findings):
+            self.gap = OLD_HOLDER
+        searched = self._gathering.local_namespaces
+        rest = tuple(name for name, _ in scope.namespaces if name not in searched)
+        if rest and source:
+            job = Evaluate(0, question.LABEL, question.to_body(), rest, self._call.chain)
+            findings.append(await self._call.node.questions.evaluators[job.kind](job))
+        await self._add(graph, question.lookups, (x for each in findings for x in each.deltas))
+
+    async def _add(
+        self, graph: PartialGraph, lookups: Sequence[Lookup], deltas: Iterable[Delta]
+    ) -> None:
+        trust = self._call.core.trust
+        found = await paced_map(lambda delta: (delta, delta_origin(trust, delta)), deltas)
+        for delta, _ in found:
+            self.fetched[delta.id] = delta
+            self._namespaces.setdefault(delta.header.namespace, 0)
+        await trio.to_thread.run_sync(graph.add, lookups, found)
+
+
+def _missing(graph: PartialGraph, reader: EvidenceReader) -> dict[Lookup, str]:
+    """The lookups not yet fetched, each with the namespace in which its id was found."""
+    missing = {(CHILDREN, id): name for id, name in reader.asked_children.items()}
+    for id, name in reader.asked.items():
+        if graph.lacks((SOURCE, id)) and graph.lacks((ABOUT, id)):
+            missing[
+                ABOUT if graph.index.deltas.delta(DeltaId(bytes.fromhex(id))) else SOURCE, id
+            ] = name
+    return {lookup: name for lookup, name in missing.items() if graph.lacks(lookup)}

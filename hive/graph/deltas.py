@@ -1,0 +1,110 @@
+"""The deltas behind an index: a node's store, or those that other nodes sent for one query."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import lru_cache, partial
+from typing import Final, Protocol
+
+from hive.errors import MalformedFrame
+from hive.memory.authority import org_in
+from hive.memory.bodies import Body, ForgetBody, parse_body_untrusted
+from hive.memory.delta import Delta, Kind, commitment_of
+from hive.memory.log import Held, State
+from hive.protocol.ports import StoreReader, binding_forgets
+from hive.wire.ids import DeltaId
+
+PREFIX_BYTES: Final = 8
+
+
+class Deltas(Protocol):
+    """Safe to call from the index's worker thread."""
+
+    def delta(self, id: DeltaId) -> Held | None: ...
+
+    def ids_with_prefix(self, prefix: bytes, count_max: int) -> Sequence[DeltaId]: ...
+
+    def org(self, delta: Delta) -> str:
+        """Its author's organisation in hex; "" if unknown."""
+
+    def forgets(self, id: bytes, held: Held | None) -> list[Held]:
+        """The forget deltas that erased it."""
+
+
+class StoredDeltas:
+    """A delta that a revocation or fork cut off appears as void and without its body."""
+
+    def __init__(self, store: StoreReader) -> None:
+        self._store = store
+        self._org_of = lru_cache(maxsize=1_024)(partial(org_in, store.record))
+
+    def delta(self, id: DeltaId) -> Held | None:
+        held = self._store.delta(id)
+        if held is None and (kept := self._store.cut_off(id)):
+            return Held(0, replace(kept.delta, body=b""), State.VOID)
+        return held
+
+    def ids_with_prefix(self, prefix: bytes, count_max: int) -> Sequence[DeltaId]:
+        return self._store.ids_with_prefix(prefix, count_max)
+
+    def org(self, delta: Delta) -> str:
+        return (self._org_of(delta.header.leaf) or b"").hex()
+
+    def forgets(self, id: bytes, held: Held | None) -> list[Held]:
+        if held is None or held.state is not State.FORGOTTEN:
+            return []
+        binding = binding_forgets(self._store, held.delta)
+        return list(filter(None, (self._store.delta(each.forgetting) for each in binding)))
+
+
+class FetchedDeltas:
+    """No holder sends a forgotten delta, so a forget counts if its target was not sent."""
+
+    def __init__(self, local: Deltas | None = None) -> None:
+        self._local = local
+        self._held: dict[bytes, Held] = {}
+        self._orgs: dict[bytes, str] = {}
+        self._by_prefix: dict[bytes, list[DeltaId]] = defaultdict(list)
+        self._forgets: dict[bytes, list[Held]] = defaultdict(list)
+
+    def __len__(self) -> int:
+        return len(self._held)
+
+    def __contains__(self, id: bytes) -> bool:
+        return id in self._held
+
+    def add(self, held: Held, org: str) -> None:
+        id = held.delta.id
+        self._held[id], self._orgs[id] = held, org
+        self._by_prefix[id[:PREFIX_BYTES]].append(id)
+        if held.delta.header.kind == Kind.FORGET:
+            body = intact_body(held.delta)
+            for target in body.targets if isinstance(body, ForgetBody) else ():
+                self._forgets[target].append(held)
+
+    def delta(self, id: DeltaId) -> Held | None:
+        return self._held.get(id) or (self._local.delta(id) if self._local else None)
+
+    def ids_with_prefix(self, prefix: bytes, count_max: int) -> Sequence[DeltaId]:
+        found = self._by_prefix.get(prefix[:PREFIX_BYTES], ())
+        return sorted(id for id in found if id.startswith(prefix))[:count_max]
+
+    def org(self, delta: Delta) -> str:
+        return self._orgs.get(delta.id) or (self._local.org(delta) if self._local else "")
+
+    def forgets(self, id: bytes, held: Held | None) -> list[Held]:
+        if held is None:
+            return self._forgets.get(id, [])
+        return self._local.forgets(id, held) if self._local else []
+
+
+def intact_body(delta: Delta) -> Body | None:
+    """Ingress only hashes bodies, so any bytes may come here. Invalid ones say nothing."""
+    if commitment_of(delta.body) != delta.header.commitment or not delta.is_its_own:
+        return None
+    try:
+        return parse_body_untrusted(delta.header.kind, delta.body)
+    except MalformedFrame:
+        return None

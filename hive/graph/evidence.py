@@ -1,0 +1,346 @@
+"""What other deltas say about a memory: its state, disputes, citations and flawed sources.
+
+Everything is read through a `View`, so nothing comes from a delta that is unreadable, forgotten or
+too late. Each list takes a few entries from every organisation, so that none can crowd out another.
+
+The reader notes the ids that it asked about and the deltas that it used. A holder answers a
+federation-wide question with the deltas used, and the asker runs the same reader over them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from hive.graph.deltas import intact_body
+from hive.graph.index import GraphIndex
+from hive.graph.lineage import Lineage
+from hive.graph.marks import Mark, MarkKind, in_turns
+from hive.graph.model import Scope
+from hive.graph.view import VERSION_COUNT_MAX, Version, View
+from hive.memory.bodies import Content, ForgetBody, content_of
+from hive.memory.delta import Kind
+from hive.memory.expiry import has_expired
+from hive.memory.log import Held, State
+from hive.memory.reissue import cited_parents
+from hive.wire.ids import DeltaId
+
+MARKS_PER_ORG: Final = 3
+STANCE_COUNT_MAX: Final = 32
+CITATION_COUNT_MAX: Final = 8
+ANCESTOR_COUNT_MAX: Final = 256
+ANCESTOR_COUNT_MIN: Final = 16
+WORK_COUNT: Final = 4_096
+"""Ancestors examined for one result. Each memory has an equal share, within the bounds above."""
+
+
+@dataclass(slots=True)
+class Standing:
+    """The marks on a memory or link, its other versions and its copies."""
+
+    versions: Sequence[Version] = ()
+    invalidation: Mark | None = None
+    """The earliest end of this version, which may lie in the future."""
+    disputes: list[Mark] = field(default_factory=list)
+    confirmations: list[Mark] = field(default_factory=list)
+    citations: list[Mark] = field(default_factory=list)
+    links: list[Mark] = field(default_factory=list)
+    is_cut: bool = False
+
+
+class Citation(NamedTuple):
+    """The current version of a memory that cites `target`."""
+
+    held: Held
+    content: Content
+    target: str
+    is_correction: bool
+
+
+class Flaw(NamedTuple):
+    """Why a source should not be relied on."""
+
+    state: str
+    reason: str
+
+
+class Ancestor(NamedTuple):
+    """`held` is None for a delta of which only its forget is known."""
+
+    id: bytes
+    depth: int
+    held: Held | None
+    flaws: list[Flaw]
+
+
+class Evidence(NamedTuple):
+    standing: Standing
+    citations: list[Citation]
+    ancestors: list[Ancestor]
+    is_cut: bool
+
+
+def reference_ms(scope: Scope, wall_ms: int) -> int:
+    """The time at which states are judged. With `as_of` it is the same on every node."""
+    return wall_ms if scope.as_of_ms is None else min(scope.as_of_ms, wall_ms)
+
+
+class EvidenceReader:
+    """Reads the evidence for one result."""
+
+    def __init__(self, index: GraphIndex, scope: Scope, wall_ms: int) -> None:
+        self.view = View(index, scope)
+        self.now_ms = reference_ms(scope, wall_ms)
+        self._wall_ms = wall_ms
+        self.asked: dict[str, str] = {}
+        """Each id looked up, with the namespace in which it was found."""
+        self.asked_children: dict[str, str] = {}
+        self.used: dict[bytes, None] = {}
+        self.lineage = Lineage(index, index.deltas, dict(scope.namespaces))
+        self._marks: dict[str, list[Mark]] = {}
+        self._families: dict[str, tuple[list[Version], list[Mark]]] = {}
+        self._cited: dict[bytes, Held | None] = {}
+        self._standings: dict[bytes, Standing] = {}
+
+    def read(
+        self, memories: Sequence[Held], copies: Mapping[bytes, Sequence[Held]]
+    ) -> list[Evidence]:
+        """`copies` has the memories that were folded into each."""
+        share = WORK_COUNT // max(1, len(memories))
+        share = max(ANCESTOR_COUNT_MIN, min(ANCESTOR_COUNT_MAX, share))
+        cited = [self.cited(id, x) for x in memories for id in cited_parents(x.delta.header)[:2]]
+        folded = [copy for each in copies.values() for copy in each]
+        self.prefetch(filter(None, (*memories, *cited, *folded)))
+        found = []
+        for held in memories:
+            for each in (held, *copies.get(held.delta.id, ())):
+                self.asked.update(dict.fromkeys(_ids(each), each.delta.header.namespace))
+            standing = self.standing(held, copies.get(held.delta.id, ()))
+            ancestors, is_cut = self.ancestors(held, share)
+            is_cut |= standing.is_cut or len(standing.citations) > CITATION_COUNT_MAX
+            found.append(Evidence(standing, self._citations(held, standing), ancestors, is_cut))
+        return found
+
+    def read_absent(self, ids: Sequence[str]) -> list[Mark]:
+        """Uses what is said here about deltas that are stored elsewhere; returns their links."""
+        self._load(ids)
+        links = []
+        for id in ids:
+            self.sort_into(standing := Standing(), self.marks([id]))
+            for mark in standing.citations[:CITATION_COUNT_MAX]:
+                if held := self.cited(mark.id):
+                    self.current(held)
+            links += standing.links
+        return links
+
+    def ask_children(self, parents: Iterable[Held]) -> None:
+        """Notes that a walk looked for the children of these deltas."""
+        for held in parents:
+            self.asked_children.update(dict.fromkeys(_ids(held), held.delta.header.namespace))
+
+    def cited(self, id: bytes, by: Held | None = None) -> Held | None:
+        """The delta in scope with this real or blinded id."""
+        if id not in self._cited:
+            held = self.lineage.cited(id)
+            self._cited[id] = held = held if held and self.view.sees(held) else None
+            if held:
+                self.used[held.delta.id] = None
+            elif by:
+                self.asked.setdefault(id.hex(), by.delta.header.namespace)
+        return self._cited[id]
+
+    def marks(self, ids: Sequence[str]) -> list[Mark]:
+        """The marks on these ids, newest first."""
+        self._load(ids)
+        return sorted([mark for id in ids for mark in self._marks[id]], reverse=True)
+
+    def prefetch(self, deltas: Iterable[Held]) -> None:
+        self._load(id for held in deltas for id in _ids(held))
+
+    def _load(self, ids: Iterable[str]) -> None:
+        if missing := [id for id in dict.fromkeys(ids) if id not in self._marks]:
+            self._marks.update((id, []) for id in missing)
+            for mark in self.view.marks(missing, self.now_ms, MARKS_PER_ORG + 1):
+                self._marks[mark.target].append(mark)
+
+    def standing(self, held: Held, copies: Sequence[Held] = ()) -> Standing:
+        id, header = held.delta.id, held.delta.header
+        if not copies and id in self._standings:
+            return self._standings[id]
+        found, ids = Standing(), _ids(held)
+        self.asked.setdefault(ids[0], header.namespace)
+        marks = self.marks(ids)
+        if header.kind == Kind.SUPERSEDE or any(x.kind == MarkKind.UPDATE for x in marks):
+            found.versions, on_versions = self._family(held)
+            marks = sorted({*marks, *on_versions}, reverse=True)
+        if copies:
+            marks = sorted(
+                {*marks, *self.marks([x for y in copies for x in _ids(y)])}, reverse=True
+            )
+        if marks:
+            self.sort_into(found, marks)
+            found.invalidation = self._invalidation(held, [ids[0]])
+        if not copies:
+            self._standings[id] = found
+        return found
+
+    def _family(self, held: Held) -> tuple[list[Version], list[Mark]]:
+        """A memory's versions, and the marks on them other than the updates themselves."""
+        if known := self._families.get(held.delta.id.hex()):
+            return known
+        versions = self.view.versions_of(held)
+        marks = self.marks([id for each in versions for id in (each.id, each.blinded_id)])
+        family = versions, [each for each in marks if each.kind != MarkKind.UPDATE]
+        for each in versions:
+            self.asked.setdefault(each.id, held.delta.header.namespace)
+            self.used[bytes.fromhex(each.id)] = None
+            if len(versions) <= VERSION_COUNT_MAX:  # otherwise each version sees its own window
+                self._families[each.id] = family
+        return family
+
+    def sort_into(self, standing: Standing, marks: Sequence[Mark]) -> None:
+        """Fills the lists of a standing from marks that are sorted newest first."""
+
+        def fairly(chosen: Iterable[Mark], count: int = STANCE_COUNT_MAX) -> list[Mark]:
+            lanes: dict[str, dict[bytes, Mark]] = {}
+            for each in chosen:
+                lanes.setdefault(each.origin.org, {}).setdefault(each.id, each)
+            kept = [each for lane in lanes.values() for each in [*lane.values()][:MARKS_PER_ORG]]
+            standing.is_cut |= min(count, len(kept)) < sum(map(len, lanes.values()))
+            return in_turns(kept, lambda each: each.origin.org)[:count]
+
+        current = list(_current_stances(marks))
+        standing.disputes = fairly(x for x in current if x.kind == MarkKind.DISPUTE)
+        standing.confirmations = fairly(x for x in current if x.kind == MarkKind.CONFIRMATION)
+        citing = [x for x in marks if x.kind in (MarkKind.CORRECTION, MarkKind.CITATION)]
+        standing.citations = fairly(sorted(citing, key=lambda each: each.kind))
+        links = (each for each in marks if each.kind == MarkKind.LINK)
+        standing.links = in_turns(links, lambda each: each.origin.org)[:CITATION_COUNT_MAX]
+        for each in (*standing.disputes, *standing.confirmations):
+            self.used[each.id] = None
+
+    def _invalidation(self, held: Held, ids: Sequence[str]) -> Mark | None:
+        found = [each for each in self.marks(ids) if each.kind == MarkKind.INVALIDATION]
+        if not found:
+            return None
+        owner = held.delta.header.namespace, self.view.deltas.org(held.delta)
+        binding = [each for each in found if (each.origin.namespace, each.origin.org) == owner]
+        first = min(binding, key=lambda each: (each.valid_until_ms, each), default=None)
+        if first:
+            self.used[first.id] = None
+        return first
+
+    def is_in_force(self, invalidation: Mark) -> bool:
+        """An immediate invalidation holds even if its author's clock is ahead."""
+        return invalidation.valid_until_ms <= max(self.now_ms, invalidation.hlc >> 16)
+
+    def flaws(self, id: bytes, held: Held | None) -> list[Flaw]:
+        """What is wrong with a source, worst first. A later version's retraction reaches it."""
+        if forgets := list(filter(self.view.sees, self.view.deltas.forgets(id, held))):
+            first = min(forgets, key=lambda each: (each.delta.header.hlc, each.delta.id)).delta
+            self.used[first.id] = None
+            body = intact_body(first)
+            return [Flaw("forgotten", body.reason if isinstance(body, ForgetBody) else "")]
+        if held is None or held.state is not State.LIVE:
+            return []
+        standing, found = self.standing(held), []
+        later = [each.id for each in standing.versions if each.hlc > held.delta.header.hlc]
+        ending = self._invalidation(held, [held.delta.id.hex(), *later])
+        if ending and self.is_in_force(ending):
+            found.append(Flaw("invalidated", ending.text))
+        if standing.versions and standing.versions[-1].is_removal:
+            found.append(Flaw("removed", ""))
+        for dispute in standing.disputes[:1]:
+            found.append(Flaw("disputed", dispute.text or _conflict(dispute)))
+        return found
+
+    def ancestors(self, start: Held, count: int) -> tuple[list[Ancestor], bool]:
+        """What a memory rests on, nearest first, and whether there is more than `count`."""
+        found: list[Ancestor] = []
+        frontier, seen, depth = [start], {bytes(start.delta.id)}, 0
+        while frontier:
+            generation: dict[bytes, Held | None] = {}
+            for id, held in (source for each in frontier for source in self._sources(each)):
+                if id not in seen and len(found) + len(generation) <= count:
+                    seen.add(id)
+                    generation[id] = held
+            frontier, depth = list(filter(None, generation.values())), depth + 1
+            self.prefetch(frontier)
+            found += [Ancestor(id, depth, x, self.flaws(id, x)) for id, x in generation.items()]
+            if len(found) > count:
+                return found[:count], True
+        return found, False
+
+    def _sources(self, held: Held) -> Iterator[tuple[bytes, Held | None]]:
+        """What this version and the earlier ones cite, other than each other."""
+        header = held.delta.header
+        versions = self.standing(held).versions if header.kind == Kind.SUPERSEDE else ()
+        own = {each.id for each in versions}
+        earlier = [x for x in versions if x.has_sources and x.hlc < header.hlc]
+        for citing in filter(None, (held, *(self.cited(bytes.fromhex(x.id)) for x in earlier))):
+            for id in cited_parents(citing.delta.header):
+                if id.hex() not in own:
+                    source = self.cited(id, citing)
+                    yield (source.delta.id if source else id), source
+
+    def _citations(self, cited: Held, standing: Standing) -> list[Citation]:
+        if not standing.citations:
+            return []
+        marks = sorted(standing.citations[:CITATION_COUNT_MAX], key=lambda each: each.kind)
+        real_ids = {each.blinded_id: each.id for each in standing.versions}
+        real_ids[cited.delta.blinded_id.hex()] = cited.delta.id.hex()
+        citing = [(mark, held) for mark in marks if (held := self.cited(mark.id))]
+        self.prefetch(held for _, held in citing)
+        found: dict[bytes, Citation] = {}
+        for mark, first in citing:
+            held = self.current(first)
+            if held and held.delta.id != cited.delta.id and (content := self.content(held)):
+                target, corrects = real_ids.get(mark.target, mark.target), MarkKind.CORRECTION
+                found.setdefault(
+                    held.delta.id, Citation(held, content, target, mark.kind == corrects)
+                )
+        return list(found.values())
+
+    def current(self, held: Held) -> Held | None:
+        """The newest version of a memory; None if it was removed or invalidated."""
+        versions = self.standing(held).versions
+        newest = self.cited(DeltaId(bytes.fromhex(versions[-1].id))) if versions else held
+        if newest is None or (versions and versions[-1].is_removal):
+            return None
+        ending = self.standing(newest).invalidation
+        return None if ending and self.is_in_force(ending) else newest
+
+    def content(self, held: Held) -> Content | None:
+        is_over = self.view.has_expired(held) or has_expired(held.delta.header, self._wall_ms)
+        is_live = held.state is State.LIVE and not is_over
+        return content_of(intact_body(held.delta)) if is_live else None
+
+
+def _current_stances(marks: Iterable[Mark]) -> Iterator[Mark]:
+    """An agent's confirmation replaces all that it said before, and a dispute its confirmations.
+
+    A link between two memories is a statement of its own, and replaces nothing.
+    """
+    disputing, confirming = set[str](), set[str]()
+    for mark in marks:
+        author = mark.origin.author
+        if mark.kind > MarkKind.CONFIRMATION:
+            continue
+        if mark.other:
+            yield mark
+        elif mark.kind == MarkKind.DISPUTE and author not in confirming:
+            disputing.add(author)
+            yield mark
+        elif mark.kind == MarkKind.CONFIRMATION:
+            if author not in disputing and author not in confirming:
+                yield mark
+            confirming.add(author)
+
+
+def _ids(held: Held) -> tuple[str, str]:
+    return held.delta.id.hex(), held.delta.blinded_id.hex()
+
+
+def _conflict(dispute: Mark) -> str:
+    return f"contradicts {dispute.other[:12]}" if dispute.other else ""

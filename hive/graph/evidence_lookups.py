@@ -1,0 +1,58 @@
+"""The lookups of a graph question that ask for evidence, and a holder's answer to them.
+
+A node before protocol 7 reads each as `object`, and so still returns disputes and confirmations.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import islice
+from typing import Final
+
+from hive.graph.evidence import EvidenceReader
+from hive.graph.index import GraphIndex
+from hive.graph.model import Scope
+from hive.graph.partial import Lookup
+from hive.graph.relevance import relevant_links
+from hive.graph.words import ID
+
+ABOUT: Final = "about"
+"""What is said about the delta with this id, which the asker has."""
+SOURCE: Final = "source"
+"""The same, and the delta itself or the forget that erased it."""
+CHILDREN: Final = "children"
+"""The deltas that cite this id."""
+WORDS: Final = "words"
+"""The links that are relevant to this question."""
+ANSWERED: Final = b"evidence"
+"""The payload of an answer from a node that knows these lookups."""
+CHILD_COUNT_MAX: Final = 1_000
+
+
+def is_about_evidence(lookups: Sequence[Lookup]) -> bool:
+    return any(what in (ABOUT, SOURCE, CHILDREN, WORDS) for what, _ in lookups)
+
+
+def used_by(
+    index: GraphIndex, scope: Scope, untrusted: Sequence[Lookup], now_ms: int
+) -> list[bytes]:
+    """The ids of the deltas that answer these lookups."""
+    reader = EvidenceReader(index, scope, now_ms)
+    named = [(what, bytes.fromhex(name)) for what, name in untrusted if ID.fullmatch(name)]
+    found = {id: reader.cited(id) for _, id in named}
+    present = {held.delta.id: held for held in found.values() if held}
+    for id, held in present.items():
+        reader.flaws(id, held)
+    links = [mark for each in reader.read([*present.values()], {}) for mark in each.standing.links]
+    links += reader.read_absent([id.hex() for id, held in found.items() if held is None])
+    questions = [name for what, name in untrusted if what == WORDS]
+    relevant = reader.view.links_of(links)
+    if questions:
+        relevant += relevant_links(reader.view, questions[0], (), lambda link: True, reader.now_ms)
+    for link in relevant:
+        reader.used.update(dict.fromkeys(filter(None, (link.invalidated_by, link.id))))
+    children = reader.lineage.children_of([id for what, id in named if what == CHILDREN])
+    for held in filter(reader.view.sees, islice(children, CHILD_COUNT_MAX)):
+        reader.used[held.delta.id] = None
+    known = {id for what, id in named if what == ABOUT}
+    return [id for id in reader.used if id not in known]

@@ -1,0 +1,122 @@
+"""What one delta says about another. The index stores these marks under their target's id."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from enum import IntEnum
+from typing import Final, NamedTuple, TypeVar
+
+from hive.graph.model import OPEN_END, OPEN_START, Fact, Origin
+from hive.graph.words import ID
+from hive.memory.bodies import Content
+from hive.memory.delta import Delta
+from hive.memory.reissue import cited_parents
+
+T = TypeVar("T")
+
+CONTRADICTS: Final = "contradicts"
+"""The relation of a dispute. Its object is the disputed id; its subject is the reason or an id."""
+CONFIRMS: Final = "confirms"
+"""The relation of a confirmation. Without a reason, its subject is the confirmed id too."""
+LANES_PER_ORG: Final = 8
+"""Marks are indexed in one lane for each organisation and kind, and read from each separately."""
+
+_CORRECTION: Final = re.compile(
+    r"\b(?:correct(?:ion|ed|s|ing)|errat(?:um|a)|actually|instead|no longer|wrong|incorrect"
+    r"|mistaken?|outdated|retract\w*|in fact|rather than|not)\b|^update\b",
+    re.IGNORECASE,
+)
+_CUE_LENGTH: Final = 500
+
+
+class MarkKind(IntEnum):
+    DISPUTE = 0
+    CONFIRMATION = 1
+    CORRECTION = 2
+    """A memory that cites the target, and whose kind, tags or wording say that it corrects."""
+    CITATION = 3
+    LINK = 4
+    INVALIDATION = 5
+    UPDATE = 6
+
+
+class Marking(NamedTuple):
+    """A mark as a delta states it. Ids are in hex."""
+
+    target: str
+    kind: MarkKind
+    text: str = ""
+    """A reason; of an update, its blinded id."""
+    other: str = ""
+    """The id at a link's other end; of an update, its own id."""
+    valid_from_ms: int = OPEN_START
+    valid_until_ms: int = OPEN_END
+    is_removal: bool = False
+    has_sources: bool = False
+    """The update cites more than the version that it replaces."""
+
+
+class Mark(NamedTuple):
+    """A stored mark. Marks sort by stamp and id, which is the same order on every node."""
+
+    hlc: int
+    id: bytes
+    target: str
+    kind: int
+    text: str
+    other: str
+    valid_until_ms: int
+    origin: Origin
+
+
+def stance_of(relation: str, object: str) -> MarkKind | None:
+    """Whether a link disputes or confirms its object."""
+    kind = {CONTRADICTS: MarkKind.DISPUTE, CONFIRMS: MarkKind.CONFIRMATION}.get(relation)
+    return kind if ID.fullmatch(object) else None
+
+
+def link_markings(fact: Fact) -> Iterator[Marking]:
+    """Two memories that contradict each other are both disputed."""
+    interval = fact.valid_from_ms, fact.valid_until_ms
+    kind = stance_of(fact.relation, fact.object)
+    if kind is None:
+        for end in filter(ID.fullmatch, dict.fromkeys((fact.subject, fact.object))):
+            yield Marking(end, MarkKind.LINK, "", "", *interval)
+    elif not ID.fullmatch(fact.subject):
+        yield Marking(fact.object, kind, fact.subject, "", *interval)
+    elif fact.subject == fact.object:
+        yield Marking(fact.object, kind, "", "", *interval)
+    else:
+        yield Marking(fact.object, kind, "", fact.subject, *interval)
+        back = kind if kind is MarkKind.DISPUTE else MarkKind.LINK
+        yield Marking(fact.subject, back, "", fact.object, *interval)
+
+
+def memory_markings(delta: Delta, content: Content) -> Iterator[Marking]:
+    sources = [id for id in dict.fromkeys(cited_parents(delta.header)) if id != content.supersedes]
+    if content.supersedes:
+        ids = delta.blinded_id.hex(), delta.id.hex()
+        update = Marking(content.supersedes.hex(), MarkKind.UPDATE, *ids)
+        yield update._replace(is_removal=content.is_removal, has_sources=bool(sources))
+    if sources and content.indexed:
+        kind = MarkKind.CORRECTION if is_correction(content) else MarkKind.CITATION
+        yield from (Marking(id.hex(), kind) for id in sources)
+
+
+def is_correction(content: Content) -> bool:
+    """A guess from English cue words. It orders and labels citations, and hides none."""
+    cues = content.kind, *content.tags, content.title, content.text[:_CUE_LENGTH]
+    return any(map(_CORRECTION.search, cues))
+
+
+def in_turns(items: Iterable[T], org_of: Callable[[T], str]) -> list[T]:
+    """The first item of each organisation, then the second of each, and so on."""
+    taken = Counter[str]()
+
+    def turn(item: T) -> int:
+        taken[org_of(item)] += 1
+        return taken[org_of(item)]
+
+    return sorted(items, key=turn)
