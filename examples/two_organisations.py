@@ -23,10 +23,10 @@ from hive.node.first_node import initialise_member
 PLACES = {"acme": "eu-west", "bell": "us-east"}
 
 
-def found(folder: Path) -> bytes:
-    """Creates both founders' keys and cards, and combines their signatures into a federation."""
+def found(folder: Path, places: dict[str, str] = PLACES) -> bytes:
+    """Creates the founders' keys and cards, and combines their signatures into a federation."""
     cards, rings = [], []
-    for org in PLACES:
+    for org in places:
         keys = folder / f"{org}-founder"
         keys.mkdir(mode=0o700)
         ring = create_keyring(keys, make_unlock_file(keys, clocks.entropy), clocks.entropy)
@@ -39,14 +39,16 @@ def found(folder: Path) -> bytes:
     return combine_ceremony(proposal, signatures, now_ms)
 
 
-def start(folder: Path, org: str, *bootstrap: str) -> subprocess.Popen[str]:
+def start(
+    folder: Path, org: str, *bootstrap: str, places: dict[str, str] = PLACES
+) -> subprocess.Popen[str]:
     """Starts the organisation's first node in a subprocess and waits until it is listening."""
     initialise_member(
         folder / org,
         founder=folder / f"{org}-founder",
         federation_file=folder / "federation",
         name=f"{org}-1",
-        region=PLACES[org],
+        region=places[org],
         listen="127.0.0.1:0",
         bootstrap=bootstrap,
     )

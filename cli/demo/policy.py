@@ -21,7 +21,7 @@ WAIT_S: Final = 60.0
 
 def play(stage: Stage, federation: Federation) -> None:
     """Restricts a namespace that all six nodes hold to the two in the EU."""
-    stage.act(8, "policy", "Three owners approve a policy, and data leaves two regions")
+    stage.act(9, "policy", "Three owners approve a policy, and data leaves two regions")
     acme, bell, corp = federation.writers
     id = bell.call("remember", text="A customer in Lyon has moved.", namespace=NAMESPACE)["id"]
     with stage.busy("enabling the governance log"):

@@ -15,7 +15,17 @@ import click
 from hive.errors import HiveError, StateError
 
 from ..output import as_json, plain
-from . import attacking, boundaries, crashing, forgetting, joining, policy, recalling, spreading
+from . import (
+    attacking,
+    boundaries,
+    crashing,
+    evidence,
+    forgetting,
+    joining,
+    policy,
+    recalling,
+    spreading,
+)
 from .corpus import texts
 from .federation import Federation
 from .stage import Stage
@@ -67,6 +77,7 @@ def _play(stage: Stage, federation: Federation) -> None:
     crashing.play(stage, federation, own[0].id)
     forgetting.play(stage, federation, own[1])
     boundaries.play(stage, federation)
+    evidence.play(stage, federation)
     policy.play(stage, federation)
 
 

@@ -149,6 +149,53 @@ def test_lineage_goes_both_ways_without_forgotten_text(page, decision):
     assert "gate code" not in page.content()
 
 
+def test_disputes_and_retractions_show_in_watch_search_and_lineage(page, federation):
+    acme, bell, corp = federation.writers
+
+    def write(member, operation, **arguments):
+        id = member.call(operation, **arguments)["id"]
+        federation.wait(lambda each: each.held(id), federation.members, "to replicate", 60)
+        return id
+
+    visit(page, "watch?q=valve nine")
+    expect(page.locator("main")).to_contain_text("Nothing relevant has arrived")
+    shared = {"namespace": "commons/valves"}
+    finding = write(acme, "remember", text="Valve nine holds.", **shared)
+    write(bell, "confirm", id=finding)
+    write(corp, "dispute", id=finding, because=MARKUP)
+    decision = write(bell, "remember", text="Run the night shift.", parents=[finding], **shared)
+    write(acme, "kg_invalidate", id=finding, reason="faulty gauge")
+    events = ["retraction", "dispute", "confirmation", "memory"]
+    expect(page.locator("tbody .badge")).to_have_text(events)
+    expect(row(page, "dispute")).to_contain_text(MARKUP)
+    screenshot(page, "watch")
+
+    for member in (acme, corp):
+        write(member, "remember", text="The night shift starts at ten.", **shared)
+    write(corp, "link", subject="Valve Nine", relation="feeds", object="Boiler", **shared)
+    write(bell, "link", subject="valve nine", relation="made_by", object="Foundry", **shared)
+    visit(page, "search?prefix=commons/valves&q=valve nine, night shift")
+    marks = page.locator("article", has=page.locator(".text", has_text="holds")).locator(".marks")
+    expect(marks.locator(".badge")).to_have_text(["invalidated", "disputed", "confirmed", "cited"])
+    expect(marks).to_contain_text(f"of corp: {MARKUP}")
+    expect(page.locator("main")).to_contain_text("which was invalidated: faulty gauge")
+    expect(page.locator("main")).to_contain_text("1 copy, 2 organisations")
+    expect(row(page, "feeds")).to_contain_text("Boiler")
+    expect(page.locator("main img, main script")).to_have_count(0)
+    screenshot(page, "evidence")
+    visit(page, "search?prefix=commons/valves&q=Who painted the shift of Venus in May 2023?")
+    expect(page.locator("main")).to_contain_text("2023-05-01")
+
+    visit(page, f"lineage?id={decision}")
+    expect(row(page, "Valve nine holds")).to_contain_text("invalidated: faulty gauge")
+    screenshot(page, "retracted")
+    visit(page, f"lineage?author={acme.call('get', id=finding)['author']}")
+    expect(row(page, "Run the night shift")).to_contain_text("1 step after")
+    visit(page, "graph?entity=Valve Nine")
+    page.get_by_role("link", name="Include them").click()
+    expect(row(page, "made_by")).to_contain_text("via spelling")
+
+
 def test_markup_stays_text(page):
     def check(selector):
         expect(page.locator(selector).first).to_contain_text(MARKUP)

@@ -23,9 +23,11 @@ from hive.server.http.operations import read_arguments
 from hive.server.http.problems import JSON
 
 OPERATIONS: Final = (
+    "changes",
     "dashboard_namespaces",
     "dashboard_search",
     "dashboard_summary",
+    "dependents",
     "governance_status",
     "kg_links",
     "kg_query",

@@ -35,6 +35,7 @@ export async function graph(page) {
     query(page, { include_invalidated: true }),
     query(page, { as_of: page.params.as_of }),
   ]);
+  page.add(suggestions(page, answer));
   const links = [...ever.links, ...answer.links];
   if (!links.length) {
     const command = code("hive kg link SUBJECT RELATION OBJECT");
@@ -43,11 +44,20 @@ export async function graph(page) {
   await new GraphView(page, form, await changeTimes(page, ever.links)).start(links, answer);
 }
 
+function suggestions({ params }, { suggestions: similar = [] }) {
+  if (!similar.length) return null;
+  const name = (each) => el("span", link(each.name, "graph", { ...params, entity: each.name }));
+  const [action, follow] = params.follow ? ["Leave them out", ""] : ["Include them", "1"];
+  const toggle = link(action, "graph", { ...params, follow });
+  return el("div.row", muted("Similar names:"), similar.map(name), el("span.spacer"), toggle);
+}
+
 function query(page, more) {
-  const { entity, depth = 2, relation, prefix, valid_at } = page.params;
+  const { entity, depth = 2, relation, prefix, valid_at, follow } = page.params;
   const args = { relation, prefix, valid_at, count: LINK_COUNT_MAX, ...more };
   if (!entity) return page.call("kg_links", args);
-  return page.call("kg_query", { entity, depth: Number(depth), direction: "both", ...args });
+  const around = { entity, depth: Number(depth), direction: "both", follow: Boolean(follow) };
+  return page.call("kg_query", { ...around, ...args });
 }
 
 /** The slider's stops: just before the first link, then each write or invalidation. */
@@ -156,7 +166,7 @@ class GraphView {
       el("button.link", { onclick: () => this.selectLink(each) }, each.relation),
       this.entityLink(each.object_entity),
       interval(each),
-      author(each),
+      [author(each), " ", each.via && badge(`via ${each.via}`, "warn")],
       time(each.hlc_ms),
     ];
   }

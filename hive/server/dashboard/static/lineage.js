@@ -1,16 +1,24 @@
 // What informed a memory or link, and what it informed.
 
 import { Diagram, theme } from "./diagram.js";
-import { clip, el, empty, filters, link, notice, plural, table, time } from "./dom.js";
+import { badge, clip, el, empty, filters, link, notice, plural, table, time } from "./dom.js";
+import { because, idLink, stance } from "./evidence.js";
 import { author } from "./provenance.js";
 
 const ITEM_COUNT_MAX = 100;
+const HEADINGS = ["Distance", "Text", "State", "Author", "Written"];
 
 const summary = (item) => item.text || `(${item.state === "live" ? item.kind : item.state})`;
 
 export async function lineage(page) {
-  const { id } = page.params;
-  page.add(filters(page, "Trace", [["id", "Id of a memory or link, or its first digits"]]));
+  const { id, author: name } = page.params;
+  page.add(
+    filters(page, "Trace", [
+      ["id", "Id of a memory or link, or its first digits"],
+      ["author", "Or what rests on this agent's writes"],
+    ]),
+  );
+  if (name) return dependents(page, name);
   if (!id) {
     return page.add(empty("Enter an id, or choose Lineage on a ", link("memory", "search"), "."));
   }
@@ -28,12 +36,34 @@ export async function lineage(page) {
   const row = (item) => [
     distance(item.depth),
     el("button.link", { onclick: () => page.attempt(() => select(item)) }, summary(item)),
+    states(item),
     item.org_name && author(item),
     item.hlc_ms && time(item.hlc_ms),
   ];
   cy.on("tap", "node", ({ target }) => page.attempt(() => select(target.data("item"))));
-  page.add(el("section.card", table(["Distance", "Text", "Author", "Written"], items.map(row))));
+  page.add(el("section.card", table(HEADINGS, items.map(row))));
   await select(found.item);
+}
+
+async function dependents(page, name) {
+  const found = await page.call("dependents", { author: name, count: ITEM_COUNT_MAX });
+  if (!found.dependents.length) return page.add(empty("No current memory rests on this author."));
+  const row = (item) => {
+    const text = [idLink(item.id), " ", summary(item)];
+    return [distance(item.depth), text, states(item), author(item), time(item.hlc_ms)];
+  };
+  page.add(found.truncated && notice("Only the nearest items are shown. See `hive lineage`."));
+  page.add(el("section.card", table(HEADINGS, found.dependents.map(row))));
+}
+
+function states({ state, states = [state], reason, disputed_by = [] }) {
+  if (state === "live") return state;
+  const shown = states.filter((each) => each !== "disputed").map((each) => badge(each, "bad"));
+  return el(
+    "ul.marks",
+    shown.length > 0 && el("li", shown, because(reason)),
+    disputed_by.map((each) => stance(each, "disputed", "bad")),
+  );
 }
 
 function distance(depth) {

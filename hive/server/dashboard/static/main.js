@@ -7,8 +7,9 @@ import { graph } from "./graph.js";
 import { lineage } from "./lineage.js";
 import { namespaces, peers, refusals } from "./monitoring.js";
 import { search } from "./search.js";
+import { watch } from "./watch.js";
 
-const VIEWS = { search, graph, lineage, namespaces, peers, refusals, governance };
+const VIEWS = { search, watch, graph, lineage, namespaces, peers, refusals, governance };
 const POLL_MS = 5000;
 const main = document.querySelector("main");
 const banner = document.querySelector("#error");

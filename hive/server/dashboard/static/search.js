@@ -1,6 +1,9 @@
 // Search results, or the newest memories, each with its provenance.
 
-import { badge, code, el, empty, facts, filters, link, muted, plural, time } from "./dom.js";
+import {
+  badge, card, code, el, empty, facts, filters, link, muted, notice, plural, time,
+} from "./dom.js";
+import { linkTable, marks } from "./evidence.js";
 import { author, foreignBadge, provenance } from "./provenance.js";
 
 const PAGE_COUNT = 50;
@@ -14,7 +17,15 @@ export async function search(page) {
     ]),
   );
   if (!text) return newest(page);
-  const { memories } = await page.call("dashboard_search", { text, prefix, count: PAGE_COUNT });
+  const found = await page.call("dashboard_search", { text, prefix, count: PAGE_COUNT });
+  const { memories, recall: { links = [], dates = [], match, evidence_incomplete } = {} } = found;
+  const period = (each) => `Read “${each.text}” as ${time(each.since_ms)} to ${time(each.until_ms)}.`;
+  page.add(
+    match === "weak" && notice("No memory is a strong match: hive may not know the answer."),
+    evidence_incomplete && notice(`Disputes and links may be missing: ${evidence_incomplete}`),
+    dates.map((each) => muted(period(each))),
+    links.length > 0 && card("Links", linkTable(links)),
+  );
   if (!memories.length) return page.add(empty("No memory on this node matches."));
   page.add(muted(plural(memories.length, "best match", "best matches")), memories.map(memoryCard));
 }
@@ -45,10 +56,12 @@ function memoryCard(memory) {
     "article.card",
     memory.title && el("h3", memory.title),
     el("p.text", { dir: "auto" }, memory.text),
+    marks(memory),
     el(
       "div.row",
       el("span", author(memory)),
       foreignBadge(memory),
+      memory.match === "weak" && badge("weak match"),
       link(memory.namespace, "search", { prefix: memory.namespace }),
       muted(time(memory.hlc_ms)),
       memory.tags.map((tag) => badge(`#${tag}`)),

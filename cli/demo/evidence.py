@@ -1,0 +1,50 @@
+"""Demo step: a finding is corroborated, disputed and retracted, and a decision is flagged."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from .federation import COMMONS, Federation
+from .member import Member
+from .stage import Stage, require
+
+NAMESPACE: Final = f"{COMMONS}/findings"
+FINDING: Final = "Valve nine holds at 12 bar."
+DECISION: Final = "Run the night shift at full pressure."
+SPREAD_S: Final = 20.0
+
+
+def play(stage: Stage, federation: Federation) -> None:
+    """Each organisation writes on its first node, and bell's second node reads."""
+    stage.act(8, "evidence", "A finding is disputed and retracted, and a decision is flagged")
+    acme, bell, corp = federation.writers
+    reader = federation["bell-2"]
+
+    def write(member: Member, operation: str, **arguments: Any) -> str:
+        id: str = member.call(operation, **arguments)["id"]
+        with stage.busy(f"{member.name} writes"):
+            federation.wait(lambda x: bool(x.held(id)), federation.members, "to get it", SPREAD_S)
+        return id
+
+    def hit(question: str) -> dict[str, Any]:
+        first: dict[str, Any] = reader.call("recall", text=question, prefix=NAMESPACE)["hits"][0]
+        return first
+
+    watch = {"query": "valve nine", "prefix": NAMESPACE}
+    cursor = reader.call("changes", **watch)["cursor"]
+    finding = write(acme, "remember", text=FINDING, namespace=NAMESPACE)
+    write(bell, "confirm", id=finding, because="our test agrees")
+    write(bell, "remember", text=DECISION, namespace=NAMESPACE, parents=[finding], kind="decision")
+    write(corp, "dispute", id=finding, because="it leaked at 9 bar")
+    found = hit("does valve nine hold?")
+    sides = [each["org_name"] for key in ("confirmed_by", "disputed_by") for each in found[key]]
+    require((found["id"], sides) == (finding, ["bell", "corp"]), f"the hit names {sides}")
+    stage.good(f'acme: "{FINDING}" Confirmed by bell; disputed by corp: it leaked at 9 bar')
+
+    write(acme, "kg_invalidate", id=finding, reason="the gauge was faulty")
+    flags = [(each["id"], each["state"]) for each in hit("night shift").get("rests_on", ())]
+    require(flags == [(finding, "invalidated")], "the decision is not flagged")
+    stage.good(f'acme retracts it, and "{DECISION}" now says that its source is invalidated')
+    heard = [each["event"] for each in reader.call("changes", cursor=cursor, **watch)["changes"]]
+    require(heard == ["memory", "confirmation", "dispute", "retraction"], f"it heard {heard}")
+    stage.good(f'a watch for "valve nine" on {reader.name} heard: {", ".join(heard)}')
