@@ -10,7 +10,11 @@ from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.page import rank_page
 from tests.search.test_search_queries import EMBEDDER, FILLER, Memories, backend  # noqa: F401
 
-pytestmark = pytest.mark.usefixtures("backend")
+BACKENDS = ["embedded", pytest.param("shortlisted", marks=pytest.mark.slow)]
+pytestmark = [
+    pytest.mark.usefixtures("backend"),
+    pytest.mark.parametrize("backend", BACKENDS, indirect=True),
+]
 
 
 def ms(day):
@@ -58,11 +62,11 @@ def store():
 
 def test_copies_fold_under_the_first_and_leave_room(store):
     fact, other = "The pump was replaced", "The pump in the basement makes a loud noise at night"
-    ids = store.add(*[fact] * 150)
+    ids = store.add(*[fact] * 101)
     ids += store.add("the pump was replaced!", org=b"bell", tags=("pump",))
     store.add(other)
     first, second = store.hits("pump")[:2]
-    assert (first.delta_id, first.org, first.copy_count) == (ids[0], b"acme", 150)
+    assert (first.delta_id, first.org, first.copy_count) == (ids[0], b"acme", 101)
     assert [copy.delta_id for copy in first.copies] == [*ids[1:100], ids[-1]]
     assert (store.texts[second.delta_id], second.copies) == (other, ())
     assert set(store.find("pump replaced", folds=False)) <= {fact, "the pump was replaced!"}
@@ -197,8 +201,8 @@ QUESTION = "Which vendor handled the quarterly audit in May 2023?"
 ANSWERS = ["Norvik did the quarterly audit as our vendor", "Norvik's quarterly audit bill was high"]
 PADDING = [f"{one} {other}" for one, other in zip(FILLER, FILLER[7:] + FILLER[:7], strict=True)]
 FLOODS = {
-    "copies": lambda add: add(*[QUESTION] * 200),
-    "numbered": lambda add: add(*(f"{QUESTION} {n}" for n in range(200))),
+    "copies": lambda add: add(*[QUESTION] * 110),
+    "numbered": lambda add: add(*(f"{QUESTION} {n}" for n in range(110))),
     "padded": lambda add: add(*(f"{QUESTION} {each}" for each in PADDING)),
     "paraphrases": lambda add: add(*(f"Vendor {n} handled the quarterly audit" for n in range(50))),
     "partial": lambda add: add(*(f"Quarterly audit vendor. {each}" for each in PADDING)),
