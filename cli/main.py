@@ -38,6 +38,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "metrics",
         "backup",
         "restore",
+        "repair",
         "resume-writes",
         "compact",
         "purge",

@@ -141,3 +141,20 @@ FAMILY = (
     LeaseLost,
 )
 """The members that carry a message and a hint and nothing else (`Refused` carries more)."""
+
+
+class DamagedMetadata(StoreError):
+    """A named value in the store does not decode. `name` is the prefix of what must go with it."""
+
+    def __init__(self, message: str, *, hint: str = "", name: str = "") -> None:
+        remedy = f"stop the node and run `hive repair --discard {name}`"
+        super().__init__(message, hint=hint or remedy)
+        self.name = name
+
+
+DAMAGED_HINT = (
+    "run `hive repair`, which fetches what is damaged from peers; without peers, stop the node and "
+    "run `hive restore BACKUP`"
+)
+REBUILD_HINT = "stop the node with `hive down`, then run `hive repair` to rebuild the store"
+DAMAGE_HINTS = (DAMAGED_HINT, REBUILD_HINT)

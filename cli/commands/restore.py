@@ -70,12 +70,13 @@ def _free_name(path: Path) -> Path:
 def _restore(session: Session, backup: Path, fresh: Path, store: Path) -> tuple[int, int]:
     """Restores beside the old store, with what must not come back carried over from it."""
     from hive.node.home import Home
+    from hive.store.backup import blaming_backup, verify_backup
     from hive.store.backup import restore as put_back
-    from hive.store.backup import verify_backup
 
     home = Home(session.home)
     federation = (home.settings().federation or None) if home.exists else None
-    verify_backup(backup)
+    with blaming_backup():
+        verify_backup(backup)
     shutil.rmtree(fresh, ignore_errors=True)
     newer = _newer(session, store, backup)
     try:

@@ -32,6 +32,7 @@ from hive.node.monitoring.status import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.node.pending_writes import request_approval
+from hive.node.views import is_damaged
 from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
@@ -196,6 +197,8 @@ class Call:
     def get(self, id: bytes) -> Held | None:
         """The delta with this id, if it is stored and readable."""
         held = self.node.store.delta(DeltaId(id))
+        if held and is_damaged(held.delta):
+            self.node.scrubber.request(id)
         return held if held and self.may_read(held.delta.header.namespace) else None
 
     def find(self, prefix: str, *, or_own: bool = False) -> Held:

@@ -14,9 +14,11 @@ import trio
 
 from hive.errors import ConfigError
 from hive.node import clocks
+from hive.node.home import NODE, software_key
 from hive.node.node import Node
 from hive.protocol.ports import PutMeta
 from hive.trust.secrets_at_rest import KEY_BYTES, NONCE_BYTES, open_secret, seal_secret
+from hive.wire.ids import digest
 
 SECRET_META: Final = "cursor-secret"
 
@@ -31,7 +33,9 @@ class Cursors:
         """The key of one query, described by values with a stable `repr`."""
         async with self._creating:
             secret = node.store.meta(SECRET_META)
-            if secret is None:
+            if secret is None and node.store.is_read_only:
+                secret = digest("hive/cursor-secret", software_key(node.keyring.signer(NODE)).seed)
+            elif secret is None:
                 secret = clocks.entropy(KEY_BYTES)
                 await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
         # A restored store has other rows under the same secret, but also a new identity.

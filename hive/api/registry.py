@@ -35,6 +35,7 @@ TOPICS: Final = (
     "aggregates.operations",
     "admin.dashboard",
     "admin.clock",
+    "admin.repair",
 )
 """Modules below `hive.api`, most used first: a command imports only as many as it needs."""
 

@@ -18,11 +18,14 @@ from hive.api.tokens import token_hash
 from hive.errors import ConfigError, DeltaTooLarge, NotPermitted, StateError
 from hive.node.node import Node
 from hive.node.views import View
+from hive.store.lmdb import read_only
 from hive.wire.ids import Inception
 
 Verb = Callable[..., Awaitable[View]]
 
 _SHARED: Final[WeakKeyDictionary[Node, SharedState]] = WeakKeyDictionary()
+_COPYING: Final = ("backup", "repair")
+"""What a read-only home serves besides reads. `repair` is refused unless it is a dry run."""
 _AGENT_POSITION: Final = {
     **dict.fromkeys(("destination", "remembered"), 0),
     **dict.fromkeys(("remember", "remember_many", "recall", "forget"), 1),
@@ -74,6 +77,8 @@ class Api:
         if found.destructive and isinstance(arguments, Mapping):
             require_unambiguous(arguments)  # first, because its hint also suits a float
         found.validate(arguments)
+        if self.node.store.is_read_only and not (found.read_only or verb in _COPYING):
+            raise read_only.refusal()
         named = dict(arguments)
         agent = named.pop("agent", None) if found.agents else None
         call = Call(self.node, self._shared, caller, agent, found.read_only)

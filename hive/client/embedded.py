@@ -15,6 +15,7 @@ from hive.api.service import Api
 from hive.client.faults import closed, closed_early
 from hive.client.requests import AS_OPERATOR, Credentials, with_plain_times
 from hive.custody.passphrase import Passphrase
+from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.node.logs import Log
 from hive.node.node import running
@@ -26,8 +27,15 @@ class Embedded:
     holds_store = True
 
     def __init__(
-        self, home: Home, passphrase: Passphrase | None, credentials: Credentials = AS_OPERATOR
+        self,
+        home: Home,
+        passphrase: Passphrase | None,
+        credentials: Credentials = AS_OPERATOR,
+        *,
+        online: NodeConfig | None = None,
     ) -> None:
+        """With `online` settings, the node also listens and connects to its peers."""
+        self._online = online
         self._credentials = credentials
         self._home = home
         self._passphrase = passphrase
@@ -58,10 +66,10 @@ class Embedded:
             self._ready.set()
 
     async def _main(self) -> None:
-        settings = self._home.settings()
+        settings = self._online or self._home.settings()
         log = Log(sys.stderr, "error")
         async with running(
-            self._home, settings, self._passphrase, is_online=False, log=log
+            self._home, settings, self._passphrase, is_online=self._online is not None, log=log
         ) as node:
             self._api, self._stop = Api(node), trio.Event()
             self._token = trio.lowlevel.current_trio_token()

@@ -29,6 +29,7 @@ from hive.custody.keyfile import (
     pack,
     parse_file,
     read_private,
+    recovery_hint,
     require_private,
     unpack,
     write_private,
@@ -291,9 +292,7 @@ class FileKeyring:
             raise missing(name, self.names())
         sealed = parse_file(path, read_private(path))
         if not self._lock.fits(sealed):
-            raise CorruptKeyFile(
-                f"{path} belongs to another keyring", hint="recover the key from a backup"
-            )
+            raise CorruptKeyFile(f"{path} belongs to another keyring", hint=recovery_hint(path))
         keys = self._lock.open(path, sealed)
         if [entry.name for entry in keys.entries] != [name]:
             raise CorruptKeyFile(
@@ -315,8 +314,7 @@ def require_keyring(directory: Path) -> None:
     if not is_keyring(directory):
         raise MissingKey(
             f"{directory} is not a keyring: it contains neither {MARK} nor a key",
-            hint="recover it from a backup with `hive keys recover`, or create a new node with "
-            "`hive init`",
+            hint="recover it with `hive keys recover BACKUP`, or make a new node with `hive init`",
         )
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Annotated, Final, TypeAlias
 
 from hive import system
+from hive.custody.folder import MARK, UNLOCK_FILE
 from hive.custody.location import URI_BYTES_MAX
 from hive.custody.signer import CorruptKeyFile, ExposedKeys, WrongPassphrase
 from hive.errors import MalformedFrame, StateError, StoreError
@@ -179,7 +180,7 @@ class Lock:
         if opened is None:
             raise WrongPassphrase(
                 f"wrong passphrase for {path}",
-                hint="the file is intact; try again, or recover from a backup",
+                hint=f"the file is intact; try again, or {recovery_hint(path)}",
             )
         try:
             if label_of_untrusted(opened) == KeySeriesList.LABEL:
@@ -187,11 +188,17 @@ class Lock:
             return Keys.from_body_untrusted(opened)
         except MalformedFrame as error:
             raise CorruptKeyFile(
-                f"{path} was decrypted but is invalid: {error}", hint=_RECOVER
+                f"{path} was decrypted but is invalid: {error}", hint=recovery_hint(path)
             ) from None
 
 
-_RECOVER: Final = "recover the keys from a backup"
+def recovery_hint(path: Path) -> str:
+    """What to do about a file that does not open. `hive keys recover` overwrites nothing."""
+    if path.suffix == ".key":
+        return f"move this file elsewhere, then run `hive keys recover BACKUP --only {path.stem}`"
+    if path.name in (MARK, UNLOCK_FILE):
+        return f"move {path.parent} elsewhere, then run `hive keys recover BACKUP`"
+    return "use another copy of this file"
 
 
 def parse_file(path: Path, untrusted: bytes) -> SealedKeys:
@@ -199,7 +206,7 @@ def parse_file(path: Path, untrusted: bytes) -> SealedKeys:
     try:
         return SealedKeys.from_body_untrusted(unarmour(KEY_TITLE, untrusted))
     except MalformedFrame as error:
-        raise CorruptKeyFile(f"{path}: {error}", hint=_RECOVER) from None
+        raise CorruptKeyFile(f"{path}: {error}", hint=recovery_hint(path)) from None
 
 
 def read_private(path: Path) -> bytes:
@@ -207,7 +214,9 @@ def read_private(path: Path) -> bytes:
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
     except OSError as error:
-        raise StoreError(f"{path} cannot be read: {error.strerror}", hint=_RECOVER) from error
+        raise StoreError(
+            f"{path} cannot be read: {error.strerror}", hint=recovery_hint(path)
+        ) from error
     with os.fdopen(descriptor, "rb") as file:
         require_private(path, os.fstat(descriptor))
         return file.read(ARMOUR_BYTES_MAX + 1)

@@ -15,7 +15,7 @@ from typing import Final
 
 from hive import system
 from hive.custody.folder import UNLOCK_FILE
-from hive.custody.keyfile import read_private, write_private
+from hive.custody.keyfile import read_private, recovery_hint, write_private
 from hive.custody.signer import CorruptKeyFile, Entropy
 from hive.errors import ConfigError
 
@@ -101,7 +101,7 @@ def from_unlock_file(directory: Path) -> Passphrase | None:
     except ValueError:
         secret = b""
     if len(secret) != _UNLOCK_BYTES:
-        raise CorruptKeyFile(f"{path} is damaged", hint="recover the keys from a backup")
+        raise CorruptKeyFile(f"{path} is damaged", hint=recovery_hint(path))
     return Passphrase(secret, UNLOCK)
 
 

@@ -158,7 +158,8 @@ def check_name(name: str) -> str:
 def missing(name: str, names: tuple[str, ...]) -> MissingKey:
     """The error for a key that is not there."""
     known = ", ".join(names) or "none"
-    return MissingKey(f"no key is named {name!r}", hint=f"available keys: {known}")
+    hint = f"available keys: {known}; for a lost one, run `hive keys recover BACKUP --only {name}`"
+    return MissingKey(f"no key is named {name!r}", hint=hint)
 
 
 def not_staged(name: str) -> StateError:

@@ -27,6 +27,7 @@ from hive.node.config import NodeConfig
 from hive.node.layout import CONFIG_FILE, control_socket
 from hive.node.placement import CELL, ZONE, require_place
 from hive.protocol.ports import PutMeta, PutRecord
+from hive.store.lmdb.read_only import ReadOnlyStore, is_read_only
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
 from hive.store.lock import StoreInUse
 from hive.transport.addresses import parse_address, parse_advertised
@@ -114,13 +115,15 @@ class Home:
                 "the keyring needs its passphrase",
                 hint="enter it at the prompt, or set HIVE_PASSPHRASE_FD to an open file "
                 "descriptor; if you never chose a passphrase, restore the keyring.unlock "
-                "file that was stored with the keys",
+                f"file, or move {self.keys} elsewhere and run `hive keys recover BACKUP`",
             )
         return FileKeyring(self.keys, found, clocks.entropy)
 
-    def open_store(self, settings: NodeConfig) -> LmdbStore:
-        """The store, held by this process alone."""
+    def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
+        """The store, held by this process alone; if allowed, one that cannot be written."""
         bounds = LmdbStoreConfig(map_bytes_max=settings.map_bytes_max)
+        if may_be_read_only and is_read_only(self.store):
+            return ReadOnlyStore(self.store, bounds)
         return LmdbStore(self.store, bounds)
 
     def place(self, data: Path | None = None) -> bytes:
@@ -161,8 +164,9 @@ def require_vacant(path: Path) -> None:
     if is_keyring(home.keys):
         raise StateError(
             f"{path} contains keys but no settings",
-            hint="if you recovered the keys, run `hive restore` next; if `hive join` did not "
-            "finish, run it again; otherwise remove the directory and start again",
+            hint="if you recovered the keys, run `hive restore BACKUP` or `hive repair --peer "
+            "HOST:PORT` next; if `hive join` did not finish, "
+            "run it again; otherwise remove the directory and start again",
         )
 
 

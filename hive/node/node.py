@@ -21,7 +21,7 @@ import trio
 from hive.custody.file import FileKeyring
 from hive.custody.outside import OutsideKeys
 from hive.custody.passphrase import Passphrase
-from hive.errors import HiveError, NotPermitted
+from hive.errors import DAMAGED_HINT, HiveError, NotPermitted, StoreError
 from hive.node import clocks, signing
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
 from hive.node.home import DATAGRAM, NODE, Home, datagram_key, software_key
@@ -43,7 +43,7 @@ from hive.node.identity.sessions import Sessions
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.head_collector import HeadCollector
-from hive.node.issuer.messages import RenewalLetter, RenewalReply
+from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
 from hive.node.issuer.server import IssuerServer
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
@@ -61,16 +61,20 @@ from hive.node.runtime.graph_indexer import GraphIndexer
 from hive.node.runtime.indexer import Indexer, is_made_from
 from hive.node.runtime.questions import Questions
 from hive.node.runtime.replication_lag import sample_lag
+from hive.node.runtime.scrubber import Scrubber
 from hive.node.signers import Signers
 from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
+from hive.protocol import events
 from hive.protocol.commands import AdmitRecords, Join, Leave
 from hive.protocol.config import PeerPorts
 from hive.protocol.consensus.service import TransferLeadership
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.contact import Address
 from hive.protocol.peer import Peer
+from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.policy.vouching import Vouching
+from hive.protocol.refusals import BODY_MISMATCH
 from hive.search.backend import SearchBackend
 from hive.search.models import make_embedder, make_reranker, require_installed
 from hive.store.backup import RESTORED
@@ -124,7 +128,7 @@ class Node:
         store.apply([kept])
         identity = find(home, store, keyring, boot)
         self.signers.refresh()
-        self.is_copy = identity.is_copy
+        self.is_copy = identity.is_copy or store.is_read_only
         self.peer = self._make_peer(identity.own)
         self.peer.governance.log.is_copy = self.is_copy
         self.peer.recover(clocks.read(), is_restored=bool(store.meta(RESTORED)))
@@ -150,9 +154,12 @@ class Node:
         )
         self.heads = HeadCollector(self.driver, lambda: self.address is not None)
         self.copies = CopyWatch(core, self.desk, self.admit, log, self.heads)
-        self.driver.record_admitted = self.copies.admitted
+        self.scrubber = Scrubber(store, self.driver)
+        self.driver.on_news = self._on_news
         self.devices = DeviceMonitor(self.signers, self.driver, log, self.renew_what_is_due)
-        self.graph = GraphIndexer(home.graph, store, core.trust, log)
+        self.graph = GraphIndexer(
+            None if store.is_read_only else home.graph, store, core.trust, log
+        )
         self.postgres = self._make_postgres() if settings.postgres_url else None
         self.driver.store_changed = self._store_changed
         self.eraser = Eraser(
@@ -194,6 +201,17 @@ class Node:
             self.home, self.settings, self.store, self.driver, is_copy=self.is_copy
         )
 
+    def _on_news(self, news: events.News) -> None:
+        match news:
+            case events.TrustNews(label=label, outcome="admitted"):
+                self.copies.admitted(label)
+            case events.RefusedNews(refusal, None, delta) if refusal.reason is BODY_MISMATCH:
+                self.scrubber.request(delta)
+            case events.RefusedNews(refusal, None) if "damaged" in refusal.detail:
+                self.scrubber.request()
+            case _:
+                pass
+
     def _store_changed(self, erased_rows: Sequence[int]) -> None:
         self.graph.store_changed(erased_rows)
         self.questions.aggregator.store_changed(erased_rows)
@@ -202,6 +220,8 @@ class Node:
 
     def _open_projection(self) -> SearchBackend:
         """Vectors and words, loaded only where something is searched or a daemon runs."""
+        if self.store.is_read_only:
+            return self.empty_index()
         if self.postgres and self.postgres.searches:
             return self.postgres.open_index(*self._embedding)
         from hive.search.index import SearchIndex
@@ -273,6 +293,18 @@ class Node:
         await self.sessions.renew(self.upkeep.agents())
         if is_online or self.desk.is_open:
             await end_former_generations(self)
+
+    async def renew_for_reading(self) -> None:
+        """Lets the agents of a read-only home recall, if it has the keys. No record is stored."""
+        try:
+            await self.admit_some(await signing.run(self.upkeep.renew_household))
+            for letter in await self.upkeep.due_letters(is_leaf_missing=False):
+                if letter.kind == RENEW_AGENT and (
+                    reply := (await self.answer_to(letter, is_online=False))[0]
+                ):
+                    await self.admit(reply.records)
+        except HiveError as error:
+            self.log.write("warning", "not_renewed", reason=str(error), hint=error.hint)
 
     def _overlooked(self) -> list[bytes]:
         """Own records that count now, where a clock that was ahead had others taken up."""
@@ -425,6 +457,7 @@ class Node:
                     nursery.start_soon(datagrams.flush, carrier)
                 nursery.start_soon(self._keep_up)
                 nursery.start_soon(self.copies.run)
+                nursery.start_soon(self.scrubber.run)
                 nursery.start_soon(sample_lag, self.driver)
                 nursery.start_soon(self._follow_address, links)
                 await self._bootstrap()
@@ -499,13 +532,21 @@ async def running(
         settings.embedder, settings.model_folder(home.path), reranks=settings.rerank_count > 0
     )
     keyring = await trio.to_thread.run_sync(home.open_keyring, passphrase)
-    store = await trio.to_thread.run_sync(home.open_store, settings)
+    store = await trio.to_thread.run_sync(home.open_store, settings, not is_online)
     try:
+        if store.is_read_only:
+            local = replace(settings, postgres_url="")
+            async with _driven(Node(home, local, keyring, store, log)) as reader:
+                await reader.renew_for_reading()
+                yield reader
+            return
         if is_copied(home, store):
-            async with _driven(Node(home, settings, keyring, store, log)) as copy:
+            async with _driven(_opened(home, settings, keyring, store, log)) as copy:
                 await copy.renew_what_is_due()
                 await be_reborn(copy, is_online=is_online)
-        async with _driven(Node(home, settings, keyring, store, log)) as node:
+        async with _driven(_opened(home, settings, keyring, store, log)) as node:
+            if is_online:
+                _require_own_chain(node)
             if node.postgres:
                 await node.nursery.start(node.postgres.run, is_online)
             if not (node.postgres and node.postgres.searches):
@@ -528,6 +569,26 @@ async def running(
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(store.close)
+
+
+def _require_own_chain(node: Node) -> None:
+    """Without its chain a node cannot connect, so it could not repair its records while it runs."""
+    core = node.peer.core
+    if core.trust.signed(core.own.record) is None and damaged_records(node.store, core.federation):
+        raise StoreError("this node's own trust records are damaged", hint=DAMAGED_HINT)
+
+
+def _opened(
+    home: Home, settings: NodeConfig, keyring: FileKeyring, store: LmdbStore, log: Log
+) -> Node:
+    """Repairs the store's indexes if they keep the node from starting."""
+    try:
+        return Node(home, settings, keyring, store, log)
+    except HiveError as error:
+        if error.hint != DAMAGED_HINT or not (count := store.reindex()):
+            raise
+        log.write("warning", "indexes_repaired", reason=str(error), count=count)
+    return Node(home, settings, keyring, store, log)
 
 
 @asynccontextmanager

@@ -116,6 +116,7 @@ from hive.protocol.reach.routing import Routing
 from hive.protocol.recall import RecallHandler
 from hive.protocol.reconciliation.events import Changed
 from hive.protocol.recovery.healing import Healing
+from hive.protocol.recovery.repair import Repairs
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
 from hive.protocol.state.freshness import Freshness
@@ -205,6 +206,8 @@ class Peer:
         self.register(self.replication.pins)
         self.erasure = ErasureReceipts(self.core, self.replication.pins)
         self.register(self.erasure)
+        self.repairs = Repairs(self.consequences)
+        self.register(self.repairs)
         self.governance = Governance(
             self.core, config.governance, self.replication.pins, self.consequences.of_records
         )

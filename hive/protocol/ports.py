@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, NewType, Protocol, TypeAlias, TypeVar
 
-from hive.errors import MalformedFrame, StoreError
+from hive.errors import DamagedMetadata, MalformedFrame
 from hive.memory.authority import OrgOf, may_amend, org_in
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.log import Head, Held, State
@@ -118,10 +118,14 @@ class PutDelta:
     An id already held stays as it is, but a void becomes live (with the body and receipt given
     here) once any receipt justifies it, and a forget takes the receipt given here. A delta that
     does not continue its chain is a fault of ours: `StateError`, and nothing of the batch is kept.
+
+    With `is_repair` it replaces a damaged entry under a new row, and is ignored if the log no
+    longer contains the delta. A body that was erased stays erased.
     """
 
     delta: Delta
     state: State
+    is_repair: bool = False
 
 
 def is_mended(held: State, delta: Delta, state: State) -> bool:
@@ -197,6 +201,8 @@ class PutRecord:
 
     id: RecordId
     envelope: bytes
+    is_repair: bool = False
+    """Whether it replaces a stored envelope, which is damaged."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -261,6 +267,9 @@ class StoreReader(IndexedRecords, Protocol):
 
     def has(self, id: DeltaId) -> bool:
         """Whether the id is held, in whatever state; about 1 µs."""
+
+    def row_of(self, id: DeltaId) -> Row | None:
+        """The row of a held id, even if its entry is damaged."""
 
     def ids_with_prefix(self, prefix: bytes, count_max: int) -> tuple[DeltaId, ...]:
         """Held ids that begin with these bytes, at most `count_max`, in order."""
@@ -359,10 +368,13 @@ class StoreReader(IndexedRecords, Protocol):
         """How full the store is."""
 
 
-def noted(reader: StoreReader, name: str, parse: Callable[[bytes], Note]) -> Note | None:
+def noted(
+    reader: StoreReader, name: str, parse: Callable[[bytes], Note], group: str = ""
+) -> Note | None:
     """A small named value as it was meant; None where there is none.
 
-    Raises `StoreError` where the disk changed it so that it does not parse.
+    Raises `StoreError` where the disk changed it so that it does not parse. `group` is the name
+    prefix of the values that are useless without it.
     """
     kept = reader.meta(name)
     if kept is None:
@@ -370,9 +382,8 @@ def noted(reader: StoreReader, name: str, parse: Callable[[bytes], Note]) -> Not
     try:
         return parse(kept)
     except (MalformedFrame, ValueError) as error:
-        raise StoreError(
-            f"the store's metadata entry {name!r} is damaged: {error}",
-            hint="restore a backup into a new directory with 'hive restore'",
+        raise DamagedMetadata(
+            f"the store's metadata entry {name!r} is damaged: {error}", name=group or name
         ) from None
 
 

@@ -24,7 +24,7 @@ READ_GRACE_MS = 7 * DAY_MS
 PENDING_COUNT_MAX = 1_024
 SOUGHT_COUNT_MAX = 4_096
 """How many the index is asked for at most where much of what it names has ended already."""
-_CHANGED = Refusal(refusals.BODY_MISMATCH, "corrupted on the local disk: run `hive doctor`")
+_CHANGED = Refusal(refusals.BODY_MISMATCH, "corrupted on the local disk: run `hive repair`")
 
 
 @dataclass(slots=True)

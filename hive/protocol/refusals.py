@@ -410,7 +410,8 @@ STORE_FAILED = _reason(
     13,
     Fault.OURSELVES,
     "The disk write failed; no acknowledged data was lost.",
-    "Free disk space or repair the file system; the node recovers automatically.",
+    "Free disk space or repair the file system; the node recovers automatically. "
+    "For a damaged store, run `hive repair`.",
 )
 
 REASONS: Final = {reason.code: reason for reason in _all}

@@ -145,8 +145,9 @@ def _sweep(copy: Path, config: LmdbStoreConfig, without: Collection[str] = ()) -
     again.rmdir()
 
 
-def verify_backup(backup: Path) -> Contents:
-    """Walks every page, then every entry; raises `StoreError` with the first things found."""
+@contextmanager
+def opened_backup(backup: Path) -> Iterator[LmdbReader]:
+    """A reader of a backup whose pages are sound. Its entries are not checked."""
     data = backup / DATA_FILE
     if not data.is_file():
         raise StoreError(
@@ -157,18 +158,23 @@ def verify_backup(backup: Path) -> Contents:
     config = LmdbStoreConfig()
     env, tables = open_environment(backup, config, is_readonly=True)
     try:
-        reader = LmdbReader(env, tables, config.map_bytes_max)
+        yield LmdbReader(env, tables, config.map_bytes_max)
+    finally:
+        env.close()
+
+
+def verify_backup(backup: Path) -> Contents:
+    """Walks every page, then every entry; raises `StoreError` with the first things found."""
+    with opened_backup(backup) as reader:
         findings = check(reader)
         if findings:
             shown = "; ".join(f"{each.table}: {each.text}" for each in findings[:3])
             raise StoreError(f"{backup} does not verify: {shown}", hint=DAMAGED_HINT)
-        with reader.snapshot() as txn:
+        with reader.view() as (txn, tables):
             counters = load_counters(txn, tables)
             delta_count = txn.stat(tables.ids)["entries"]
             chain_count = txn.stat(tables.chains)["entries"]
-    finally:
-        env.close()
-    size = data.stat().st_size
+    size = (backup / DATA_FILE).stat().st_size
     return Contents(delta_count, chain_count, counters.row, counters.newest_hlc, size)
 
 
@@ -190,7 +196,7 @@ def restore(
     partial = _require_free(directory)
     try:
         partial.mkdir(parents=True, mode=0o700)
-        with _at_rest(backup):
+        with _at_rest(backup), blaming_backup():
             contents = verify_backup(backup)
             shutil.copyfile(backup / DATA_FILE, partial / DATA_FILE)
         with LmdbStore(partial, config or _roomy(contents.file_bytes)) as restored:
@@ -206,6 +212,18 @@ def restore(
     finally:
         shutil.rmtree(partial, ignore_errors=True)
     return contents
+
+
+@contextmanager
+def blaming_backup() -> Iterator[None]:
+    """Gives damage in a backup its own hint, because `hive repair` works on the home's store."""
+    try:
+        yield
+    except StoreError as error:
+        if error.hint != DAMAGED_HINT:
+            raise
+        hint = "restore another backup, or rebuild the store from peers with `hive repair`"
+        raise StoreError(str(error), hint=hint) from None
 
 
 def _roomy(file_bytes: int) -> LmdbStoreConfig:

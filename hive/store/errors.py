@@ -9,6 +9,7 @@ from typing import Final
 
 import lmdb
 
+from hive.errors import DAMAGED_HINT as DAMAGED_HINT
 from hive.errors import StoreError
 
 
@@ -38,16 +39,12 @@ CLOSED_HINT: Final = (
 )
 FAILED_HINT: Final = (
     "free space on the disk if it is full; otherwise check the system log for disk errors and, if "
-    "they persist, restore a backup elsewhere with 'hive restore'"
+    "they persist, copy the home to another disk and run `hive repair` there"
 )
 """LMDB says the same of a write that a full disk took in part and of a broken disk."""
 MEMORY_HINT: Final = (
     "the store reserves address space for its maximum size: lower `map_mib_max` in config.toml, "
     "or raise the process's limit (`ulimit -v`, or LimitAS in a systemd unit)"
-)
-DAMAGED_HINT: Final = (
-    "the files are damaged or are not a hive store: restore a backup into a new directory with "
-    "'hive restore', or move the files aside and let peers refill an empty store"
 )
 
 _DAMAGE: Final = (

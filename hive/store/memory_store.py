@@ -10,7 +10,7 @@ from typing import assert_never
 
 from hive.errors import HiveError, StateError
 from hive.memory.authority import org_in
-from hive.memory.delta import Delta, Kind
+from hive.memory.delta import Delta, Kind, commitment_of
 from hive.memory.log import Continuation, Head, Held, State, continuation, head_after
 from hive.protocol.ports import (
     CutOff,
@@ -61,7 +61,7 @@ class BatchValidator:
     def require_fit(self, writes: Sequence[Write]) -> None:
         """Raises `StateError` where a delta would not continue its chain."""
         for write in writes:
-            if isinstance(write, PutDelta):
+            if isinstance(write, PutDelta) and not write.is_repair:
                 self._put(write.delta)
             elif isinstance(write, PutRun):
                 for delta in write.run.deltas:
@@ -191,6 +191,8 @@ class MemoryStore:
 
     def _carry_out(self, write: Write) -> None:
         match write:
+            case PutDelta(is_repair=True):
+                self._repair(write.delta, write.state)
             case PutDelta():
                 self._put_delta(write.delta, write.state)
             case PutRun():
@@ -242,8 +244,24 @@ class MemoryStore:
             delta = replace(write.delta, body=b"") if self._is_bound(write.delta) else write.delta
             self._cut_off.keep(delta, write.cut_at_ms)
 
+    def _repair(self, delta: Delta, state: State) -> None:
+        if (row := self._row_of.get(delta.id)) is None:
+            return
+        old, was_erased = self._rows[row], row in self._erased
+        self._take_row(row)
+        self._erased[row] = None
+        if state is State.LIVE and (old.state is State.FORGOTTEN or self._is_bound(delta)):
+            state = State.FORGOTTEN
+        is_true = commitment_of(old.delta.body) == delta.header.commitment
+        body = delta.body or (old.delta.body if is_true else b"")
+        self._give_row(replace(delta, body=body if state is State.LIVE else b""), state)
+        if was_erased:
+            self._drop_body(delta.id)
+
     def _put_record(self, write: PutRecord) -> None:
         if write.id in self._records:
+            if write.is_repair:
+                self._records[write.id] = write.envelope
             return
         self._records[write.id], index = write.envelope, self._record_index
         entries = index_entries(len(self._records), write.envelope, index.get, self._org_of)
@@ -350,6 +368,9 @@ class MemoryStore:
 
     def has(self, id: DeltaId) -> bool:
         return id in self._row_of
+
+    def row_of(self, id: DeltaId) -> Row | None:
+        return Row(self._row_of[id]) if id in self._row_of else None
 
     def ids_with_prefix(self, prefix: bytes, count_max: int) -> tuple[DeltaId, ...]:
         found: list[DeltaId] = []
@@ -487,7 +508,7 @@ def is_refused_when_full(write: Write) -> bool:
     """Whether a write waits for space: content does; forgets, records and proofs do not."""
     match write:
         case PutDelta():
-            return write.delta.header.kind != Kind.FORGET
+            return write.delta.header.kind != Kind.FORGET and not write.is_repair
         case PutBody() | PutRun():
             return True
         case _:

@@ -13,11 +13,12 @@ from typing import Final, Self
 
 from hive.custody.file import FileKeyring
 from hive.custody.signer import Signer
-from hive.errors import ConfigError, StateError
+from hive.errors import DAMAGED_HINT, ConfigError, StateError, StoreError
 from hive.node import clocks
 from hive.node.home import DATAGRAM, NODE, PLACE_META, Home, datagram_key, software_key
 from hive.node.issuer.messages import (
     FIND_AGENT,
+    FIND_NODE,
     REBIRTH,
     RENEW_AGENT,
     RENEW_NODE,
@@ -84,7 +85,7 @@ def find(home: Home, reader: StoreReader, keyring: FileKeyring, boot: int) -> Id
     if newest is None:
         raise StateError(
             f"{home.path} holds no record for its node key",
-            hint="join with an invite (`hive join`), or restore the store from a backup",
+            hint=DAMAGED_HINT,
         )
     datagram_renewed(keyring, newest.record)
     return Identity(own_node(newest, boot), newest, is_copied(home, reader))
@@ -101,6 +102,8 @@ def federation_of(named: str, reader: StoreReader) -> FederationId:
     for first in firsts:
         if first.hex() == named:
             return FederationId(first)
+    if not firsts:
+        raise StoreError("the store's first root record is damaged or missing", hint=DAMAGED_HINT)
     raise ConfigError(
         f"the settings specify federation {named!r}, but the store belongs to another",
         hint="\n".join(
@@ -247,6 +250,12 @@ def agent_search(signer: Signer) -> RenewalLetter:
     """Asks for the newest record of an agent whose key was brought here."""
     zero = Digest(bytes(32))
     return _letter(FIND_AGENT, signer, RecordId(zero), bytes(32), signer.public, zero)
+
+
+def node_search(signer: Signer) -> RenewalLetter:
+    """Asks any peer for the records of a node that has lost its store."""
+    zero = Digest(bytes(32))
+    return _letter(FIND_NODE, signer, RecordId(zero), bytes(32), signer.public, zero)
 
 
 @dataclass(frozen=True, slots=True)

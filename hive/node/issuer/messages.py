@@ -28,6 +28,7 @@ UNKNOWN_RECORD: Final = "the record is unknown to this node"
 """The refusal that makes a client retry with `RenewalWithChain`."""
 RENEW_NODE, RENEW_AGENT, REBIRTH = "renew-node", "renew-agent", "rebirth"
 FIND_AGENT: Final = "find-agent"
+FIND_NODE: Final = "find-node"
 
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 
@@ -55,8 +56,8 @@ class RenewalLetter(Record):
     """Asks the issuer to re-sign a record that will end.
 
     `kind` is "renew-node" (with a new datagram key), "renew-agent", or "rebirth" (a copied or
-    restored node asks for a new identity under `key`); "find-agent" asks, by a key alone, for the
-    newest record of it. Signed by the record's present key.
+    restored node asks for a new identity under `key`); "find-agent" and "find-node" ask, by a
+    key alone, for the newest record of it. Signed by the record's present key.
     """
 
     kind: Annotated[str, Text(16)]

@@ -23,6 +23,7 @@ from hive.node import clocks, signing
 from hive.node.issuer.agent_signer import ended_issuer, require_same_parent
 from hive.node.issuer.messages import (
     FIND_AGENT,
+    FIND_NODE,
     REBIRTH,
     RENEW_AGENT,
     RENEW_NODE,
@@ -54,7 +55,7 @@ from hive.trust.invite import (
 )
 from hive.trust.issuing import NodePlace, issue_agent, issue_node, narrowed, renew_agent, renew_node
 from hive.trust.keys import PublicKey, is_sound, verify
-from hive.trust.links import issuable_of, signer_id_of
+from hive.trust.links import issuable_of, org_of, signer_id_of
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 from hive.trust.sealing import NONCE_BYTES
 from hive.trust.state import TrustState
@@ -252,9 +253,7 @@ class IssuerService:
         now_ms = signing.now_ms()
         root, org = self.trust.root, self.trust.chain_of(signed.id)
         if root is None or org is None:
-            raise StateError(
-                "the issuer's chain is unknown to this node", hint="restore its records"
-            )
+            raise StateError("the issuer's chain is unknown to this node", hint="run `hive repair`")
         invite = Invite(
             federation=self.trust.federation,
             root=root.id,
@@ -479,6 +478,8 @@ class IssuerService:
     def _renew(self, letter: RenewalLetter) -> tuple[RenewalReply, bytes]:
         if letter.kind == FIND_AGENT:
             return self._found(letter), b""
+        if letter.kind == FIND_NODE:
+            return self._found_node(letter), b""
         parent, held = self._parent_for(letter.kind)
         old = self.trust.recalled(RecordId(letter.record_id))
         chain = self.trust.chain_of(RecordId(letter.record_id))
@@ -512,12 +513,23 @@ class IssuerService:
     def _parent_for(self, kind: str) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey]:
         return self.require_agent_parent() if kind == RENEW_AGENT else self._require_issuer()
 
+    def _found_node(self, letter: RenewalLetter) -> RenewalReply:
+        """The chain of a node of any organisation that has lost its store. Any node answers."""
+        _require_own_signature(letter)
+        now_ms = clocks.read().wall_us // 1_000
+        self.trust.load_key(letter.key, now_ms)
+        nodes = [s for s in self.trust.bearers_of(letter.key) if isinstance(s.record, NodeRecord)]
+        # Any organisation can attest any key, so this node's own has the last word.
+        ranked = [(org_of(s) == self.org, self.trust.precedence(s, now_ms), s.id) for s in nodes]
+        if not ranked:
+            raise StateError("no known node has this key")
+        if not max(ranked)[0] and len({org_of(each) for each in nodes}) > 1:
+            raise StateError("several organisations claim this key; ask a node of your own")
+        return RenewalReply(self.path_to(max(ranked)[2]), b"", "")
+
     def _found(self, letter: RenewalLetter) -> RenewalReply:
         """The newest record of an agent, for who shows that it holds its key."""
-        if not is_sound(letter.key):
-            raise NotPermitted("the key is not a valid public key")
-        if not verify(letter.key, "renewal", letter.subject(), letter.signature):
-            raise NotPermitted("the request is not signed by the key")
+        _require_own_signature(letter)
         found = self.newest_of(letter.key, self._own.org)
         signed = self.trust.signed(found) if found else None
         if found is None or signed is None or not isinstance(signed.record, AgentRecord):
@@ -557,6 +569,13 @@ class IssuerService:
                 not_before_ms=now_ms,
             )
         raise StateError(f"a {letter.kind!r} request does not apply to this record")
+
+
+def _require_own_signature(letter: RenewalLetter) -> None:
+    if not is_sound(letter.key):
+        raise NotPermitted("the key is not a valid public key")
+    if not verify(letter.key, "renewal", letter.subject(), letter.signature):
+        raise NotPermitted("the request is not signed by the key")
 
 
 def _for_requester(error: HiveError, text: str) -> str:

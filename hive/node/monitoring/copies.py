@@ -6,6 +6,8 @@ from hive.node.labels import full_label
 from hive.node.views import View
 from hive.protocol.core import Core
 from hive.trust.copies import copies_in, sources_of
+from hive.trust.records import RevocationRecord
+from hive.trust.revocation import ROTATED
 from hive.wire.clock import iso_time
 from hive.wire.ids import Inception
 
@@ -15,8 +17,7 @@ def findings(core: Core) -> list[View]:
     found = []
     for copy in copies_in(core.trust, core.own.org):
         inception = Inception(sources_of(copy)[-1].inception)
-        chain = core.trust.node_chain(inception)
-        if chain is not None and core.trust.is_revoked(chain):
+        if _is_revoked(core, inception):
             continue
         new, old = full_label(copy.name, copy.inception), full_label(copy.name, inception)
         first = (
@@ -40,3 +41,15 @@ def findings(core: Core) -> list[View]:
             }
         )
     return found
+
+
+def _is_revoked(core: Core, source: Inception) -> bool:
+    """A node has no chain if its root was replaced, as after a wrong clock."""
+    if (chain := core.trust.node_chain(source)) is not None:
+        return core.trust.is_revoked(chain)
+    records = (signed.record for signed in core.trust.records_of(RevocationRecord))
+    return any(
+        (each.org, each.subject) == (core.own.org, source) and each.reason != ROTATED
+        for each in records
+        if isinstance(each, RevocationRecord)
+    )

@@ -30,11 +30,14 @@ from hive.node.views import View
 from hive.protocol import refusals
 from hive.protocol.authoring import log_ahead
 from hive.protocol.core import Core
+from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.ports import PutMeta
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.protocol.refusals import Reason, Refusal
 from hive.protocol.state.freshness import NEVER_US
-from hive.store.lmdb.consistency import check
+from hive.store.lmdb import read_only
+from hive.store.lmdb.consistency import Finding, check
+from hive.store.lmdb.reindex import UNREADABLE
 from hive.transport.addresses import format_address
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord, RootRecord
 from hive.trust.revocation import ROTATED
@@ -298,7 +301,7 @@ def write_findings(node: Node) -> list[View]:
         elif core.quarantine.has_author(inception, chain.generation):
             found.append(_finding(severity, refusals.QUARANTINED, f"the agent {name}"))
     found += _agent_findings(node)
-    if node.is_copy:
+    if node.is_copy and not node.store.is_read_only:
         found.append(_finding("error", writes.COPIED_STORE, ""))
     return found + _namespace_findings(node, outcomes, found)
 
@@ -440,15 +443,22 @@ def _store_findings(node: Node) -> list[View]:
     found += _disk_findings(node)
     found += _residency_findings(node)
     found += _aside_findings(node)
-    disagreeing = check(node.store)
-    found += _damage_findings([each.text for each in disagreeing if each.table == "log"])
+    try:
+        disagreeing = check(node.store)
+        records = damaged_records(node.store, node.peer.core.federation)
+    except UNREADABLE as error:
+        disagreeing, records = (Finding("index", f"it does not decode: {error}"),), {}
+    if disagreeing or records:
+        node.scrubber.request()
+    faults = [each.text for each in disagreeing if each.table == "log"]
+    found += _damage_findings(faults + [f"trust record {id.hex()}" for id in records])
     found += [
         {
             "code": "inconsistent",
             "step": 13,
             "severity": "error",
             "cause": f"The table {each.table} is inconsistent with the log.",
-            "remedy": "Stop the node and restore the store from a verified backup.",
+            "remedy": "Run `hive repair`.",
             "detail": each.text,
         }
         for each in disagreeing[:10]
@@ -467,7 +477,7 @@ def _damage_findings(faults: Sequence[str]) -> list[View]:
             "step": 13,
             "severity": "warning",
             "cause": "Some log entries are corrupted on disk and are being skipped.",
-            "remedy": "Check the disk, and restore the store from a verified backup.",
+            "remedy": "Run `hive repair`, and check the disk.",
             "detail": f"{len(faults)} found, the first: {faults[0]}",
         }
     ]
@@ -517,6 +527,8 @@ def _aside_findings(node: Node) -> list[View]:
 def _disk_findings(node: Node) -> list[View]:
     """What the disk says to a write as large as a delta may be; it is taken back at once."""
     try:
+        if node.store.is_read_only:
+            raise read_only.refusal()
         for value in (bytes(DELTA_BYTES_MAX), b""):
             node.store.apply([PutMeta(TRIAL_META, value)])
     except StoreError as error:

@@ -39,6 +39,7 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import (
     DropBody,
     DropCutOff,
+    PutDelta,
     PutForget,
     Row,
     StoreReader,
@@ -104,7 +105,7 @@ class Driver:
         self.datagrams: Datagrams | None = None
         self.links: Links | None = None
         self.issuers_changed: Callable[[], None] = lambda: None
-        self.record_admitted: Callable[[str], None] = lambda label: None
+        self.on_news: Callable[[ev.News], None] = lambda news: None
         self.store_changed: Callable[[Sequence[int]], None] = lambda erased_rows: None
         self.evaluate: Callable[[ev.Evaluate], Awaitable[None]] = self._decline
         self._verifiers = Verifiers()
@@ -375,13 +376,17 @@ class Driver:
     def _rows_to_erase(self, writes: Sequence[Write]) -> _Erased | None:
         """Rows that these writes take out of recall, looked up before they are gone."""
         if not any(
-            isinstance(write, PutForget | DropBody | DropCutOff | Truncate) for write in writes
+            isinstance(write, PutForget | DropBody | DropCutOff | Truncate)
+            or (isinstance(write, PutDelta) and write.is_repair)
+            for write in writes
         ):
             return None
         last, rows = self.store.last_row(), list[int]()
         org_of = self.peer.core.trust.org_of
         for write in writes:
             match write:
+                case PutDelta(is_repair=True):
+                    rows += filter(None, [self.store.row_of(write.delta.id)])
                 case PutForget():
                     held = self.store.delta(write.forget.target)
                     if held is not None and write.forget.binds(held.delta.header, org_of):
@@ -425,8 +430,7 @@ class Driver:
             ):
                 self.metrics.note(effect)
                 self.log.note(effect)
-                if isinstance(effect, ev.TrustNews) and effect.outcome == "admitted":
-                    self.record_admitted(effect.label)
+                self.on_news(effect)
             case _:
                 self._perform_on_network(effect)
 

@@ -39,8 +39,11 @@ GATHER_S: Final = 1.0
 class GraphIndexer:
     """The knowledge graph of one node."""
 
-    def __init__(self, folder: Path, store: StoreReader, trust: TrustState, log: Log) -> None:
+    def __init__(
+        self, folder: Path | None, store: StoreReader, trust: TrustState, log: Log
+    ) -> None:
         self._folder = folder
+        """None keeps the index in memory."""
         self._store = store
         self.deltas = StoredDeltas(store)
         self._trust = trust
@@ -85,7 +88,7 @@ class GraphIndexer:
             self._pager.reset()
             index.scrub()
 
-        if self._folder.exists():
+        if self._folder and self._folder.exists():
             async with self._lock:  # reopening finds erasures that the driver has yet to report
                 await trio.to_thread.run_sync(self._close)
             await self.read(rewrite)
@@ -105,7 +108,7 @@ class GraphIndexer:
             await trio.to_thread.run_sync(self._close)
 
     async def _update(self) -> None:
-        if not self._folder.exists() and self._index is None:
+        if self._index is None and not (self._folder and self._folder.exists()):
             self._erased.clear()
             return
         try:
@@ -178,7 +181,8 @@ class GraphIndexer:
 
     def _delete(self) -> None:
         self._close()
-        shutil.rmtree(self._folder)
+        if self._folder:
+            shutil.rmtree(self._folder)
 
 
 def delta_origin(trust: TrustState, delta: Delta) -> Origin | None:

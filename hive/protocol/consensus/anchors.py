@@ -16,10 +16,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
-from hive.errors import StoreError
+from hive.errors import DamagedMetadata
 from hive.protocol.consensus.entries import PAYLOAD_BYTES_MAX, Command, Id, Number
 from hive.protocol.consensus.ledger import Ledger
-from hive.protocol.consensus.storage import R, Storage
+from hive.protocol.consensus.storage import PREFIX, R, Storage
 from hive.trust.capability import (
     NAME_BYTES_MAX,
     NAMESPACE_BYTES_MAX,
@@ -205,8 +205,7 @@ class AnchorIndex:
     def _load(self, name: str, cls: type[R]) -> R:
         value = self._storage.get(name, cls)
         if value is None:
-            hint = "restore a backup into a new directory with `hive restore`"
-            raise StoreError("the index of anchors is damaged", hint=hint)
+            raise DamagedMetadata("the index of anchors is damaged", name=PREFIX)
         return value
 
     def row(self, listing: Listing, number: int) -> Row:

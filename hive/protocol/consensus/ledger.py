@@ -10,13 +10,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Annotated, Final
 
-from hive.errors import MalformedFrame, ProtocolViolation, StoreError
+from hive.errors import DamagedMetadata, MalformedFrame, ProtocolViolation, StoreError
 from hive.protocol.consensus.application import Application, Applied, Outcome
 from hive.protocol.consensus.certificates import verify_certificate
 from hive.protocol.consensus.charter import Charter, SignedCharter
 from hive.protocol.consensus.entries import Certified, Command, Entry, Id, Name, Number, VoterSet
 from hive.protocol.consensus.quorum import Configuration
-from hive.protocol.consensus.storage import Storage
+from hive.protocol.consensus.storage import PREFIX, Storage
 from hive.protocol.limits.bounded import BoundedMap
 from hive.trust.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets
@@ -317,7 +317,4 @@ class Ledger:
 
 
 def _damaged(what: str) -> StoreError:
-    return StoreError(
-        f"{what} of the governance log is damaged",
-        hint="restore a backup into a new directory with `hive restore`",
-    )
+    return DamagedMetadata(f"{what} of the governance log is damaged", name=PREFIX)

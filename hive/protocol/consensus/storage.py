@@ -47,7 +47,7 @@ class Storage:
         value = self._dirty.get(name) or self._writing.get(name)
         if isinstance(value, cls):
             return value
-        return noted(self._reader, PREFIX + name, cls.from_body_untrusted)
+        return noted(self._reader, PREFIX + name, cls.from_body_untrusted, PREFIX)
 
     def is_stored_as(self, name: str, cls: type[Record]) -> bool:
         """Whether the durable value is a record of this type."""

@@ -19,7 +19,7 @@ from hive.memory.log import State
 from hive.memory.receipt import Receipt, ReceiptProof, receipt_proofs
 from hive.memory.run import Run
 from hive.protocol.ingress.outcomes import Output, StoreWrites
-from hive.protocol.ingress.verdicts import Arrival, Judgement, View
+from hive.protocol.ingress.verdicts import Arrival, Judgement, Verdict, View, Voided
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Token
 from hive.protocol.ports import Forget, PutDelta, PutForget, PutRun, Write
@@ -178,6 +178,18 @@ class Committer:
             region = judgement.writer.region if judgement.writer else ""
             writes += forgets_in(delta, leaf, region, judgement.admitted_at_ms)
         return writes
+
+    def replace(self, judgement: Judgement, run: Run, verdict: Verdict) -> list[Write]:
+        """The writes that repair a damaged entry. Its log stays as it is."""
+        delta, leaf, store = run.opening, judgement.leaf, self.view.store
+        store.damaged.pop(delta.id)
+        if (old := store.held(delta.id)) is not None:
+            self.view.shares.move(replace(old, delta=delta))
+        if isinstance(verdict, Voided) or leaf is None:
+            return [PutDelta(delta, State.VOID, is_repair=True)]
+        region = judgement.writer.region if judgement.writer else ""
+        forgets = forgets_in(delta, leaf, region, judgement.admitted_at_ms)
+        return [PutDelta(delta, State.LIVE, is_repair=True), *forgets]
 
     def _count(self, run: Run, state: State, org: Inception) -> None:
         """What a peer brought, as it is kept; a void that becomes live was counted without body."""

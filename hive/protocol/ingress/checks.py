@@ -208,7 +208,7 @@ def is_new(judgement: Judgement, view: View) -> Verdict | None:
     """Chains have no holes, so nothing is held above the head of its own."""
     run = judgement.run
     head = view.store.head(run.chain)
-    if head is None or run.first.sequence > head.sequence:
+    if head is None or run.first.sequence > head.sequence or view.store.is_replacement(run):
         return None
     if run.count > 1:
         return Refusal(refusals.DUPLICATE) if _is_held(run, head, view) else PARTED
@@ -233,7 +233,7 @@ def is_new(judgement: Judgement, view: View) -> Verdict | None:
 
 def _is_held(run: Run, head: Head, view: View) -> bool:
     """Whether a run of several is held to the last and with nothing missing of it."""
-    if run.last_sequence > head.sequence:
+    if run.last_sequence > head.sequence or any(view.store.damaged.have(run.ids)):
         return False
     return view.store.at(run.chain, run.last_sequence) == run.ids[-1] and view.store.is_whole(run)
 
@@ -458,7 +458,7 @@ def continues_log(judgement: Judgement, view: View) -> Verdict | None:
     run, sequence = judgement.run, judgement.header.sequence
     head = view.store.head(run.chain)
     is_behind = head is not None and sequence <= head.sequence
-    if is_behind and run.count > 1:
+    if is_behind and (run.count > 1 or view.store.is_replacement(run)):
         return is_new(judgement, view)
     held_here = view.store.at(run.chain, sequence) if is_behind else None
     match continuation(run.ids[0], run.first, head, held_here):

@@ -221,6 +221,9 @@ class IngressPipeline:
         admitted: dict[PeerId | None, list[Run]] = {}
         for judgement in flight.judgements:
             verdict = self._ingress.conclude(judgement, now)
+            if isinstance(verdict, Passed | Voided) and self._replaces(judgement.run):
+                writes += self._landing.replace(judgement, _kept(judgement.run, verdict), verdict)
+                continue
             if isinstance(verdict, Voided) and self._is_void(judgement):
                 verdict = Refusal(refusals.DUPLICATE)
             if isinstance(verdict, Forked):
@@ -245,6 +248,9 @@ class IngressPipeline:
         for run in runs:
             self._released += self.waiting.release_run(run.chain, run.last_sequence + 1)
         return [*self._landing.store(token, writes, runs), *told]
+
+    def _replaces(self, run: Run) -> bool:
+        return self._view.store.is_replacement(run) and self._view.store.holds(run)
 
     def _is_void(self, judgement: Judgement) -> bool:
         return self._view.store.state(judgement.run.ids[0]) is State.VOID

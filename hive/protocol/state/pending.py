@@ -27,6 +27,7 @@ from hive.wire.ids import DeltaId, Digest
 
 HEADS_KNOWN_MAX: Final = 4_096
 """Heads of chains remembered, some 500 B each."""
+DAMAGED_COUNT_MAX: Final = 4_096
 
 
 @dataclass(slots=True, eq=False)
@@ -51,6 +52,20 @@ class PendingStore:
         self._chains: dict[Digest, dict[int, _Entry]] = {}
         self._flights: dict[Token, tuple[_Entry, ...]] = {}
         self.cuts = LogCuts(reader)
+        self.damaged: BoundedMap[DeltaId, bool] = BoundedMap(DAMAGED_COUNT_MAX)
+        """Stored deltas that ingress accepts again, and whether only a copy with a body helps."""
+
+    def mark_damaged(self, id: DeltaId, *, needs_body: bool) -> None:
+        """The next valid copy of this delta replaces the stored one."""
+        self.damaged.put(id, needs_body)
+        self._whole.clear()
+
+    def is_replacement(self, run: Run) -> bool:
+        """Whether a run is one delta that may replace a damaged entry."""
+        needs_body = self.damaged.get(run.ids[0]) if len(self.damaged) and run.count == 1 else None
+        if needs_body is None or self.cuts.hides(run.chain, run.first.sequence):
+            return False
+        return bool(run.opening.body) or not needs_body
 
     # Deltas.
 
@@ -103,7 +118,7 @@ class PendingStore:
         if known is None or known.sequence < head.sequence:
             self._known_heads.put(head.chain, head)
 
-    def _distrust(self) -> None:
+    def clear_caches(self) -> None:
         """What was remembered may no longer be what the disk holds."""
         self._known_heads.clear()
         self._whole.clear()
@@ -143,13 +158,13 @@ class PendingStore:
                 self._withdraw(entry, first)
             else:
                 self._retreat(entry.run.chain, first - 1)
-        self._distrust()
+        self.clear_caches()
 
     def truncate(self, chain: Digest, last_sequence: int) -> None:
         """Hides everything of a chain above a position, decided or durable, from now on."""
         self._retreat(chain, last_sequence)
         self.cuts.decide(chain, last_sequence)
-        self._distrust()
+        self.clear_caches()
 
     def _retreat(self, chain: Digest, last_sequence: int) -> None:
         """Takes back what lies over the store of a chain above a position."""
@@ -220,7 +235,9 @@ class PendingStore:
     def holds(self, run: Run) -> bool:
         """Whether the deltas of a run are held or decided; chains have no holes above a head."""
         head = self.head(run.chain)
-        return head is not None and run.first.sequence <= head.sequence and self.has(run.ids[0])
+        if head is None or run.first.sequence > head.sequence:
+            return False
+        return run.ids[0] in self.damaged or self.has(run.ids[0])
 
     def has(self, delta: DeltaId) -> bool:
         """Whether an id is held or decided."""

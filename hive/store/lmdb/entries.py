@@ -7,6 +7,7 @@ scheme stay in the row, so reads return exactly what was written.
 from __future__ import annotations
 
 import hashlib
+import struct
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
@@ -80,6 +81,13 @@ def _delta_count(shared: bytes) -> int:
         return Receipt.from_body_untrusted(decode_own(shared)[0]).count
     except (MalformedFrame, TypeError):
         return 0
+
+
+def pack_alone(delta: Delta, state: State) -> bytes:
+    """The value of a row that refers to no other table, where the damage may have been."""
+    proof, receipt = delta.proof, (delta.receipt,) if delta.receipt else ()
+    signed = (delta.header_bytes, proof.signature, proof.first_sequence, proof.count)
+    return bytes((state,)) + encode((*signed, _IN_ROW, proof.path, 0, 0, 0, _OPAQUE, receipt))
 
 
 class EntryWriter:
@@ -188,7 +196,7 @@ class EntryReader:
         """The delta whose row has this value; `StoreError` where a disk changed it."""
         try:
             return self._unpack(row, value, id)
-        except (TypeError, ValueError, LookupError) as error:
+        except (TypeError, ValueError, LookupError, OverflowError, struct.error) as error:
             raise StoreError(f"an entry does not decode: {error}", hint=DAMAGED_HINT) from None
 
     def _unpack(self, row: bytes, value: bytes, id: DeltaId | None) -> Held:

@@ -5,6 +5,7 @@ Each call uses its own short snapshot, so readers never wait and the writer can 
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice, takewhile
@@ -17,7 +18,7 @@ from hive.errors import StoreError
 from hive.memory.log import Head, Held, State
 from hive.protocol.ports import CutOff, Forget, KeptFork, Position, Row, Summary, Usage
 from hive.store.cut_off import CutOffReader
-from hive.store.errors import fault_of
+from hive.store.errors import DAMAGED_HINT, fault_of
 from hive.store.lmdb.blocks import place_of, row_at
 from hive.store.lmdb.entries import EntryReader
 from hive.store.lmdb.record_index import index_page
@@ -70,6 +71,8 @@ class Snapshot:
         self._txn.abort()
         if isinstance(error, lmdb.Error):
             raise fault_of(error) from None
+        if isinstance(error, ValueError | TypeError | IndexError | struct.error):
+            raise StoreError(f"a table does not decode: {error}", hint=DAMAGED_HINT) from error
 
 
 class OpenFile(NamedTuple):
@@ -110,6 +113,10 @@ class LmdbReader:
         """How many entries were passed over since the store was opened: they do not decode."""
         return len(self._damaged)
 
+    def clear_damaged(self) -> None:
+        """Starts `damaged_count` again, before a scan reads every entry."""
+        self._damaged.clear()
+
     def snapshot(self) -> Snapshot:
         """A read transaction to use with `tables`; use `view` if a rewrite may be running."""
         return Snapshot(self._file.env)
@@ -127,6 +134,11 @@ class LmdbReader:
     def has(self, id: DeltaId) -> bool:
         with View(self._file) as (txn, tables):
             return txn.get(id, db=tables.ids) is not None
+
+    def row_of(self, id: DeltaId) -> Row | None:
+        with View(self._file) as (txn, tables):
+            row = txn.get(id, db=tables.ids)
+            return None if row is None else Row(int.from_bytes(row))
 
     def ids_with_prefix(self, prefix: bytes, count_max: int) -> tuple[DeltaId, ...]:
         found: list[DeltaId] = []
@@ -157,8 +169,7 @@ class LmdbReader:
             entries, first = EntryReader(txn, tables), max(first, 1)
             for sequence in range(first, min(first + count_max, head.sequence + 1)):
                 row = row_at(txn, tables, number, sequence)
-                assert row is not None
-                held = self._held(entries, row)
+                held = None if row is None else self._held(entries, row)
                 if held is not None:
                     found.append(held)
         return tuple(found)

@@ -34,6 +34,13 @@ def index_new_records(txn: Transaction, tables: Tables, count_max: int | None = 
     return True
 
 
+def is_caught_up(txn: Transaction, tables: Tables) -> bool:
+    """Whether every record is indexed."""
+    last = int.from_bytes(txn.get(_WATERMARK, b"", db=tables.meta))
+    with txn.cursor(db=tables.records) as cursor:
+        return not cursor.set_range(number_key(last + 1))
+
+
 def catch_up(env: Any, tables: Tables) -> None:
     """Indexes what an earlier release stored. An interrupted run resumes at its last commit."""
     has_more = True

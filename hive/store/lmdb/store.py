@@ -13,7 +13,8 @@ import shutil
 import struct
 import threading
 import weakref
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -30,6 +31,7 @@ from hive.store.lmdb.integrity import mark_directory, require_sound_file
 from hive.store.lmdb.journal import Journal
 from hive.store.lmdb.reader import LmdbReader, OpenFile
 from hive.store.lmdb.record_index import catch_up
+from hive.store.lmdb.reindex import Reindex, looks_consistent
 from hive.store.lmdb.schema import TABLE_COUNT_MAX, Tables, open_tables
 from hive.store.lmdb.transaction import CHAINS_KEPT, Heads, WriteTransaction
 from hive.store.lmdb.writer import Writer
@@ -97,6 +99,8 @@ class LmdbStore(LmdbReader):
     cannot be written, is damaged, or was written by a newer hive.
     """
 
+    is_read_only = False
+
     def __init__(self, directory: Path, config: LmdbStoreConfig | None = None) -> None:
         self.config = config or LmdbStoreConfig()
         self.directory = directory
@@ -146,6 +150,40 @@ class LmdbStore(LmdbReader):
     def apply(self, writes: Sequence[Write]) -> None:
         """Writes and waits for the disk; raises `StoreFull`, `StoreError` or `StateError`."""
         self._writer.apply(writes)
+
+    def looks_consistent(self) -> bool:
+        """A quick check of the index tables; `reindex` makes the full one."""
+        with self.view() as (txn, tables):
+            return looks_consistent(txn, tables)
+
+    def reindex(self, *, is_dry_run: bool = False) -> int:
+        """Repairs the index tables, and returns how many entries were wrong. Raises `StoreError`.
+
+        It reads the whole log. If it finds a fault it reads it again, and writers wait for that.
+        """
+        with self.view() as (txn, tables):
+            count = Reindex(txn, tables).count
+        if count and not is_dry_run:
+            with self._reindexing() as fixes:
+                fixes.apply()
+        return count
+
+    def erase_unlisted_rows(self) -> list[int]:
+        """See `Reindex.erase_unlisted_rows`."""
+        with self._reindexing() as fixes:
+            return fixes.erase_unlisted_rows()
+
+    @contextmanager
+    def _reindexing(self) -> Iterator[Reindex]:
+        with self.commit_lock:
+            if self.journal is not None and self.journal.is_open:
+                raise StoreError("the store is being rewritten", hint="try again later")
+            try:
+                with self._file.env.begin(write=True) as txn:
+                    yield Reindex(txn, self.tables)
+            except lmdb.Error as error:
+                raise fault_of(error) from None
+            self._heads.clear()
 
     def copy_to(self, directory: Path) -> None:
         """Writes one consistent state into an empty directory, entry by entry; writing goes on."""

@@ -37,7 +37,8 @@ from hive.protocol.ports import (
 from hive.store.cut_off import CutOffWriter
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at
-from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in
+from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in, pack_alone
+from hive.store.lmdb.mending import require_true_head, take_out
 from hive.store.lmdb.record_index import index_new_records
 from hive.store.lmdb.schema import (
     CutOffEntries,
@@ -128,6 +129,8 @@ class WriteTransaction:
 
     def _carry_out(self, write: Write) -> None:
         match write:
+            case PutDelta(is_repair=True):
+                self._repair(write.delta, write.state)
             case PutDelta():
                 self._put_delta(write.delta, write.state)
             case PutRun():
@@ -181,9 +184,25 @@ class WriteTransaction:
             delta.id, delta.header, self._entries.pack(delta, state, number), body, number
         )
 
+    def _repair(self, delta: Delta, state: State) -> None:
+        header = delta.header
+        if (known := self._chain(header.chain)) is None:
+            return
+        times = time_key(self._space(header.namespace), header.hlc, delta.id)
+        if (old := take_out(self._txn, self._tables, known, delta, times)) is None:
+            return
+        if state is State.LIVE and (old.was_forgotten or self._is_bound(delta)):
+            state = State.FORGOTTEN
+        # A forget erases the row of an unreadable entry, whether or not it has the authority.
+        has_expired = old.was_erased and not self._is_named(delta.id)
+        body = (delta.body or old.body) if state is State.LIVE and not has_expired else b""
+        self._give_row(delta.id, header, pack_alone(delta, state), body, known[0])
+        if state is State.LIVE and has_expired:
+            self._erase(number_key(self._counters.row))
+
     def _put_run(self, run: Run) -> None:
         """A run that continues its chain and that no forget touches is kept as one block."""
-        known = self._chain(run.chain)
+        known = self._chain_to_extend(run.chain, run.first.author)
         end = known[1] if known else None
         is_next = continuation(run.ids[0], run.first, end, None) is Continuation.NEXT
         if isinstance(run, Joined) and is_next and not any(map(self._is_named, run.ids)):
@@ -253,7 +272,7 @@ class WriteTransaction:
 
     def _append_to_chain(self, delta: Delta) -> int:
         head = _head_at(delta.id, delta.header)
-        known = self._chain(head.chain)
+        known = self._chain_to_extend(head.chain, head.author)
         if (
             continuation(delta.id, delta.header, known[1] if known else None, None)
             is not Continuation.NEXT
@@ -417,7 +436,10 @@ class WriteTransaction:
         self._delete(head.author + head.chain, self._tables.by_author)
 
     def _put_record(self, write: PutRecord) -> None:
-        if self._get(write.id, self._tables.record_ids) is None:
+        order = self._get(write.id, self._tables.record_ids)
+        if order is not None and write.is_repair:
+            self._put(order, write.envelope, self._tables.records)
+        elif order is None:
             self._counters.record += 1
             order = number_key(self._counters.record)
             self._put(order, write.envelope, self._tables.records)
@@ -442,6 +464,13 @@ class WriteTransaction:
         if known is None:
             value = self._get(chain, self._tables.chains)
             known = None if value is None else unpack_head(chain, value)
+        return known
+
+    def _chain_to_extend(self, chain: Digest, author: bytes) -> tuple[int, Head] | None:
+        """A head that comes from the disk is checked first, because a wrong one forks the log."""
+        known = self._chain(chain)
+        if chain not in self._heads and chain not in self._known_heads:
+            require_true_head(self._txn, self._tables, author + chain, known)
         return known
 
     def _space(self, namespace: str) -> bytes:

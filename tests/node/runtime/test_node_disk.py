@@ -176,8 +176,8 @@ def test_a_store_that_cannot_be_made_is_said_with_a_hint(home: Home) -> None:
 def test_a_read_only_file_system_is_named_with_what_to_check(small_disk: Path) -> None:
     initialise(small_disk / "home", listen="127.0.0.1:0")
     subprocess.run(["mount", "-o", "remount,ro", str(small_disk)], check=True)
-    with pytest.raises(StoreError) as caught:
-        connect(small_disk / "home")
+    with pytest.raises(StoreError) as caught, connect(small_disk / "home") as hive:
+        hive.remember("otters hold hands")
     assert "read-only" in caught.value.hint
 
 
@@ -392,4 +392,4 @@ def test_a_note_that_the_disk_changed_is_named_and_never_half_read(home: Home, n
             txn.put(meta_key(name), b"\xff\x00damage", db=notes)
     with pytest.raises(StoreError, match=f"{name}.* is damaged") as damaged, connect(home.path):
         pass
-    assert "hive restore" in damaged.value.hint
+    assert "hive repair" in damaged.value.hint

@@ -1,0 +1,97 @@
+"""The operation that checks the store and fetches what is damaged or missing."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Annotated, Final
+
+import trio
+
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.errors import ConfigError
+from hive.node.node import Node
+from hive.node.views import View, is_damaged
+from hive.protocol.commands import Import
+from hive.protocol.persistence.damage import Damage
+from hive.store.backup import blaming_backup, opened_backup
+from hive.store.lmdb.reader import LmdbReader
+
+WAIT_S_MAX: Final = 3_600
+LISTED_COUNT_MAX: Final = 100
+POLL_S: Final = 0.1
+QUIET_S: Final = 2
+"""Without progress for this long, nothing more is expected from a backup or from reconciliation."""
+
+
+@operation()
+async def repair(
+    call: Call,
+    dry_run: bool = False,
+    wait_s: Annotated[int, "How long to wait for peers without progress."] = 30,
+    backup: Annotated[str, "A backup directory to take copies from, besides peers."] = "",
+    catch_up: Annotated[bool, "First wait for peers to send what this node lacks."] = False,
+) -> View:
+    """Check every stored entry, and replace damaged or missing ones with verified copies."""
+    if not 0 <= wait_s <= WAIT_S_MAX:
+        raise ConfigError(f"cannot wait for {wait_s} s", hint=f"give 0 to {WAIT_S_MAX}")
+    node = call.node
+    has_peers = node.address is not None and bool(call.core.connected or node.acquaintances.greeted)
+    with ExitStack() as stack:
+        with blaming_backup():
+            source = stack.enter_context(opened_backup(Path(backup))) if backup else None
+        scan = await node.scrubber.scan(is_dry_run=dry_run)
+        found, index_count = set(_ids(scan.damage)), scan.index_fault_count
+        if catch_up and has_peers:
+            await _catch_up(node, wait_s)
+        while scan.damage and not dry_run:
+            await _fetch(node, source, wait_s if has_peers else QUIET_S)
+            before, scan = _ids(scan.damage), await node.scrubber.scan()
+            found |= _ids(scan.damage).keys()
+            index_count += scan.index_fault_count
+            if _ids(scan.damage).keys() <= before.keys():
+                break
+    remaining = _ids(scan.damage)
+    return {
+        "checked": scan.damage.checked_count,
+        "damaged": len(found),
+        "repaired": len(found) - len(remaining),
+        "index_faults": index_count,
+        "remaining": len(remaining),
+        "unrepaired": list(remaining.values())[:LISTED_COUNT_MAX],
+        "peers_connected": len(call.core.connected),
+        "is_copy": node.is_copy,
+        "dry_run": dry_run,
+    }
+
+
+def _ids(damage: Damage) -> dict[bytes, View]:
+    listed: dict[bytes, View] = {id: {"id": id.hex(), "kind": "record"} for id in damage.records}
+    for kind, table in (("entry", damage.entries), ("body", damage.bodies)):
+        for id, at in table.items():
+            listed[id] = {"id": id.hex(), "kind": kind, "namespace": at.namespace}
+    return listed
+
+
+async def _fetch(node: Node, source: LmdbReader | None, patience_s: int) -> None:
+    """Returns when nothing is left, or nothing has arrived for a while."""
+    least = None
+    with trio.move_on_after(patience_s) as scope:
+        while count := len((left := await node.scrubber.progress()).entries) + len(left.records):
+            if least is None or count < least:
+                least, scope.deadline = count, trio.current_time() + patience_s
+            if source is not None:
+                await node.admit_some([*filter(None, map(source.record, left.records))])
+                for id, _ in node.peer.core.pending.damaged.items():
+                    if (held := source.delta(id)) and not is_damaged(held.delta):
+                        await node.driver.ask(Import((held.delta.to_bytes(),)))
+            await trio.sleep(POLL_S)
+
+
+async def _catch_up(node: Node, wait_s: int) -> None:
+    with trio.move_on_after(wait_s):
+        row = None
+        while row != node.store.last_row():
+            row = node.store.last_row() if node.peer.core.connected else None
+            await trio.sleep(POLL_S if row is None else QUIET_S)

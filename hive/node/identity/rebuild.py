@@ -1,0 +1,196 @@
+"""Makes a stopped node able to start again when its store is damaged, empty or gone.
+
+If only indexes or trust records are damaged, they are repaired in place. Otherwise a new store gets
+what can be salvaged, and the node's own records from a peer. That store may lack the end of a log
+that peers have, so it is marked as restored: the node takes a new identity before it writes.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from itertools import count
+from pathlib import Path
+from typing import Final
+
+import trio
+
+from hive.custody.file import FileKeyring
+from hive.errors import DAMAGE_HINTS, ConfigError, HiveError, StateError, StoreError
+from hive.node import clocks, config
+from hive.node.home import AGENT_PREFIX, NODE, Home, first_settings
+from hive.node.identity.records import newest_record, node_search
+from hive.node.issuer.client import ask_for_renewal
+from hive.node.logs import Log
+from hive.node.network.peer_cache import PeerCache
+from hive.protocol.persistence.damage import damaged_records
+from hive.protocol.ports import PutMeta, PutRecord
+from hive.store.backup import RESTORED, blaming_backup, opened_backup
+from hive.store.errors import fault_of
+from hive.store.lmdb.integrity import require_sound_pages
+from hive.store.lmdb.reindex import UNREADABLE
+from hive.store.lmdb.store import DATA_FILE, LmdbStore
+from hive.store.lock import StoreLock
+from hive.store.salvage import salvage
+from hive.transport.addresses import format_address
+from hive.trust.capability import covers_namespace
+from hive.trust.envelope import parse_untrusted
+from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord
+from hive.trust.state import TrustConfig, TrustState
+from hive.trust.verdicts import Admitted
+from hive.wire.codec import encode
+from hive.wire.ids import FederationId, RecordId
+
+DEADLINE_S: Final = 5
+NO_PEER_HINT: Final = (
+    "start another node of the federation and repeat this, if necessary with `--peer HOST:PORT`; "
+    "or restore a backup with `hive restore BACKUP`"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Rebuilt:
+    """Where the old store is now, if there was one, and whether all of it was copied."""
+
+    old: Path | None
+    is_complete: bool
+
+
+class Rebuilder:
+    """Works on a home whose node is stopped. `peers` are asked before the ones it remembers."""
+
+    def __init__(self, home: Home, keyring: FileKeyring, peers: Sequence[str]) -> None:
+        self._home, self._keyring, self._peers = home, keyring, tuple(peers)
+
+    def recover_settings(self, listen: str) -> None:
+        """Writes the settings of an issuer's node that has only its keys left."""
+        if not self._peers:
+            raise ConfigError(
+                f"{self._home.path} contains keys but no settings",
+                hint="run `hive restore BACKUP`, or name a running peer with `--peer HOST:PORT`",
+            )
+        records = [parse_untrusted(each).record for each in self._own_records(None, self._peers)]
+        node = records[-1]
+        org = next(each for each in reversed(records) if isinstance(each, OrgRecord))
+        assert isinstance(node, NodeRecord)
+        names = (each for each in sorted(self._keyring.names()) if each.startswith(AGENT_PREFIX))
+        agent = next(names, "").removeprefix(AGENT_PREFIX)
+        settings = first_settings(node.name, agent, listen, "", self._peers)
+        namespace = next(iter(org.namespaces), "")
+        settings = replace(settings, federation=node.federation.hex(), namespace=namespace)
+        config.write(self._home.config_file, settings)
+
+    def repair_in_place(self, backup: Path | None = None) -> int | None:
+        """Returns how many index entries it corrected, or None if the store must be rebuilt."""
+        home, data = self._home, self._home.store / DATA_FILE
+        if not data.exists():
+            return None
+        try:
+            with home.open_store(home.settings()) as store:
+                if next(store.records(), None) is None:
+                    return None
+                require_sound_pages(data)
+                fault_count = store.reindex()
+                self._complete_records(store, backup)
+                return fault_count
+        except UNREADABLE as error:
+            if isinstance(error, StoreError) and error.hint not in DAMAGE_HINTS:
+                raise
+            return None
+
+    def rebuild(self, discarded: Sequence[str] = ()) -> Rebuilt:
+        """Replaces the store, and keeps the old one beside it. A failure changes nothing."""
+        home, fresh = self._home, self._home.store.with_suffix(".restored")
+        lock = StoreLock(home.store) if home.store.is_dir() else None
+        try:
+            shutil.rmtree(fresh, ignore_errors=True)
+            is_complete = lock is not None and salvage(home.store, fresh, discarded)
+            with LmdbStore(fresh) as store:
+                store.apply([PutMeta(RESTORED, encode((0, 0)))])
+                self._complete_records(store)
+            for index in (home.recall, home.graph):
+                shutil.rmtree(index, ignore_errors=True)
+            old = self._move_aside() if home.store.exists() else None
+            fresh.rename(home.store)
+            return Rebuilt(old, is_complete)
+        except OSError as error:
+            raise fault_of(error) from None
+        finally:
+            shutil.rmtree(fresh, ignore_errors=True)
+            if lock is not None:
+                lock.release()
+
+    def _move_aside(self) -> Path | None:
+        store = self._home.store
+        if store.is_dir() and not any(each.stat().st_size for each in store.glob(DATA_FILE)):
+            shutil.rmtree(store)
+            return None
+        names = (store.with_name(f"store.before-{number}") for number in count(1))
+        return store.rename(next(name for name in names if not name.exists()))
+
+    def _complete_records(self, store: LmdbStore, backup: Path | None = None) -> None:
+        """Fetches the node's own chain if the stored one does not verify: it cannot connect."""
+        settings = self._home.settings()
+        try:
+            federation = FederationId(bytes.fromhex(settings.federation))
+        except ValueError:
+            hint = "copy `federation` from config.toml of another node"
+            raise ConfigError("the federation id is not hexadecimal", hint=hint) from None
+        damaged, own = damaged_records(store, federation), self._keyring.signer(NODE).public
+        if backup is not None:  # they are verified whenever they are loaded
+            with blaming_backup(), opened_backup(backup) as source:
+                copies = [(id, source.record(id)) for id in damaged]
+            store.apply([PutRecord(id, each, is_repair=True) for id, each in copies if each])
+        trust, newest = (
+            TrustState(federation, TrustConfig(), store.record),
+            newest_record(store, own),
+        )
+        if newest is not None and trust.load(newest.id, clocks.read().wall_us // 1_000):
+            return
+        remembered = map(format_address, PeerCache(self._home, (), Log()).remembered())
+        addresses = dict.fromkeys((*self._peers, *settings.bootstrap, *remembered))
+        envelopes = {parse_untrusted(e).id: e for e in self._own_records(federation, [*addresses])}
+        store.apply([PutRecord(id, e, is_repair=True) for id, e in envelopes.items()])
+
+    def _own_records(
+        self, federation: FederationId | None, addresses: Sequence[str]
+    ) -> tuple[bytes, ...]:
+        """The verified chain of this node. Without a federation id, only a chain whose node record
+        was signed by an issuer key of this keyring is believed."""
+
+        async def verifies(untrusted: Sequence[bytes]) -> bool:
+            try:
+                last = parse_untrusted(untrusted[-1]).record
+                if not isinstance(last, NodeRecord):
+                    return False
+                trust = TrustState(federation or FederationId(last.federation), TrustConfig())
+                now_ms = clocks.read().wall_us // 1_000
+                if not all(isinstance(trust.admit(each, now_ms), Admitted) for each in untrusted):
+                    return False
+            except HiveError:
+                return False
+            issuer = getattr(trust.signed(RecordId(last.issuer_record)), "record", None)
+            return self._holds(issuer) or (federation is not None and self._fits(issuer))
+
+        letter = node_search(self._keyring.signer(NODE))
+        reply, heard = trio.run(ask_for_renewal, addresses, letter, verifies, DEADLINE_S)
+        if reply is None:
+            said = "; ".join(map(str, heard)) or "no peer is known"
+            hint = NO_PEER_HINT if federation else f"{NO_PEER_HINT}. {_REJOIN}"
+            raise StateError(f"no peer supplied this node's trust records: {said}", hint=hint)
+        return reply.records
+
+    def _fits(self, issuer: object) -> bool:
+        """Any organisation can attest any key. Only the node's own covers its default namespace."""
+        namespace = self._home.settings().namespace
+        return isinstance(issuer, IssuerRecord) and (
+            not namespace or any(covers_namespace(c.prefix, namespace) for c in issuer.capabilities)
+        )
+
+    def _holds(self, issuer: object) -> bool:
+        keys = (self._keyring.signer(name).public for name in self._keyring.names())
+        return isinstance(issuer, IssuerRecord) and issuer.key in keys
+
+
+_REJOIN: Final = "A node without the issuer key joins again, in a new home, with a new invite"

@@ -1,0 +1,150 @@
+"""Checks the store in the background, and hands what is damaged to the peer's repair.
+
+A scan runs shortly after the start, once a day, and when a read has met damage. It uses about a
+tenth of one core.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Final
+
+import trio
+
+from hive.errors import DAMAGE_HINTS, REBUILD_HINT, HiveError, StoreError
+from hive.node import clocks
+from hive.node.runtime.driver import Driver
+from hive.protocol.persistence.damage import DAMAGE_COUNT_MAX, Damage, find_damage
+from hive.protocol.recovery.repair import Repair, RepairProgress
+from hive.store.lmdb.reindex import UNREADABLE
+from hive.store.lmdb.store import LmdbStore
+from hive.wire.clock import SECOND_US
+
+POLL_S: Final = 2
+RETRY_S: Final = 60
+INTERVAL_S: Final = 24 * 3_600
+BURST_US: Final = SECOND_US // 4
+"""A background scan works this long without a pause, which is enough for a small store."""
+IDLE_FACTOR: Final = 9
+
+
+@dataclass(frozen=True, slots=True)
+class Scan:
+    """The damage that needs a copy from elsewhere, and how many index entries were wrong."""
+
+    damage: Damage
+    index_fault_count: int
+
+
+class Scrubber:
+    """The scans of one node."""
+
+    def __init__(self, store: LmdbStore, driver: Driver) -> None:
+        self._store, self._driver = store, driver
+        self._is_requested = True
+        self._lock = trio.Lock()
+        self._pacing = False
+        self._known = Damage()
+
+    def request(self, id: bytes = b"") -> None:
+        """A read met damage, in this delta if that is known."""
+        self._is_requested |= id not in self._known.entries
+
+    async def run(self) -> None:
+        """Scans when it is due, until cancelled."""
+        repairs, log = self._driver.peer.repairs, self._driver.log
+        due, unread_count, repaired_count = 0.0, 0, 0
+        while True:
+            await trio.sleep(POLL_S)
+            if repairs.repaired_count > repaired_count and not repairs.pending_count:
+                log.write("info", "damage_repaired", count=repairs.repaired_count - repaired_count)
+                repaired_count = repairs.repaired_count
+                self._is_requested = True  # a repaired delta may name another that is lost
+            is_noticed = self._is_requested or self._store.damaged_count > unread_count
+            if not is_noticed and trio.current_time() < due:
+                continue
+            self._is_requested, due = False, trio.current_time() + INTERVAL_S
+            try:
+                await self.scan(is_background=True)
+            except HiveError as error:
+                log.write("error", "scan_failed", reason=str(error), hint=error.hint)
+                due = trio.current_time() + RETRY_S
+            unread_count = self._store.damaged_count
+
+    async def scan(self, *, is_background: bool = False, is_dry_run: bool = False) -> Scan:
+        """Reads the whole store, repairs its indexes and starts to fetch the rest.
+
+        In the background, bodies that have yet to arrive are left to reconciliation.
+        """
+        self._pacing = False  # a background scan that is under way speeds up
+        async with self._lock:
+            self._pacing = is_background
+            try:
+                found = await trio.to_thread.run_sync(self._scan, is_background, is_dry_run)
+            except UNREADABLE as error:
+                if isinstance(error, HiveError) and error.hint not in ("", *DAMAGE_HINTS):
+                    raise
+                raise StoreError(f"the store is damaged: {error}", hint=REBUILD_HINT) from None
+            if not is_dry_run and (found.damage or found.index_fault_count):
+                await self._unindex_lost(found.damage)
+                await self._driver.ask(Repair(found.damage, bool(found.index_fault_count)))
+                self._driver.log.write(
+                    "warning",
+                    "damage_found",
+                    entries=len(found.damage.entries),
+                    bodies=len(found.damage.bodies),
+                    records=len(found.damage.records),
+                    index_entries=found.index_fault_count,
+                    hint="the node repairs it from peers; `hive repair` shows what remains",
+                )
+            self._known = self._known if is_dry_run else found.damage
+            return found
+
+    async def _unindex_lost(self, damage: Damage) -> None:
+        """Otherwise a lost entry would be indexed twice, and a forget would remove only one."""
+        lost = (id for id, at in damage.entries.items() if at.sequence)
+        if any(id not in self._known.entries for id in lost):
+            rows = await trio.to_thread.run_sync(self._store.erase_unlisted_rows)
+            self._driver.store_changed(rows)
+            await self._driver.projector.forget(rows)
+
+    async def progress(self) -> RepairProgress:
+        """What is still being fetched."""
+        answer = await self._driver.ask(Repair(Damage()))
+        assert isinstance(answer, RepairProgress)
+        return answer
+
+    def _scan(self, is_background: bool, is_dry_run: bool) -> Scan:
+        store, federation, pause = self._store, self._driver.peer.core.federation, self._pacer()
+        store.clear_damaged()
+        awaited = set(store.missing_bodies(DAMAGE_COUNT_MAX) if is_background else ())
+
+        def find() -> Damage:
+            found = find_damage(store, federation, pause)
+            lost = {id: at for id, at in found.bodies.items() if id not in awaited}
+            return replace(found, bodies=lost)
+
+        try:
+            damage = find()
+        except UNREADABLE:  # an index that cannot be followed
+            count = store.reindex(is_dry_run=is_dry_run)
+            return Scan(Damage() if is_dry_run else find(), count)
+        if is_background and not (damage or damage.has_unlisted) and store.looks_consistent():
+            return Scan(damage, 0)
+        count = store.reindex(is_dry_run=is_dry_run)
+        return Scan(find() if count and not is_dry_run else damage, count)
+
+    def _pacer(self) -> Callable[[], None]:
+        resumed_us = clocks.read().monotonic_us + BURST_US
+
+        def pause() -> None:
+            nonlocal resumed_us
+            trio.from_thread.check_cancelled()
+            worked_us = clocks.read().monotonic_us - resumed_us
+            if self._pacing and worked_us > 0:
+                time.sleep(min(0.2, IDLE_FACTOR * worked_us / SECOND_US))
+                resumed_us = clocks.read().monotonic_us
+
+        return pause
