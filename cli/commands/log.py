@@ -58,4 +58,6 @@ def shown(found: Mapping[str, Any]) -> str:
         for entry in found["entries"]
     ]
     forks = [f"fork proven:\n{outline(fork, 1)}" for fork in found["forks"]]
+    healed = found.get("healed_forks", ())
+    forks += [f"fork healed after a revert:\n{outline(fork, 1)}" for fork in healed]
     return "\n\n".join(filter(None, (table(rows), *forks)))

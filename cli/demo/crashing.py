@@ -8,7 +8,7 @@ from typing import Final
 
 from hive.errors import HiveError
 
-from . import graph
+from . import graph, reverting
 from .federation import COMMONS, Federation
 from .joining import live_count
 from .member import Member
@@ -56,6 +56,7 @@ def play(stage: Stage, federation: Federation, forgotten: str) -> None:
     peer = victim.call("status")["node"]["peer"]
     graph.before_crash(victim)
     acknowledged = _kill_in_mid_write(stage, victim)
+    snapshot = reverting.take_snapshot(victim)
     survivors = federation.others(victim)
     with stage.busy("waiting for failure detection"):
         noticed = federation.wait(
@@ -85,6 +86,7 @@ def play(stage: Stage, federation: Federation, forgotten: str) -> None:
     require(held is not None and held["state"] == "forgotten", f"{VICTIM} kept a forgotten memory")
     stage.good(f"{VICTIM} also applied the forget that it missed while down")
     graph.compare(stage, victim, writer, as_of_ms)
+    reverting.play(stage, federation, victim, snapshot)
 
 
 def _kill_in_mid_write(stage: Stage, victim: Member) -> list[str]:

@@ -69,6 +69,7 @@ class Log(TypedDict):
 
     entries: list[Entry]
     forks: list[Fork]
+    healed_forks: list[Fork]
 
 
 def entry(call: Call, held: Held) -> Entry:
@@ -108,6 +109,11 @@ async def log(
             cast("Fork", fork_view(call.core, proof))
             for proof in call.core.quarantine.proofs()
             if call.may_read(proof.first.header.namespace)
+        ],
+        "healed_forks": [
+            cast("Fork", fork_view(call.core, each.proof))
+            for each in call.core.quarantine.withdrawn.by_id.values()
+            if call.may_read(each.header.namespace)
         ],
     }
 

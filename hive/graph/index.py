@@ -26,10 +26,12 @@ from hive.graph.marks import (
 )
 from hive.graph.model import OPEN_END, Fact, Origin, fact_of
 from hive.graph.words import ID, key_of, link_terms, spelling
+from hive.memory.authority import org_in
 from hive.memory.bodies import EntityBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
-from hive.memory.delta import Header, Kind
+from hive.memory.delta import Delta, Header, Kind
 from hive.memory.log import Held, State
 from hive.memory.reissue import cited_parents
+from hive.protocol.ports import StoreReader, replaced_by, standing_for
 
 FILE_NAME: Final = "graph.sqlite3"
 VERSION: Final = 2
@@ -128,8 +130,13 @@ class GraphIndex:
     def close(self) -> None:
         self.db.close()
 
-    def add(self, batch: Sequence[tuple[Held, Origin | None]]) -> None:
-        """Indexes deltas in the order of the store. Only some need an origin: `needs_origin`."""
+    def add(
+        self, batch: Sequence[tuple[Held, Origin | None]], reader: StoreReader | None = None
+    ) -> None:
+        """Indexes deltas in the order of the store. Only some need an origin: `needs_origin`.
+
+        With the store's `reader`, what amends a delta that was cut off applies to its copy.
+        """
         rows: _Rows = defaultdict(list)
         for held, origin in batch:
             key = _key(held.delta.id)
@@ -148,8 +155,26 @@ class GraphIndex:
         with self.db:
             for table, values in rows.items():
                 self._insert(table, values)
+            if reader is not None and reader.restored_pairs(1):
+                for held, _ in batch:
+                    self._follow_copies(reader, held.delta)
             self.db.execute("UPDATE progress SET last_row = ?, last_id = ?", position)
         self.last_row, self.last_id = position
+
+    def _follow_copies(self, reader: StoreReader, delta: Delta) -> None:
+        """Redirects updates and invalidations, whether they or the copy came first."""
+        header = delta.header
+        moves = [(original, delta.id) for original in replaced_by(reader, header)]
+        if header.kind in (Kind.SUPERSEDE, Kind.INVALIDATE):
+            if target := getattr(intact_body(delta), "target", None):
+                moves.append((target, standing_for(reader, target, header)))
+        org = self.orgs.get((org_in(reader.record, header.leaf) or b"").hex()) if moves else None
+        for old, new in (each for each in moves if each[0] != each[1]):
+            scope = self.spaces.get(header.namespace), org
+            where = "SET target = ? WHERE target = ? AND space = ? AND org = ?"
+            self.db.execute(f"UPDATE invalidations {where}", (new, old, *scope))
+            kinds = f"kind IN ({MarkKind.UPDATE:d}, {MarkKind.INVALIDATION:d})"
+            self.db.execute(f"UPDATE marks {where} AND {kinds}", (new.hex(), old.hex(), *scope))
 
     def _add_statements(self, rows: _Rows, held: Held, origin: Origin) -> None:
         delta, header, org = held.delta, held.delta.header, self.orgs[origin.org]

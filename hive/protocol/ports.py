@@ -14,6 +14,7 @@ from hive.errors import DamagedMetadata, MalformedFrame
 from hive.memory.authority import OrgOf, may_amend, org_in
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.log import Head, Held, State
+from hive.memory.reissue import origins_of
 from hive.memory.run import Run
 from hive.trust.archive import IndexedRecords
 from hive.wire.clock import Hlc
@@ -392,6 +393,22 @@ def all_cut_offs(reader: StoreReader, after: Position | None = None) -> Iterator
     while page := reader.cut_offs(256, after):
         yield from page
         after = page[-1].position
+
+
+def standing_for(reader: StoreReader, id: DeltaId, naming: Header) -> DeltaId:
+    """The delta that an update or an invalidation means by `id`: if that was cut off, its copy in
+    the same namespace and by the same organisation."""
+    copies = () if reader.has(id) else reader.copies_of(id)
+    org = org_in(reader.record, naming.leaf) if copies else None
+    for copy in (held.delta for held in map(reader.delta, copies) if held):
+        if may_amend(org, naming.namespace, org_in(reader.record, copy.header.leaf), copy.header):
+            return copy.id
+    return id
+
+
+def replaced_by(reader: StoreReader, copy: Header) -> tuple[DeltaId, ...]:
+    """The cut-off deltas that a copy stands for; none for an ordinary delta."""
+    return tuple([each.id for each in origins_of(copy) if not reader.has(each.id)])
 
 
 def binding_forgets(reader: StoreReader, target: Delta) -> list[Forget]:

@@ -284,7 +284,8 @@ QUARANTINED = _reason(
     8,
     Fault.NOBODY,
     "The author forked this log; entries at and after the fork are invalid.",
-    "The author's issuer must issue a new generation; see `hive log`.",
+    "After a revert the node heals this by itself once it reaches its peers. Otherwise the "
+    "author's issuer must issue a new generation; see `hive log`.",
 )
 CHAIN_UNKNOWN = _reason(
     "chain_unknown",
@@ -333,7 +334,8 @@ FORK = _reason(
     11,
     Fault.AUTHOR,
     "The author signed two deltas at the same log position; both are kept as proof.",
-    "The author's issuer must find out why and issue a new generation.",
+    "After a revert the writer node heals this by itself. If `hive log` still shows the fork, "
+    "the author's issuer must find out why and issue a new generation.",
 )
 BROKEN_CHAIN = _reason(
     "broken_chain",

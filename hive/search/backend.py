@@ -55,6 +55,8 @@ class Attributes:
     kind: str = ""
     role: Role = Role.MEMORY
     target: bytes = b""
+    origins: tuple[bytes, ...] = ()
+    """Updates and invalidations that name one of these ids apply to this entry instead."""
     key: str | None = None
     """Entries with one key, namespace and organisation are versions; the latest is current."""
     fields: tuple[Field, ...] = ()

@@ -99,6 +99,10 @@ class Catalogue:
         labels = labels_of(row)
         self._labels.extend(labels)
         self._label_slots.extend([slot] * len(labels))
+        for origin in row.origins:
+            if revisions := self._revisions.get(origin):
+                known = self._revisions.get(delta_id, ())
+                self._revisions[delta_id] = sorted({*known, *revisions})
         for revision in self._revisions.get(delta_id, ()):
             self._link(revision, slot)
         if row.target:

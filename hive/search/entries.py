@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from hive.errors import MalformedFrame
 from hive.memory.bodies import InvalidateBody, content_of, parse_body_untrusted, searchable_text
 from hive.memory.log import Held, State
 from hive.memory.metadata import parse_metadata
 from hive.memory.where import flatten
+from hive.protocol.ports import StoreReader, replaced_by, standing_for
 from hive.search.backend import Attributes, Entry, Role
+from hive.wire.ids import DeltaId
 
 
 def entry_of(held: Held, org_of: Callable[[bytes], bytes | None]) -> Entry | None:
@@ -52,3 +55,16 @@ def entry_of(held: Held, org_of: Callable[[bytes], bytes | None]) -> Entry | Non
         return None
     text = searchable_text(body) if attributes.is_indexed else ""
     return Entry(held.row, held.delta.id, header.namespace, text, attributes)
+
+
+def stored_entry_of(
+    reader: StoreReader, held: Held, org_of: Callable[[bytes], bytes | None]
+) -> Entry | None:
+    """`entry_of`, in which a restored copy takes the place of the original that was cut off."""
+    entry, header = entry_of(held, org_of), held.delta.header
+    if entry is None or not (entry.attributes.target or header.parents):
+        return entry
+    target = entry.attributes.target
+    target = target and standing_for(reader, DeltaId(target), header)
+    attributes = replace(entry.attributes, target=target, origins=replaced_by(reader, header))
+    return replace(entry, attributes=attributes)

@@ -8,7 +8,7 @@ from typing import Final
 
 from hive.protocol.ports import Row, StoreReader
 from hive.search.backend import Entry, Role, key_hash
-from hive.search.entries import entry_of
+from hive.search.entries import entry_of, stored_entry_of
 from hive.wire.ids import DeltaId
 
 SCAN_ROWS: Final = 1_024
@@ -34,7 +34,7 @@ class VersionScan:
         scope = first.namespace, first.attributes.org
         family, seen = [first], {b"", id}
         for member in family:
-            ends = member.delta_id, member.attributes.target
+            ends = member.delta_id, member.attributes.target, *member.attributes.origins
             linked = {*ends, *(each for end in ends for each in self._updates.get(end, ()))} - seen
             seen |= linked
             found = filter(None, map(self._entry, linked))
@@ -51,7 +51,7 @@ class VersionScan:
 
     def _entry(self, id: bytes) -> Entry | None:
         held = self._reader.delta(DeltaId(id))
-        entry = entry_of(held, self._org_of) if held else None
+        entry = stored_entry_of(self._reader, held, self._org_of) if held else None
         return entry if entry and entry.attributes.role is not Role.INVALIDATE else None
 
     def _scan(self) -> None:

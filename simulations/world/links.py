@@ -232,8 +232,10 @@ class Links:
             self._on_stream(node, other, stream, Broken(node.number, stream), SYN_BYTES)
 
     def hang_up(self, node: Node) -> None:
-        """A node that dies takes its streams with it."""
-        for other, stream in [*node.streams.items(), *node.dialling.items()]:
+        """A node that dies takes its streams with it, and fails the calls on their way to it."""
+        nodes = self._world.nodes
+        callers = [(n.number, n.dialling[node.number]) for n in nodes if node.number in n.dialling]
+        for other, stream in [*node.streams.items(), *node.dialling.items(), *callers]:
             self._world.put(BREAK_US, other, node.number, Broken(node.number, stream))
 
     # What arrives.

@@ -139,6 +139,7 @@ def status(node: Node, held: Digest) -> View:
         "peers": {"connected": len(core.connected), "known": len(node.peer.introductions.known)},
         "providers": _provided_and_sought(node),
         "forks": len(core.quarantine.proofs()),
+        "healed_forks": len(core.quarantine.withdrawn.by_id),
         "replica_digest": held.hex(),
     }
 

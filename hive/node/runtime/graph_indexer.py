@@ -128,7 +128,7 @@ class GraphIndexer:
             if not batch:
                 break
             self._pager.reset()
-            await trio.to_thread.run_sync(index.add, self._with_origins(batch))
+            await trio.to_thread.run_sync(index.add, self._with_origins(batch), self._store)
         if erased := self._erased[:]:
             self._pager.reset()
             await trio.to_thread.run_sync(index.erase, erased)

@@ -22,7 +22,7 @@ from hive.memory.ranking import Candidate
 from hive.node import clocks
 from hive.protocol.ports import Row, StoreReader
 from hive.search.backend import IndexFull, Query, SearchBackend
-from hive.search.entries import entry_of
+from hive.search.entries import entry_of, stored_entry_of
 from hive.search.reranking import Reranker, rerank
 from hive.search.version_scan import VersionScan
 from hive.wire.clock import SECOND_US
@@ -219,7 +219,8 @@ class Indexer:
         if not held:
             self._row = last
             return
-        entries = [entry for each in held if (entry := entry_of(each, self._org_of)) is not None]
+        found = (stored_entry_of(self._reader, each, self._org_of) for each in held)
+        entries = [entry for entry in found if entry is not None]
         self._is_skipping = not entries and len(held) == count
         if entries:
             self.projection.feed(entries)

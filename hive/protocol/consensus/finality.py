@@ -130,7 +130,10 @@ class Finality:
         held = reader.at(chain, last) if last else None
         if last < head.sequence:
             return last if held or not last else None
-        return last if held and blinded(held) == head.commitment else None
+        if held and blinded(held) == head.commitment:
+            return last
+        withdrawn = self._core.quarantine.withdrawn.first_sequence(chain)
+        return withdrawn - 1 if held and withdrawn and withdrawn <= last else None
 
     def _signers(
         self, log: AuthorLog, head: AnchoredHead, namespace: str | None

@@ -242,6 +242,13 @@ class PostgresIndex:
                         row, id = entry.row_id, entry.delta_id
                         added.append(row)
             connection.execute(_COUNT_ROWS, {"rows": added, "sign": 1})
+            for entry in (each for each in batch if each.attributes.origins):
+                origins, org = list(entry.attributes.origins), entry.attributes.org
+                connection.execute(
+                    "UPDATE entries SET target = %s"
+                    " WHERE target = ANY(%s::bytea[]) AND namespace = %s AND org = %s",
+                    [entry.delta_id, origins, entry.namespace, org],
+                )
             connection.execute("DELETE FROM forgotten WHERE row_id <= %s", [row])
             connection.execute("UPDATE search_state SET last_row = %s, last_id = %s", [row, id])
         self.last_row, self.last_delta = row, id
