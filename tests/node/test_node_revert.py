@@ -53,7 +53,7 @@ def test_a_node_that_writes_offline_after_a_snapshot_revert_loses_nothing(pair, 
             "remember", text="other namespace", namespace="acme/desk", agent="scout", **QUORUM
         )
     assert_listed([b], "forgotten late", "trade 1, amended", "trade 2", "other namespace")
-    a.stop(), b.stop()
+    a.kill(), b.stop()  # a clean stop would erase, which moves the store to another inode
     shutil.copyfile(snapshot, data)
 
     with connect(a.home.path) as hive:

@@ -23,7 +23,7 @@ from hive.protocol.machine import Check, Token, Verify, earliest
 from hive.protocol.messages import IDS_PER_CHECK, WantRecords
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta, Truncate, Write
-from hive.protocol.state.withdrawn import WITHDRAWAL_META, stored_withdrawals
+from hive.protocol.state.withdrawn import WITHDRAWAL_META, parse_stored, stored_withdrawals
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, PeerId, RecordId
@@ -97,13 +97,8 @@ class Withdrawals(Extension):
         """Call it before the fork proofs are loaded. Peers offer a damaged entry again."""
         for entry in stored_withdrawals(self.core.reader):
             self._stored_count += 1
-            try:
-                withdrawn = Withdrawn.of_untrusted(
-                    SignedWithdrawal.from_body_untrusted(entry.value)
-                )
-            except MalformedFrame:
-                continue
-            if self._add(withdrawn):
+            withdrawn = parse_stored(entry.value)
+            if withdrawn is not None and self._add(withdrawn):
                 self._stores.owe(self._cut(withdrawn))  # a restored backup may hold the branch
 
     # Taking one.

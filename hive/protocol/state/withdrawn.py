@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from itertools import count
 from typing import Final
 
+from hive.errors import MalformedFrame
 from hive.memory.delta import Header
-from hive.memory.withdrawal import Withdrawn
+from hive.memory.withdrawal import SignedWithdrawal, Withdrawn
 from hive.protocol.ports import PutMeta, StoreReader
 from hive.wire.ids import Digest
 
@@ -55,6 +56,14 @@ class WithdrawnBranches:
     def last_hlc(self, chain: Digest) -> int:
         """The stamp that new deltas of a log must exceed."""
         return max((each.last_hlc for each, _ in self._by_chain.get(chain, ())), default=0)
+
+
+def parse_stored(value: bytes) -> Withdrawn | None:
+    """None for an entry that a purge emptied or a disk damaged."""
+    try:
+        return Withdrawn.of_untrusted(SignedWithdrawal.from_body_untrusted(value))
+    except MalformedFrame:
+        return None
 
 
 def stored_withdrawals(reader: StoreReader) -> Iterator[PutMeta]:

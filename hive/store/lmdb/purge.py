@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from itertools import islice
 
 from hive.memory.fork import parse_fork_untrusted
 from hive.protocol.limits.quota import NOTHING_COUNTED
-from hive.protocol.ports import DropCutOff, Truncate, all_cut_offs
+from hive.protocol.ports import DropCutOff, PutMeta, Truncate, all_cut_offs
+from hive.protocol.state.withdrawn import parse_stored, stored_withdrawals
 from hive.store.lmdb.schema import Tables, Transaction, space_name, unpack_forget, unpack_fork
 from hive.store.lmdb.store import LmdbStore
 
@@ -23,7 +24,15 @@ def drop_logs(store: LmdbStore, namespaces: Collection[str]) -> None:
     drops = (DropCutOff(delta.id) for delta in kept if delta.header.namespace in namespaces)
     while some := list(islice(drops, DELTAS_AT_ONCE)):
         store.apply(some)
+    store.apply([PutMeta(each.name, b"") for each in _withdrawals_in(store, namespaces)])
     store.apply(NOTHING_COUNTED)
+
+
+def _withdrawals_in(store: LmdbStore, namespaces: Collection[str]) -> Iterator[PutMeta]:
+    for entry in stored_withdrawals(store):
+        withdrawn = parse_stored(entry.value)
+        if withdrawn is None or withdrawn.header.namespace in namespaces:
+            yield entry
 
 
 def drop_traces(txn: Transaction, tables: Tables, namespaces: Collection[str]) -> None:
