@@ -42,6 +42,17 @@ def findings(peer: Peer) -> list[View]:
                 f"{sum(foreign.values())} deltas in {names}{more}",
             )
         )
+    if index := peer.governance.log.sync.forked_at:
+        found.append(
+            _warning(
+                "governance_forked",
+                "The voters certified two different logs, as happens when the only voter is "
+                "reverted to a snapshot. Nodes on the other branch cannot write under a policy.",
+                "Run `hive governance reset` on the voter, then repeat the policy changes that "
+                "its log lacks.",
+                f"the logs differ at entry {index}",
+            )
+        )
     outdated = sorted(
         contact.chain.name
         for _, contact in peer.introductions.known.items()

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation, StateError
+from hive.protocol.consensus.certificates import verify_certificate
 from hive.protocol.consensus.charter import VOTERS, SignedCharter, verify_charter
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Certified
@@ -38,6 +39,8 @@ class Sync:
         self._published = (0, 0)
         self._contradicting: dict[PeerId, None] = {}
         self.last_refusal = ""
+        self.forked_at = 0
+        """An index at which the voters certified another entry than this node holds, or 0."""
 
     @property
     def _position(self) -> tuple[int, int]:
@@ -111,6 +114,7 @@ class Sync:
                 "the charter was signed by retired root keys", hint="make a new charter"
             )
         self._contradicting.clear()
+        self.forked_at = 0
         ledger.adopt(signed)
 
     def receive(self, sender: PeerId, message: Update | Fetch | InstallSnapshot) -> None:
@@ -152,6 +156,9 @@ class Sync:
             if entry.previous != ledger.head and ledger.index and not ledger.is_current:
                 self._suspect_own_branch(sender)
             else:
+                if entry.previous != ledger.head and entry.generation == ledger.generation:
+                    verify_certificate(certified, ledger.governing, self._core.trust)
+                    self.forked_at = ledger.index
                 ledger.append(certified)
         elif 0 < entry.index == ledger.position.first - 1:
             ledger.backfill(certified)
