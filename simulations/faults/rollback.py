@@ -54,7 +54,7 @@ class WriteAroundRollback(NodeFault):
         ][-3:]
         text = f"written at {self.at_us} by {self.node}"
         salt, kind = digest("salt", text.encode()), Kind(self.delta_kind if recent else Kind.MEMORY)
-        targets = (recent[self.at_us % len(recent)],) if recent else ()
+        targets = tuple(recent[self.at_us % max(1, len(recent)) :][:1])
         body: Body = MemoryBody(salt, text, "test", (), 0, 0)
         if kind is Kind.SUPERSEDE:
             body = SupersedeBody(salt, targets[0], text, "test")

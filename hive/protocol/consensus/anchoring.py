@@ -142,8 +142,17 @@ class Anchoring(Application):
         if not is_due or self._is_proposing or self._log.is_catching_up:
             return
         self._fetch_records()
-        if self.index.cursor.index == self._log.index:
+        if self.index.cursor.index == self._log.index and not self._may_be_reverted():
             self._anchor(now)
+
+    def _may_be_reverted(self) -> bool:
+        """A sole voter that was reverted would fork the log with its next entry. So after a start
+        it adds no routine entry until a peer has told it the log's length, or a query waits."""
+        log = self._log
+        is_alone = log.voter is not None and log.voter.raft.is_alone
+        if not is_alone or len(log.members.nodes) < 2 or self._wanted_ms > self.frontier_ms:
+            return False
+        return not log.sync.has_heard
 
     def _anchored(self, began: Now, is_complete: bool, outcome: Outcome) -> None:
         self._is_proposing = False

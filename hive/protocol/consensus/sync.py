@@ -39,6 +39,8 @@ class Sync:
         self._published = (0, 0)
         self._contradicting: dict[PeerId, None] = {}
         self.last_refusal = ""
+        self.has_heard = False
+        """Whether a peer has told its position since this node started."""
         self.forked_at = 0
         """An index at which the voters certified another entry than this node holds, or 0."""
 
@@ -60,6 +62,7 @@ class Sync:
 
     def heard(self, peer: PeerId, generation: int, index: int) -> None:
         """Notes how far a peer says the log has grown."""
+        self.has_heard |= peer != self._core.own.peer
         if (generation, index) > self._position or self._ledger.position.first > 1:
             self.sources[peer] = generation, index
 
