@@ -1,0 +1,56 @@
+"""A sole voter whose store is reverted to a snapshot."""
+
+from consensus_world import Governed
+
+from hive.node.monitoring.holder_checks import findings
+from hive.protocol.consensus.charter import RESET
+from hive.protocol.consensus.service import RequestClose
+
+
+def reverted_while_cut_off():
+    hive = Governed(nodes=2, voters=1)
+    voter, other = hive.nodes
+    snapshot = list(voter.disk.history)
+    assert hive.increment(other).ok
+    hive.write(voter, "before")
+    hive.run(4)
+    hive.world.stop(voter)
+    voter.disk.put(snapshot)
+    hive.trial.promises.truth.lost(voter.number)
+    hive.isolate(voter)
+    hive.start(voter)
+    hive.run(1)
+    return hive, voter, other
+
+
+def is_level(hive):
+    return len({hive.log(node).ledger.head for node in hive.nodes}) == 1
+
+
+def test_it_takes_its_own_entries_back_from_a_peer_and_the_past_becomes_final_again():
+    hive, voter, other = reverted_while_cut_off()
+    hive.write(voter, "after", "acme/notes")
+    hive.run(10)
+    hive.heal()
+    hive.until(lambda: is_level(hive) and voter.store.heads("commons/notes"))
+    assert hive.increment(other).ok
+    assert hive.count(voter) == 2
+    at_ms = hive.now_ms
+    hive.run(6)
+    hive.ask(voter, RequestClose(at_ms))
+    hive.until(lambda: all(hive.past(node, at_ms).final for node in hive.nodes))
+
+
+def test_doctor_reports_a_forked_log_and_the_reset_in_its_hint_repairs_it():
+    def warnings():
+        return [each["code"] for each in findings(hive.cluster.peers[other.number])]
+
+    hive, voter, other = reverted_while_cut_off()
+    while hive.log(voter).index <= hive.log(other).index:
+        assert hive.increment(voter).ok
+    hive.heal()
+    hive.until(lambda: "governance_forked" in warnings())
+    assert hive.submit(voter, RESET, [voter]).ok
+    hive.until(lambda: is_level(hive))
+    assert hive.increment(other).ok
+    assert not warnings()
