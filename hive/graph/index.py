@@ -165,9 +165,9 @@ class GraphIndex:
         """Redirects updates and invalidations, whether they or the copy came first."""
         header = delta.header
         moves = [(original, delta.id) for original in replaced_by(reader, header)]
-        if header.kind in (Kind.SUPERSEDE, Kind.INVALIDATE):
-            if target := getattr(intact_body(delta), "target", None):
-                moves.append((target, standing_for(reader, target, header)))
+        is_amending = header.kind in (Kind.SUPERSEDE, Kind.INVALIDATE)
+        if is_amending and (target := getattr(intact_body(delta), "target", None)):
+            moves.append((target, standing_for(reader, target, header)))
         org = self.orgs.get((org_in(reader.record, header.leaf) or b"").hex()) if moves else None
         for old, new in (each for each in moves if each[0] != each[1]):
             scope = self.spaces.get(header.namespace), org
