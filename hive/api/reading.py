@@ -111,8 +111,7 @@ async def _ranked(
     folds = command.folds and not command.filter.include_superseded
     command = replace(command, folds=folds, now_ms=clocks.read().wall_us // 1_000)
     if reach == "federation":
-        recalled, report = await recall_everywhere(call, command, timeout_s)
-        recalled = replace(recalled, hits=recalled.hits[offset:])
+        recalled, report = await recall_everywhere(call, command, timeout_s, offset)
         remote = report, timeout_s
         found = await recollection(call, recalled, command, budget_tokens, remote, final=False)
         return {**found, "reach": report}
@@ -121,11 +120,21 @@ async def _ranked(
     then = await past(call, command.prefix, command.filter.as_of_ms)
     wanted = replace(command.filter, hidden=then.hidden)
     command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
+    answer = await _ask(call, command)
+    if offset:
+        # A short page is not always the start of a longer one: each ends with its ended memories.
+        earlier = await _ask(call, replace(command, count=offset))
+        seen = {hit.held.delta.id for hit in earlier.hits}
+        unseen = tuple(hit for hit in answer.hits if hit.held.delta.id not in seen)
+        answer = replace(answer, hits=unseen[: command.count - offset])
+    return await recollection(call, answer, command, budget_tokens, final=then.final)
+
+
+async def _ask(call: Call, command: Recall) -> Recalled:
     answer = await call.node.driver.ask(command)
     if not isinstance(answer, Recalled):
         raise refused(answer)
-    answer = replace(answer, hits=answer.hits[offset:])
-    return await recollection(call, answer, command, budget_tokens, final=then.final)
+    return answer
 
 
 async def recollection(

@@ -83,8 +83,9 @@ class Candidate(NamedTuple):
     """The part of `score` that it owes to its sponsor."""
     fingerprint: int = 0
     copies: tuple[Copy, ...] = ()
-    """From a backend, these include the candidate itself; on a page they do not."""
+    """From a backend, these include the candidate itself if it has copies; on a page, never."""
     copy_count: int = 0
+    hlc: int = 0
 
 
 def fair_page(ranked: Sequence[Candidate], count: int) -> list[Candidate]:

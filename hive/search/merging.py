@@ -28,8 +28,13 @@ def depth_for(count: int) -> int:
     return max(DEPTH_MIN, DEPTH_FACTOR * count)
 
 
-def merge(empty: SearchIndex, lists: Sequence[Sequence[Entry]], query: Query) -> list[Candidate]:
-    """The best of all lists, without entries that are irrelevant or fail the query's filter."""
+def merge(
+    empty: SearchIndex, lists: Sequence[Sequence[Entry]], query: Query, offset: int = 0
+) -> list[Candidate]:
+    """The best of all lists, without entries that are irrelevant or fail the query's filter.
+
+    It leaves out the hits that a query for `offset` hits returns.
+    """
     entries = {entry.delta_id: entry for each in lists for entry in each}
     ordered = sorted(entries.values(), key=lambda entry: (entry.attributes.hlc, entry.delta_id))
     empty.feed(replace(entry, row_id=row) for row, entry in enumerate(ordered, 1))
@@ -41,14 +46,19 @@ def merge(empty: SearchIndex, lists: Sequence[Sequence[Entry]], query: Query) ->
         return _voted(found, lists), False
 
     query = replace(query, namespaces=namespaces, is_exact=True)
-    return rank_page(ask, query, lambda id: entries[id].text)[0]
+
+    def page(count: int) -> list[Candidate]:
+        return rank_page(ask, replace(query, count=count), lambda id: entries[id].text)[0]
+
+    seen = {hit.delta_id for hit in page(offset)} if offset else set()
+    return [hit for hit in page(query.count) if hit.delta_id not in seen][: query.count - offset]
 
 
 def _voted(found: Sequence[Candidate], lists: Sequence[Sequence[Entry]]) -> list[Candidate]:
     # A holder may have listed another copy than the one that stands for a statement here.
     unplaced = {each.delta_id: each for each in found}
     standing = {
-        (copy.delta_id): each.delta_id
+        copy.delta_id: each.delta_id
         for each in found
         for copy in each.copies
         if copy.org == each.org

@@ -50,15 +50,17 @@ def subject_phrases(query: str) -> dict[int, tuple[int, int]]:
     A single word must be capitalised or contain a digit.
     """
     words = _WORD.findall(query[:SCANNED_CHARACTERS_MAX])[:QUERY_WORDS_MAX]
-    encoded = [b" " + word.lower().encode() for word in words]
-    found = {}
+    lowered = [word.lower() for word in words]
+    encoded, found = [b" " + word.encode() for word in lowered], {}
     for first, word in enumerate(words):
-        if word.lower() not in STOP_WORDS:
-            checksum, is_plain = 0, word.islower() and word.isalpha()
-            for end, each in enumerate(encoded[first : first + SUBJECT_WORDS_MAX], first + 1):
-                checksum = zlib.crc32(each, checksum)
-                if end > first + is_plain:
-                    found[checksum & ~1] = first, end
+        if lowered[first] in STOP_WORDS:
+            continue
+        checksum = zlib.crc32(encoded[first])
+        if not (word.islower() and word.isalpha()):
+            found[checksum & ~1] = first, first + 1
+        for end, each in enumerate(encoded[first + 1 : first + SUBJECT_WORDS_MAX], first + 2):
+            checksum = zlib.crc32(each, checksum)
+            found[checksum & ~1] = first, end
     return found
 
 

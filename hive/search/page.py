@@ -22,7 +22,7 @@ from functools import cached_property
 from itertools import accumulate, chain, islice, zip_longest
 from typing import Final
 
-from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate
+from hive.memory.ranking import FIRST_PAGE_COUNT, Candidate, Copy
 from hive.search.analysis import STOP_TERMS, analyse_query, stem_terms
 from hive.search.backend import Query
 from hive.search.dates import READ_CHARACTERS_MAX, Prefer, preference, read_dates
@@ -133,8 +133,7 @@ class _Page:
 
     def _are_copies(self, one: Candidate, other: Candidate) -> bool:
         """Reads the texts only if the terms are nearly the same."""
-        short, long = sorted((len(one.words), len(other.words)))
-        if long - short > short // WORDS_PER_ADDITION + 16:
+        if abs(len(one.words) - len(other.words)) > len(one.words) // WORDS_PER_ADDITION + 16:
             return False
         if abs(one.closeness - other.closeness) > 25 or self._overlap(one, other) < 60:
             return False
@@ -152,7 +151,13 @@ class _Page:
         members = self._near.get(self._key(hit), [hit])
         if len(members) == 1 and members[0].copy_count == 1:
             return hit._replace(score=score, copies=(), copy_count=0)
-        copies = earliest_copies([each for member in members for each in member.copies])
+        copies = earliest_copies(
+            [
+                each
+                for one in members
+                for each in one.copies or [Copy(one.hlc, one.delta_id, one.org)]
+            ]
+        )
         first = copies[0]
         # Among one organisation's copies, one may score higher through its date or context.
         is_best = hit.org == first.org and self._query_has_dates
@@ -181,7 +186,8 @@ class _Page:
         head, placed = ranked[:COMPARED_COUNT], list[Candidate]()
         while head and sum(not each.is_ended for each in placed) < LEADER_COUNT:
             leader = head.pop(0)
-            rivals = [each for each in head if self._replaces(each, leader)]
+            may_yield = leader.is_strong and not leader.is_ended and self._prefers
+            rivals = [each for each in head if self._replaces(each, leader)] if may_yield else []
             rivals.sort(key=lambda each: -self._prefers * each.stated)
             foreign = [each for each in rivals if each.org != leader.org]
             rivals = [each for each in rivals if each not in foreign[2:]]
@@ -194,11 +200,9 @@ class _Page:
 
         One that reports a change may lack the question's verb: "moved to" replaces "lives in".
         """
-        if rival.is_ended or leader.is_ended or not leader.is_strong:
+        if rival.is_ended or (rival.stated - leader.stated) * self._prefers <= 0:
             return False
         if (lacking := leader.matched & ~rival.matched) and lacking != self._verb:
-            return False
-        if (rival.stated - leader.stated) * self._prefers <= 0:
             return False
         if lacking:
             is_close = rival.matched and rival.score * 200 >= leader.score * CLOSE_PERCENT
@@ -274,15 +278,13 @@ class _Page:
         return hit.closeness >= ECHO_CLOSENESS and hit.matched.bit_count() >= ECHO_TERMS_MIN
 
     def _echo_count(self, hits: list[Candidate]) -> int:
-        return sum(
-            self._repeats_question(each)
-            or any(
-                self._overlap(each, other) >= PARAPHRASE_PERCENT
-                for other in hits
-                if other is not each
-            )
-            for each in hits
-        )
+        """Paraphrases score alike, so each hit is compared only with the next three."""
+        echoes = {n for n, each in enumerate(hits) if self._repeats_question(each)}
+        for n, one in enumerate(hits):
+            for m, other in enumerate(hits[n + 1 : n + 4], n + 1):
+                if self._overlap(one, other) >= PARAPHRASE_PERCENT:
+                    echoes |= {n, m}
+        return len(echoes)
 
     def _in_turns(
         self, flood: list[Candidate], rest: list[Candidate], flooder_count: int

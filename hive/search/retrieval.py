@@ -24,7 +24,7 @@ from hive.search.catalogue import FOREVER, Integers
 from hive.search.dates import DAY_MS
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.question import STRONG_PERCENT, Question, reference_ms
-from hive.search.scoring import MASK_BITS, Corpus, WordScores
+from hive.search.scoring import Corpus, WordScores
 
 # Bonuses, in per cent of the best BM25 score.
 SUBJECT_PERCENT: Final = 45
@@ -179,7 +179,8 @@ class Retrieval:
         rows |= corpus.rows_with([term | 1 for term in rows])
         raised: dict[int, tuple[int, int]] = {}
         for seed, terms in zip(seeds, names, strict=True):
-            links = self._links(seed, terms, rows)
+            if not (links := self._links(seed, terms, rows)):
+                continue
             ceiling, lacking = int(scores[seed]), ~int(self._words.masks[seed])
             masks = [each & lacking for each in self._words.masks[list(links)].tolist()]
             added = {mask: self._weight(mask) for mask in set(masks)}
@@ -200,8 +201,11 @@ class Retrieval:
                 self._eligible[at] = True
 
     def _weight(self, mask: int) -> int:
-        weights = self._words.weights[:MASK_BITS]
-        return sum(weight for bit, weight in enumerate(weights) if mask >> bit & 1) if mask else 0
+        total = 0
+        while mask:
+            bit = mask.bit_length() - 1
+            total, mask = total + self._words.weights[bit], mask ^ 1 << bit
+        return total
 
     def _links(self, seed: int, names: list[int], rows: dict[int, Integers]) -> dict[int, int]:
         """The rows that have one of the seed's names, each with its strongest link in per cent."""
@@ -269,24 +273,25 @@ class Retrieval:
         for n, (org, hlc, stated, mask, is_ended, is_subject, is_dated) in enumerate(rows):
             closeness = question.closeness(mask, similarities[n], is_subject, is_dated)
             sponsor, gain = self._sponsors.get(places[n], (None, 0))
-            own = Copy(hlc, ids[n], corpus.org_ids[org])
-            group, count, latest = copies.get((prints[n], is_ended), ((own,), 1, stated))
+            own = corpus.org_ids[org]
+            group, count, latest = copies.get((prints[n], is_ended), ((), 1, stated))
             found.append(
                 Candidate(
                     ids[n],
                     scores[n],
-                    own.org,
+                    own,
                     closeness >= STRONG_PERCENT,
                     closeness,
                     mask,
                     words[n],
                     is_ended,
                     latest,
-                    own.org if sponsor is None else corpus.org_ids[corpus.orgs[sponsor]],
+                    own if sponsor is None else corpus.org_ids[corpus.orgs[sponsor]],
                     gain,
                     prints[n],
                     group,
                     count,
+                    hlc,
                 )
             )
         return found

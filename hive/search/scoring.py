@@ -186,9 +186,12 @@ class Corpus:
 
     def rows_with(self, terms: list[int], count_min: int = 1) -> dict[int, Integers]:
         """The visible positions of each term that has at least so many."""
+        if not terms:
+            return {}
         wanted = np.array(list(dict.fromkeys(terms)), dtype=np.uint32)
         indexes = [part.columns.postings for part in self.parts]
-        wanted = wanted[sum(each.frequencies(wanted) for each in indexes) >= count_min]
+        if count_min > 1:
+            wanted = wanted[sum(each.frequencies(wanted) for each in indexes) >= count_min]
         pieces: dict[int, list[NDArray[np.int32]]] = {}
         for index, offset in zip(indexes, self.offsets, strict=False):
             for number, slots, _ in index.lookup(wanted) if len(wanted) else ():

@@ -1,12 +1,14 @@
 """The first page of a recall, on every backend: folding, time, the second hop and floods."""
 
 import hashlib
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
 
 from hive.memory.filters import RecallFilter
 from hive.search.backend import Attributes, Entry, Query, Role
+from hive.search.index import SearchIndex
 from hive.search.page import rank_page
 from tests.search.test_search_queries import EMBEDDER, FILLER, Memories, backend  # noqa: F401
 
@@ -29,6 +31,7 @@ class Store:
 
     def __init__(self):
         self.index, self.texts = Memories.open_index(None, EMBEDDER, None), {}
+        self.entries = []
         self.add(*FILLER, created_at_ms=ms("2020-01-01"))
 
     def add(self, *texts, org=b"acme", namespace="n", **more):
@@ -39,6 +42,7 @@ class Store:
             entries.append(Entry(row, id, namespace, text, attributes))
             self.texts[id] = text
         self.index.feed(entries)
+        self.entries += entries
         return [entry.delta_id for entry in entries]
 
     @property
@@ -244,3 +248,21 @@ def test_honest_organisations_do_not_take_turns(store):
     for n in range(9):
         store.add(f"A vendor sold us {n} chairs, some lamps and a long table", org=bytes([n]))
     assert set(store.find("quarterly audit vendor")[:4]) <= set(wanted)
+
+
+def test_an_exact_page_depends_only_on_the_visible_memories(store):
+    store.add(*ANSWERS, BRIDGE, SECOND, source="notes", created_at_ms=ms("2023-05-02"))
+    for route in ("folding", "hop", "recency", "ended"):
+        FLOODS[route](lambda *x, org=route[0], **more: store.add(*x, org=org.encode(), **more))
+    # The same memories in reverse order, among others that are forgotten or unreadable.
+    other, entries = SearchIndex(None, EMBEDDER), []
+    for each in reversed(store.entries):
+        twin = replace(each, delta_id=each.delta_id[::-1])
+        entries += [each, twin, replace(twin, namespace="private")]
+    other.feed(replace(each, row_id=row) for row, each in enumerate(entries, 1))
+    other.forget(range(2, len(entries), 3))
+    for text in (QUESTION, HOP, "the fence"):
+        query = Query(text, ("n",), 10, is_exact=True, folds=True, now_ms=NOW_MS)
+        one, two = (rank_page(x.query, query, store.texts.get) for x in (store.index, other))
+        assert one == two
+        assert one[1]

@@ -18,7 +18,7 @@ from hive.wire.ids import RecordId
 
 
 async def recall_everywhere(
-    call: Call, command: Recall, timeout_s: float
+    call: Call, command: Recall, timeout_s: float, offset: int = 0
 ) -> tuple[Recalled, ReachReport]:
     text, filter, is_keyword = command.text, command.filter, command.is_keyword
     question = WhereQuestion.of(
@@ -36,7 +36,9 @@ async def recall_everywhere(
         )
         lists.append([entry for entry in entries if entry])
     query = Query(text, (), command.count, False, filter, is_keyword, command.folds, command.now_ms)
-    best = await trio.to_thread.run_sync(lambda: merge(call.node.empty_index(), lists, query))
+    best = await trio.to_thread.run_sync(
+        lambda: merge(call.node.empty_index(), lists, query, offset)
+    )
     hits = tuple(
         Hit(
             held[each.delta_id],

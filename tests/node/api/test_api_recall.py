@@ -104,3 +104,13 @@ def test_a_period_is_whole_on_reads_and_a_forget_never_widens(hive, space):
     written = hive.get(hive.remember("now", namespace=space)["id"])["created_at_ms"]
     today = f"{datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=written):%F}"
     assert listed(since=today, until=today) == ["now"]
+
+
+def test_pages_neither_repeat_nor_skip_a_hit(hive, space):
+    items = [
+        {"text": f"The gate code is {n}", "valid_until_ms": n % 2 * ms("2024-01-01")}
+        for n in range(24)
+    ]
+    ids = hive.remember_many(items, namespace=space)
+    pages = [hive.recall("gate code", prefix=space, count=5, offset=n) for n in range(0, 25, 5)]
+    assert sorted(hit["id"] for page in pages for hit in page["hits"]) == sorted(ids)
