@@ -28,7 +28,7 @@ _TOKEN: Final = re.compile(
 _PUNCTUATION: Final = str.maketrans("\u2019\u2018\u2010\u2013\u2212", "''---")
 _LEAD_IN: Final = re.compile(
     r"\s*(?:(?:note|fyi|reminder|remember|update|fact|confirmed|important|heads.up|btw|ps|re|fwd)"
-    r"\s*[:,-]|(?:please )?(?:note|remember) that\b|fyi\b)",
+    r"\s*[:,-]\s|(?:please )?(?:note|remember) that\b|fyi\b)",
     re.IGNORECASE,
 )
 _FILLER: Final = frozenset(
@@ -94,9 +94,9 @@ def _is_fronted(one: list[str], other: list[str]) -> bool:
 def _essence(text: str) -> str:
     """The words that count, separated by spaces."""
     if not text.isascii():
-        # Normalising a run of combining marks takes quadratic time, so text is cut into chunks.
-        chunks = (text[at : at + 1_024] for at in range(0, len(text), 1_024))
-        text = "".join(unicodedata.normalize("NFC", each) for each in chunks)
+        # Normalising a run of combining marks takes quadratic time, so text is cut into pieces.
+        pieces = (text[at : at + 1_024] for at in range(0, len(text), 1_024))
+        text = "".join(unicodedata.normalize("NFC", each) for each in pieces)
         text = text.translate(_PUNCTUATION)
     lead_in = _LEAD_IN.match(text)
     chunks = text[lead_in.end() if lead_in else 0 :].split()

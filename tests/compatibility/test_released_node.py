@@ -86,6 +86,11 @@ def test_a_released_node_votes_signs_receipts_and_answers_queries(release, tmp_p
             call(org, "remember", text="held twice", namespace="commons", durability="quorum:2")
             query = {"text": "otter", "reach": "federation", "prefix": org}
             eventually(lambda asker=other, query=query: call(asker, "recall", **query)["hits"])
+        # Copies on a released holder and on this node fold into one hit.
+        for org in ("bell", "bell", "acme"):
+            call(org, "remember", text="The heron is back", namespace=f"{org}/open")
+        best = call("acme", "recall", text="is the heron back?", reach="federation")["hits"][0]
+        assert (best["copy_count"], best["corroboration"], best["match"]) == (2, 2, "strong")
         # The release's command line and client, against the current node.
         assert release.hive("recall otter --home acme")["hits"]
 

@@ -49,6 +49,7 @@ def test_a_long_text_may_gain_a_plain_word():
         ("The valve is safe", "The valve isn't safe"),
         ("The valve is safe", "The valve is safe?"),
         ("No, ship it", "Ship it"),
+        ("Re-enable the alarm", "Enable the alarm"),
         ("x != 1", "x = 1"),
         ("The pump works", "The backup pump works"),
         ("阀门安全", "阀门不安全"),
