@@ -19,7 +19,7 @@ from typing import Final
 SEGMENT_LENGTH_MAX: Final = 64
 
 _PLAIN: Final = re.compile(r"[a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?")
-_UNSAFE: Final = re.compile(rb"[^a-z0-9.-]|[.-]\Z")
+_TO_ESCAPE: Final = re.compile(rb"[^a-z0-9.-]|[.-]\Z")
 _ESCAPE: Final = re.compile(rb"_([0-9a-f]{2})")
 
 
@@ -29,7 +29,7 @@ def segment_of(id: str) -> str:
         raise ValueError("an id cannot be empty")
     if _PLAIN.fullmatch(id):
         return id
-    escaped = "u." + _UNSAFE.sub(lambda unsafe: b"_%02x" % unsafe[0][0], id.encode()).decode()
+    escaped = "u." + _TO_ESCAPE.sub(lambda byte: b"_%02x" % byte[0][0], id.encode()).decode()
     if len(escaped) <= SEGMENT_LENGTH_MAX:
         return escaped
     return "h." + base64.b32encode(hashlib.sha256(id.encode()).digest()[:20]).decode().lower()
