@@ -40,6 +40,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "restore",
         "repair",
         "resume-writes",
+        "cut-off",
         "compact",
         "purge",
         "postgres",
@@ -52,6 +53,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
 }
 _LOCATIONS: Final = {
     "budget": "aggregate:budget",
+    "cut-off": "cut_off:cut_off",
     "import": "import_:import_",
     "resume-writes": "resume_writes:resume_writes",
     "update": "remember:update",

@@ -37,6 +37,7 @@ from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.persistence.cut_off import header_of, restored_copies
 from hive.protocol.recall import reading_chain
 from hive.protocol.refusals import (
     APPROVAL_REQUIRED,
@@ -49,7 +50,7 @@ from hive.store.errors import DAMAGED_HINT
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.records import AgentRecord
-from hive.wire.ids import DeltaId, Inception
+from hive.wire.ids import DeltaId, Inception, RecordId
 
 PREFIX_MATCH_COUNT_MAX: Final = 256
 WATCH_COUNT_MAX: Final = 256
@@ -218,6 +219,7 @@ class Call:
             raise StoreError(
                 f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
             )
+        found = found or self._copies_of(octets, prefix)
         if not found:
             raise NotFound(f"no delta on this node with id {prefix}", hint="see `hive log` for ids")
         if len(found) > 1:
@@ -225,6 +227,23 @@ class Call:
                 f"{len(found)} deltas on this node with id {prefix}", hint="give more digits"
             )
         return found[0]
+
+    def _copies_of(self, octets: bytes, prefix: str) -> list[Held]:
+        """The copies that replace cut-off deltas with this prefix, so that old ids stay usable.
+
+        Once the original is gone, only a copy by this node's organisation is believed.
+        """
+        core, found = self.core, list[Held]()
+        pairs = core.reader.restored_pairs(PREFIX_MATCH_COUNT_MAX, (DeltaId(octets), DeltaId(b"")))
+        for origin in dict.fromkeys(id for id, _ in pairs if id.hex().startswith(prefix)):
+            copies = restored_copies(core, origin)
+            if header_of(core, origin) is None:
+                orgs = (core.trust.org_of(RecordId(each.delta.header.leaf)) for each in copies)
+                copies = [
+                    each for each, org in zip(copies, orgs, strict=True) if org == core.own.org
+                ]
+            found += [each for each in copies if self.may_read(each.delta.header.namespace)][:1]
+        return found
 
     @property
     def default_namespace(self) -> str:

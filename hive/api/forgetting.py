@@ -20,6 +20,12 @@ from hive.api.arguments import (
     Prefix,
 )
 from hive.api.call import Call
+from hive.api.cut_off.lookup import (
+    cut_off_with_key,
+    find_to_forget,
+    matching_cut_off,
+    with_cut_off_relatives,
+)
 from hive.api.drafts import forgetting, normalised, require_forgettable
 from hive.api.filters import parse_filter
 from hive.api.log import entry
@@ -60,7 +66,9 @@ async def forget(
             "forget: the argument 'ids' is missing" if ids is None else "ids and key are mixed",
             hint="give either ids, or `key` with its namespace and `if_version`",
         )
-    named = await paced_map(lambda id: require_within(call.find(id), namespace), dict.fromkeys(ids))
+    named = await paced_map(
+        lambda id: require_within(find_to_forget(call, id), namespace), dict.fromkeys(ids)
+    )
     async with call.shared.editing:
         targets = [
             each for held in named for each in _forgettable(call, await _versions(call, held))
@@ -80,6 +88,7 @@ async def _forget_key(
             require_version(key, current, if_version)
         memory = live_memory(call, current)
         versions = await _versions(call, current) if current else []
+        versions += await cut_off_with_key(call, namespace, key)
         done = await _erase(call, _forgettable(call, versions), reason, dry_run)
     return {**done, "memory": memory} if memory else done
 
@@ -128,10 +137,12 @@ async def _matching(
         ids = await call.node.indexer.select(namespaces, wanted, SCAN_COUNT, before)
         page = list(filter(None, await paced_map(call.get, ids)))
         if not page:
-            return
+            break
         for held in compress(page, await paced_map(partial(_contains, needle), page)):
             yield held
         before = page[-1].delta.header.hlc, page[-1].delta.id
+    for held in await matching_cut_off(call, prefix, wanted, partial(_contains, needle)):
+        yield held
 
 
 def _contains(needle: str, held: Held) -> bool:
@@ -140,7 +151,9 @@ def _contains(needle: str, held: Held) -> bool:
 
 
 async def _versions(call: Call, held: Held) -> list[Held]:
-    return list(filter(None, await paced_map(call.get, await version_ids(call, held))))
+    """The versions in logs, oldest first. A cut-off delta stands alone."""
+    stored = filter(None, await paced_map(call.get, await version_ids(call, held)))
+    return list(stored) or [held]
 
 
 async def _outdated(versions: Sequence[Held]) -> set[DeltaId]:
@@ -164,7 +177,7 @@ def _forgettable(call: Call, versions: list[Held]) -> list[Held]:
 
 
 async def _erase(call: Call, found: Iterable[Held], reason: str, dry_run: bool) -> Forgotten:
-    targets = list({held.delta.id: held for held in found}.values())
+    targets = await with_cut_off_relatives(call, found)
     drafts = forgetting(targets, reason)
     entries = await paced_map(lambda held: entry(call, held), targets)
     made: list[Written] = []

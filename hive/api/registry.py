@@ -24,6 +24,7 @@ TOPICS: Final = (
     "admin.monitoring",
     "admin.data",
     "admin.erasure",
+    "cut_off.operations",
     "admin.postgres",
     "admin.keys",
     "admin.trust",

@@ -103,6 +103,11 @@ def references(cut: Delta) -> Sequence[DeltaId]:
     return found
 
 
+def drop_target(id: DeltaId) -> DeltaId:
+    """What a forget names to erase a cut-off delta alone, without its versions and copies."""
+    return DeltaId(digest("hive/drop-cut-off", id))
+
+
 def _marker(origin: Origin) -> DeltaId:
     at_ms = origin.signed_at_ms.to_bytes(_TIME_BYTES)
     return DeltaId(_MARKER + at_ms + origin.author[:AUTHOR_PREFIX_BYTES])

@@ -29,6 +29,7 @@ ADDRESSES_MAX: Final = 4
 """As many as a peer record says."""
 DAYS_DIGITS_MAX: Final = 5
 DAY_MS: Final = 86_400_000
+CUT_OFF_KEEP_S_MAX: Final = 3_650 * 86_400
 ERASE_WITHIN_S_MAX: Final = 365 * 86_400
 MIB: Final = 1 << 20
 MAP_MIB_MAX: Final = 1 << 24
@@ -99,6 +100,9 @@ class NodeConfig:
     erase_within_s: int = 86_400
     """Seconds within which forgotten or expired text leaves this node's files, from 1 to a year.
     Each pass rewrites the store; passes are at least half of this time apart."""
+    cut_off_keep_s: int = 2_592_000
+    """Seconds for which entries that a revocation or a fork cut off are kept, hidden, so that
+    `hive cut-off restore` can bring them back. From 1 to ten years; the default is 30 days."""
     residency: tuple[str, ...] = ()
     """`prefix=region+region` rules. Only nodes in those regions receive the contents or ids. If
     prefixes nest, all rules apply. Set the same rules on every node before anyone writes there:
@@ -173,6 +177,9 @@ class NodeConfig:
         if not 1 <= self.erase_within_s <= ERASE_WITHIN_S_MAX:
             hint = f"use 1 to {ERASE_WITHIN_S_MAX}; the default is 86400 (24 hours)"
             raise ConfigError(f"erase_within_s is out of range: {self.erase_within_s}", hint=hint)
+        if not 1 <= self.cut_off_keep_s <= CUT_OFF_KEEP_S_MAX:
+            hint = f"use 1 to {CUT_OFF_KEEP_S_MAX}; the default is 2592000 (30 days)"
+            raise ConfigError(f"cut_off_keep_s is out of range: {self.cut_off_keep_s}", hint=hint)
         for name in QUOTAS:
             if getattr(self, name) < 1:
                 raise ConfigError(f"{name} is too small", hint="a quota must be at least 1")

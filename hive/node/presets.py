@@ -11,6 +11,7 @@ from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
+from hive.protocol.persistence.expiry import ExpiryConfig
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.transport.datagram_config import DatagramConfig
 from hive.transport.stream_config import StreamConfig
@@ -19,12 +20,17 @@ from hive.transport.stream_config import StreamConfig
 def peer_config(settings: NodeConfig) -> PeerConfig:
     """The peer's machines."""
     interest = settings.interest or ("",)
+    expiry = ExpiryConfig(cut_off_keep_ms=settings.cut_off_keep_s * 1_000)
     if settings.network == "lan":
         return PeerConfig(
-            budget=BudgetConfig.for_lan(), quota=quota_config(settings), interest=interest
+            budget=BudgetConfig.for_lan(),
+            quota=quota_config(settings),
+            interest=interest,
+            expiry=expiry,
         )
     return PeerConfig(
         interest=interest,
+        expiry=expiry,
         quota=quota_config(settings),
         membership=SwimConfig.for_internet(),
         hierarchy=HierarchyConfig.for_internet(),

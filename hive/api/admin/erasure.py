@@ -9,6 +9,7 @@ import trio
 
 from hive.api.arguments import Id
 from hive.api.call import Call
+from hive.api.cut_off.lookup import find_to_forget
 from hive.api.operation import operation
 from hive.api.schema import Range
 from hive.errors import StateError
@@ -19,7 +20,7 @@ from hive.node.views import View
 from hive.policy.regions import admits
 from hive.protocol.attestation.head_collection import known_nodes
 from hive.protocol.consensus.members import Member
-from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, Progress
+from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, Progress, erasable
 from hive.protocol.ports import PutMeta, is_dropped, noted
 from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US
@@ -43,7 +44,8 @@ async def forget_status(
     wait_s: Annotated[int, Range(1, 60), "How long to wait for each holder."] = 5,
 ) -> View:
     """List the holders that have signed a receipt for erasing a delta, and those that have not."""
-    held, store = call.find(id), call.node.store
+    named, store = find_to_forget(call, id), call.node.store
+    held = erasable(store, named.delta.id) or named
     id, namespace = held.delta.id.hex(), held.delta.header.namespace
     if held.state is not State.FORGOTTEN and not is_dropped(store, held):
         raise StateError(f"{id[:12]} is not forgotten", hint=f"see `hive show {id[:12]}`")

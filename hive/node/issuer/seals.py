@@ -22,7 +22,7 @@ from hive.trust.records import (
     SealEntry,
     chain_digest,
 )
-from hive.wire.ids import ZERO_DIGEST, Inception
+from hive.wire.ids import ZERO_DIGEST, Digest, Inception
 
 NOT_COLLECTED: Final = CollectedHeads()
 SPARE_COUNT: Final = 64
@@ -37,8 +37,9 @@ def seal_of(
     Everybody receives a seal, so it names no id that is bound to regions (P7) or organisations
     (P15). Such a log is sealed one position after its last, with a head that no delta has.
     """
-    by_length = sorted((*heads, *collected.heads), key=lambda head: head.sequence)
-    heads = list({(h.author, h.writer, h.namespace): h for h in by_length}.values())
+    lengths = {head.chain: head.sequence for head in heads}
+    ahead = {h.chain: h for h in collected.heads if h.sequence >= lengths.get(h.chain, 0)}
+    heads = [*(head for head in heads if head.chain not in ahead), *ahead.values()]
     if len(heads) > SEAL_ENTRY_COUNT_MAX:
         raise StateError(
             f"{len(heads)} logs would remain valid, but a seal can list at most "
@@ -48,8 +49,13 @@ def seal_of(
         )
     bound = noted_regions(reader)
     public = _public(reader, {head.namespace for head in heads if head.namespace not in bound})
-    entries = {head.chain: _entry(head, is_free=head.namespace in public) for head in heads}
-    for chain, length in collected.lengths:
+    entries = [_entry(head, is_free=head.namespace in public) for head in heads]
+    return _with_lengths(entries, collected.lengths) if collected.lengths else entries
+
+
+def _with_lengths(seal: list[SealEntry], lengths: Sequence[tuple[Digest, int]]) -> list[SealEntry]:
+    entries = {entry.chain: entry for entry in seal}
+    for chain, length in lengths:
         known = entries.get(chain)
         has_room = len(entries) < SEAL_ENTRY_COUNT_MAX - SPARE_COUNT
         if known.last_sequence <= length if known else has_room:

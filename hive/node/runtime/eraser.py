@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 POLL_S_MAX: Final = 60
 SHUTDOWN_S: Final = 5
 """How long a stopping daemon tries to erase; service managers kill one that takes much longer."""
+SWEEP_S_MAX: Final = 60
+"""How long a command waits for a sweep. A steady stream of forgets keeps requesting new ones."""
 FRESHNESS_WAIT_S: Final = 0.5
 SWEPT_META: Final = "retention-swept"
 
@@ -102,13 +104,28 @@ class Eraser:
 
     async def erase(self) -> tuple[int, int]:
         """Runs one pass now; returns the size of the store's file before and after."""
+        await self.sweep_cut_off()
         async with self._lock:
             return await self._erase()
+
+    async def sweep_cut_off(self) -> None:
+        """Applies the erasures that are due to cut-off deltas and restored copies."""
+        keeper = self._driver.peer.stores.cut_off
+        if not (self._store.cut_off_ids(b"", 1) or self._store.restored_pairs(1)):
+            return
+        keeper.request_sweep()
+        with trio.move_on_after(SWEEP_S_MAX):
+            while keeper.is_sweeping:
+                keeper.hurry()
+                self._driver.post(Ticked())
+                await trio.sleep(0.005)
+        await trio.to_thread.run_sync(self._store.apply, [])  # the writer works in order
 
     async def _erase_pending(self, *, sweeps: bool = False) -> None:
         try:
             if sweeps:
                 await self._sweep_expired()
+                await self._sweep_cut_off_offline()
             async with self._lock:
                 if unscrubbed_count(self._store):
                     await self._erase()
@@ -155,6 +172,19 @@ class Eraser:
         """A new file must neither look like a copy of the store nor make a copy look original."""
         is_copy = self._store.meta(PLACE_META) not in (None, self._home.place())
         return [PutMeta(PLACE_META, b"copy" if is_copy else self._home.place(data))]
+
+    async def _sweep_cut_off_offline(self) -> None:
+        """The keep period ends only by a clock that a freshness statement confirms."""
+        oldest, peer = self._store.cut_offs(1), self._driver.peer
+        if (
+            oldest
+            and peer.stores.cut_off.kept_until_ms(oldest[0]) <= clocks.read().wall_us // 1_000
+        ):
+            with trio.move_on_after(FRESHNESS_WAIT_S):
+                await _until(lambda: peer.core.freshness.is_fresh(clocks.read()))
+            await self.sweep_cut_off()
+        elif peer.stores.cut_off.is_sweeping:
+            await self.sweep_cut_off()
 
     async def _sweep_expired(self) -> None:
         """Applies retention, because a short command ends before the peer's periodic sweep."""

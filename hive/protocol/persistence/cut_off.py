@@ -17,7 +17,7 @@ from typing import Final
 from hive.memory.authority import has_authority
 from hive.memory.delta import Header, Kind
 from hive.memory.log import Held, State
-from hive.memory.reissue import has_copies, origins_of
+from hive.memory.reissue import drop_target, has_copies, origins_of
 from hive.policy.regions import admits
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
@@ -84,7 +84,7 @@ def _are_peers(core: Core, one: Header, other: Header) -> bool:
     return has_authority(core.trust, one.leaf, one.namespace, replace(other, kind=Kind.MEMORY))
 
 
-def _predecessors(header: Header) -> list[DeltaId]:
+def predecessors(header: Header) -> list[DeltaId]:
     """The deltas that this one was restored from, and the version that it replaces."""
     replaced = header.parents[:1] if header.kind == Kind.SUPERSEDE else ()
     return [*(each.id for each in origins_of(header)), *map(DeltaId, replaced)]
@@ -130,9 +130,16 @@ class CutOffKeeper:
         header, expiry = kept.delta.header, self._expiry
         if must_leave(self._core, header.namespace) or expiry.is_past(self.kept_until_ms(kept)):
             return DropCutOff(kept.delta.id)
-        if kept.delta.body and (expiry.has_ended(header) or self._is_forgotten(kept, erased)):
-            return DropBody(kept.delta.id)
-        return None
+        if not kept.delta.body:
+            return None
+        is_due = self._goes_alone(kept) or self._is_forgotten(kept, erased)
+        return DropBody(kept.delta.id) if is_due else None
+
+    def _goes_alone(self, kept: CutOff) -> bool:
+        """Whether it has expired or was dropped. Neither reaches its later versions."""
+        header = replace(kept.delta.header, kind=Kind.MEMORY)  # a cut-off forget can be dropped
+        is_dropped = self._is_named_by_forget(drop_target(kept.delta.id), header)
+        return is_dropped or self._expiry.has_ended(kept.delta.header)
 
     def _is_forgotten(self, kept: CutOff, erased: Container[DeltaId]) -> bool:
         core, id, header = self._core, kept.delta.id, kept.delta.header
@@ -160,10 +167,8 @@ class CutOffKeeper:
         if kept is None:
             return False
         is_erased = id in erased or bool(kept.row)
-        header = kept.delta.header
-        return (
-            is_erased and not self._expiry.has_ended(header) and _are_peers(self._core, of, header)
-        )
+        is_peer = _are_peers(self._core, of, kept.delta.header)
+        return is_erased and is_peer and not self._goes_alone(kept)
 
     def _inherited_forget(self, copy: DeltaId, header: Header) -> Forget | None:
         """A forget of an origin, redirected to its copy, if it had authority over the origin."""
@@ -211,8 +216,9 @@ class CutOffKeeper:
         for id in ids:
             for each in (id, *self._core.reader.copies_of(id)):
                 writes.update(dict.fromkeys(self._erasure_of_copy(each)))
+            if self._core.reader.forgets_of(id):
+                self._is_sweep_requested = True  # later versions and drops are not indexed
             if header := self._forgotten_header(id):
-                self._is_sweep_requested = True  # later versions are not indexed
                 writes.update(dict.fromkeys(self._erasure_of_predecessors(header)))
         return tuple(writes)
 
@@ -225,12 +231,12 @@ class CutOffKeeper:
         )
 
     def _erasure_of_predecessors(self, forgotten: Header) -> Iterator[Write]:
-        ids, seen = _predecessors(forgotten), dict[DeltaId, None]()
+        ids, seen = predecessors(forgotten), dict[DeltaId, None]()
         while ids:
             kept = None if (id := ids.pop()) in seen else self._core.reader.cut_off(id)
             seen[id] = None
             if kept and kept.delta.body and _are_peers(self._core, forgotten, kept.delta.header):
-                ids += _predecessors(kept.delta.header)
+                ids += predecessors(kept.delta.header)
                 yield DropBody(id)
 
     # The sweep.
@@ -241,9 +247,12 @@ class CutOffKeeper:
         return self._is_sweep_requested or bool(self._after or self._after_pair)
 
     def request_sweep(self) -> None:
-        """Makes the next tick continue the pass, or begin one."""
+        """Begins a pass, after the one that is under way."""
+        self._is_sweep_requested = True
+
+    def hurry(self) -> None:
+        """Makes the next tick continue the pass."""
         self._sweep_at_us = 0
-        self._is_sweep_requested |= not self.is_sweeping
 
     def sweep(self, now: Now) -> tuple[Write, ...]:
         """The erasures that are due in the next page."""
@@ -255,9 +264,12 @@ class CutOffKeeper:
         page = reader.cut_offs(PAGE_COUNT, self._after) if is_new_pass or self._after else ()
         has_pairs = is_new_pass or self._after_pair
         pairs = reader.restored_pairs(PAGE_COUNT, self._after_pair) if has_pairs else ()
+        bodiless: dict[DeltaId, None] = {}
         for kept in page:
-            if erasure := self._erasure_of(kept, erasures):
+            if erasure := self._erasure_of(kept, bodiless):
                 erasures[kept.delta.id] = erasure
+            if isinstance(erasure, DropBody):
+                bodiless[kept.delta.id] = None
         for _, copy in pairs:
             erasures.update((copy, erasure) for erasure in self._erasure_of_copy(copy))
         self._after = page[-1].position if len(page) == PAGE_COUNT else None

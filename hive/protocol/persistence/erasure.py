@@ -18,7 +18,7 @@ from hive.protocol.events import Reply, RequestId
 from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Sign, Token, Verify, earliest
-from hive.protocol.ports import is_dropped
+from hive.protocol.ports import StoreReader, is_dropped
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.chain import Chain
 from hive.trust.keys import SIGNATURE_BYTES
@@ -94,6 +94,16 @@ class HolderAnswer(ExtensionAnswer):
     receipt: ErasureReceipt | None = None
     signature: bytes = b""
     signer: Chain | None = None
+
+
+def erasable(reader: StoreReader, id: DeltaId) -> Held | None:
+    """A delta in a log or cut off, with the row that tracks its last bytes in the files."""
+    held, kept = reader.delta(id), reader.cut_off(id)
+    if kept is None or (held is not None and not kept.delta.body and not kept.row):
+        return held
+    if kept.delta.body:
+        return Held(0, kept.delta, State.LIVE)
+    return Held(kept.row or reader.last_row() + 1, kept.delta, State.FORGOTTEN)
 
 
 class Pins(Protocol):
@@ -208,7 +218,7 @@ class ErasureReceipts(Extension):
         core = self.core
         if sender != core.own.peer and not core.may_hold(sender, query.namespace):
             return []
-        held = core.reader.delta(DeltaId(query.target))
+        held = erasable(core.reader, DeltaId(query.target))
         if held is None or not self._may_know(sender, held):
             progress = Progress.NOT_STORED
         elif held.state is State.LIVE and not is_dropped(core.reader, held):

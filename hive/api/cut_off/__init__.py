@@ -1,0 +1,1 @@
+"""Operations on the deltas that a fork or a seal cut off."""

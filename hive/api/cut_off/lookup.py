@@ -1,0 +1,189 @@
+"""Finds cut-off deltas for a caller. Only those of the node's own organisation are ever found."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable
+from contextlib import closing, suppress
+from dataclasses import replace
+from typing import Final
+
+import trio
+
+from hive.api.arguments import ITEM_COUNT_MAX, digits_of
+from hive.api.call import PREFIX_MATCH_COUNT_MAX, Call
+from hive.api.drafts import require_forgettable
+from hive.api.pacing import paced_map
+from hive.api.versions import version_ids
+from hive.errors import NotFound, NotPermitted, StateError
+from hive.memory.delta import Delta, Header
+from hive.memory.filters import RecallFilter
+from hive.memory.log import Held, State
+from hive.memory.reissue import origins_of
+from hive.node import views
+from hive.protocol.persistence.cut_off import predecessors, restored_copies
+from hive.protocol.ports import CutOff, Position
+from hive.search.entries import entry_of
+from hive.trust.capability import covers_namespace
+from hive.wire.ids import DeltaId, RecordId
+
+PAGE_COUNT: Final = 256
+
+
+def is_visible(call: Call, header: Header) -> bool:
+    """Whether this node's organisation wrote the delta, in a namespace that the caller may read."""
+    is_own = call.core.trust.org_of(RecordId(header.leaf)) == call.core.own.org
+    return is_own and call.may_read(header.namespace)
+
+
+def as_held(kept: CutOff) -> Held:
+    """A cut-off delta in the form that views and forgets take."""
+    return Held(kept.row, kept.delta, State.LIVE if kept.delta.body else State.FORGOTTEN)
+
+
+async def restorable(
+    call: Call,
+    prefix: str,
+    is_wanted: Callable[[Delta], bool],
+    count_max: int = sys.maxsize,
+    after: Position | None = None,
+) -> list[CutOff]:
+    """The wanted cut-off deltas at or below a namespace that have their text, oldest first."""
+    keeper, found = call.node.peer.stores.cut_off, list[CutOff]()
+    while len(found) < count_max and (page := call.node.store.cut_offs(PAGE_COUNT, after)):
+        after = page[-1].position
+        found += [
+            kept
+            for kept in page
+            if covers_namespace(prefix, kept.delta.header.namespace)
+            if is_visible(call, kept.delta.header) and keeper.is_restorable(kept)
+            if is_wanted(kept.delta)
+        ]
+        await trio.lowlevel.checkpoint()
+    return found[:count_max]
+
+
+def find_cut_off(call: Call, prefix: str) -> CutOff:
+    """The one cut-off delta whose id starts with these hex digits; raises `NotFound`."""
+    prefix, store = digits_of(prefix), call.node.store
+    ids = store.cut_off_ids(_octets(prefix), PREFIX_MATCH_COUNT_MAX)
+    named = (store.cut_off(id) for id in ids if id.hex().startswith(prefix))
+    found = [kept for kept in named if kept and is_visible(call, kept.delta.header)]
+    if not found:
+        raise NotFound(
+            f"this node keeps no cut-off delta of its organisation with id {prefix}",
+            hint="see `hive cut-off list`, here and on the other nodes that hold the namespace",
+        )
+    if len(found) > 1:
+        raise StateError(f"{len(found)} cut-off deltas with id {prefix}", hint="give more digits")
+    return found[0]
+
+
+def find_to_forget(call: Call, prefix: str) -> Held:
+    """`Call.find`, which also finds a cut-off delta, and prefers it to its restored copy."""
+    if not call.node.store.ids_with_prefix(_octets(prefix), 1):
+        with suppress(NotFound):
+            return as_held(find_cut_off(call, prefix))
+    return call.find(prefix)
+
+
+def _octets(prefix: str) -> bytes:
+    digits = digits_of(prefix)
+    return bytes.fromhex(digits[: len(digits) // 2 * 2])
+
+
+async def with_cut_off_relatives(call: Call, versions: Iterable[Held]) -> list[Held]:
+    """Adds the originals, copies and earlier versions that a cut separated from a memory.
+
+    Holders erase originals, copies and later cut-off versions by themselves, so those that the
+    caller may not name are left out. The rest are named for older nodes.
+    """
+    store, found = call.node.store, {held.delta.id: held for held in versions}
+    if not (store.cut_off_ids(b"", 1) or store.restored_pairs(1)):
+        return list(found.values())
+    pending = list(found.values())
+    while pending:
+        held = pending.pop()
+        for relative in await _relatives(call, held):
+            header = relative.delta.header
+            is_kin = header.namespace == held.delta.header.namespace and is_visible(call, header)
+            if is_kin and relative.delta.id not in found and _is_named(call, relative):
+                found[relative.delta.id] = relative
+                pending.append(relative)
+    return list(found.values())
+
+
+def _is_named(call: Call, relative: Held) -> bool:
+    """Raises `NotPermitted` for a version in a log that would otherwise survive."""
+    try:
+        require_forgettable(call.core, call.agent, call.chain.leaf, relative)
+    except NotPermitted:
+        if call.node.store.has(relative.delta.id) and not origins_of(relative.delta.header):
+            raise
+        return False
+    return True
+
+
+async def cut_off_with_key(call: Call, namespace: str, key: str) -> list[Held]:
+    """The cut-off versions of a key."""
+
+    def has_key(delta: Delta) -> bool:
+        content = views.content_in(delta)
+        return delta.header.namespace == namespace and content is not None and content.key == key
+
+    return list(map(as_held, await restorable(call, namespace, has_key)))
+
+
+async def _relatives(call: Call, held: Held) -> list[Held]:
+    store, header = call.node.store, held.delta.header
+    earlier = predecessors(header)
+    cut = [as_held(kept) for kept in map(store.cut_off, earlier) if kept]
+    absent = [id for id in (held.delta.id, *earlier) if not store.has(id)]
+    in_logs = [copy for id in absent for copy in restored_copies(call.core, id, header)]
+    if not store.has(held.delta.id):
+        in_logs += filter(None, map(call.get, earlier))
+    ids = [id for each in in_logs for id in await version_ids(call, each)]
+    await trio.lowlevel.checkpoint()
+    return [*cut, *filter(None, map(call.get, ids))]
+
+
+async def matching_cut_off(
+    call: Call, prefix: str, wanted: RecallFilter, has_text: Callable[[Held], bool]
+) -> list[Held]:
+    """The cut-off memories whose last version passes a filter, as a search index judges it.
+
+    A restored one is left out, because its copy is judged in the log. The result stops somewhere
+    beyond the number that one forget takes.
+    """
+    replaced: set[DeltaId | None] = set()
+
+    def note_replaced(delta: Delta) -> bool:
+        content = views.content_in(delta)
+        replaced.add(content.supersedes if content and not content.is_removal else None)
+        return False
+
+    def is_candidate(delta: Delta) -> bool:
+        is_last = delta.id not in replaced and not restored_copies(call.core, delta.id)
+        return is_last and has_text(Held(0, delta, State.LIVE))
+
+    await restorable(call, prefix, note_replaced)
+    found, after = list[Held](), None
+    while len(found) <= 2 * ITEM_COUNT_MAX and (
+        page := await restorable(call, prefix, is_candidate, ITEM_COUNT_MAX, after)
+    ):
+        by_id, after = {kept.delta.id: as_held(kept) for kept in page}, page[-1].position
+        found += [by_id[id] for id in await _select(call, by_id.values(), wanted)]
+    return found
+
+
+async def _select(call: Call, page: Iterable[Held], wanted: RecallFilter) -> list[DeltaId]:
+    rows = [Held(row, held.delta, State.LIVE) for row, held in enumerate(page, 1)]
+    entries = await paced_map(lambda held: entry_of(held, lambda leaf: call.core.own.org), rows)
+    namespaces = sorted({held.delta.header.namespace for held in rows})
+
+    def select() -> list[bytes]:
+        with closing(call.node.empty_index()) as index:
+            index.feed([replace(entry, text="") for entry in entries if entry])
+            return index.select(namespaces, wanted, len(rows))
+
+    return list(map(DeltaId, await trio.to_thread.run_sync(select)))

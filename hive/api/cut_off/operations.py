@@ -1,0 +1,251 @@
+"""Operator operations that list, restore and drop the organisation's cut-off deltas (P17)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Annotated, Any, Final, TypedDict
+
+import trio
+
+from hive.api.arguments import (
+    DURABILITY_TIMEOUT_S,
+    ITEM_COUNT_MAX,
+    Cursor,
+    DryRun,
+    Durability,
+    Id,
+    Prefix,
+    Timeout,
+    require_namespace,
+)
+from hive.api.call import Call, find_agent
+from hive.api.cursors import open_cursor, seal_cursor
+from hive.api.cut_off.lookup import as_held, find_cut_off, restorable
+from hive.api.cut_off.restoring import Restoration, restored_as, with_targets
+from hive.api.drafts import forgetting, require_forgettable
+from hive.api.operation import operation
+from hive.api.pacing import paced_map
+from hive.api.schema import Range
+from hive.errors import ConfigError, NotFound, NotPermitted, Refused
+from hive.memory.delta import Delta, Kind
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.memory.reissue import drop_target
+from hive.node import views
+from hive.node.views import View
+from hive.protocol.ports import CutOff, DropCutOff, Position
+from hive.trust.verdicts import Sealed
+from hive.wire.ids import RecordId
+
+LIST_COUNT_MAX: Final = 1_000
+
+Ids = Annotated[Sequence[Id], Range(0, ITEM_COUNT_MAX), "Ids from `cut_off_list`."]
+Author = Annotated[str, "Only those of agents with this name or hex inception."]
+Everything = Annotated[bool, "All of them; needed if there is no id or filter."]
+Agent = Annotated[str, "The agent of this node that signs. Default: the home's agent."]
+
+
+class CutOffEntry(TypedDict):
+    """A delta that is hidden and kept."""
+
+    id: str
+    kind: str
+    namespace: str
+    sequence: int
+    author: str
+    author_name: str
+    hlc_ms: int
+    text: str
+    body: dict[str, Any]
+    cause: Annotated[str, "The reason of the revocation, `fork`, or `replaced`."]
+    cut_at_ms: int
+    kept_until_ms: int
+    restored_as: str | None
+
+
+class CutOffPage(TypedDict):
+    """Cut-off deltas, oldest first. An empty cursor marks the last page."""
+
+    entries: list[CutOffEntry]
+    cursor: str
+
+
+@operation(read_only=True)
+async def cut_off_list(
+    call: Call,
+    prefix: Prefix = "",
+    author: Author = "",
+    restored: Annotated[bool, "Include those that were restored."] = False,
+    count: Annotated[int, Range(1, LIST_COUNT_MAX)] = 100,
+    cursor: Cursor = "",
+) -> CutOffPage:
+    """List what a fork or a seal cut off this organisation's logs, as far as this node keeps it."""
+    key = await call.shared.cursors.key(call.node, "cut_off_list", None)
+    opened = open_cursor(key, cursor) if cursor else b""
+    after = (int.from_bytes(opened[:8]), opened[8:]) if opened else None
+    found = await _matching(call, prefix, author, count + 1, after, with_restored=restored)
+    page, cursor = found[:count], ""
+    if len(found) > count:
+        hlc, id = page[-1].position
+        cursor = seal_cursor(key, hlc.to_bytes(8) + id)
+    return {"entries": await paced_map(lambda kept: _entry(call, kept), page), "cursor": cursor}
+
+
+@operation()
+async def cut_off_restore(
+    call: Call,
+    ids: Ids = (),
+    prefix: Prefix = "",
+    author: Author = "",
+    all: Everything = False,
+    agent: Agent = "",
+    dry_run: DryRun = False,
+    durability: Durability = "",
+    timeout_s: Timeout = DURABILITY_TIMEOUT_S,
+) -> View:
+    """Write cut-off deltas again under a valid key, up to 4,096 a call. Repeating it is safe."""
+    call.require_durability(durability, timeout_s)
+    call.agent = find_agent(call.node, agent)
+    run = Restoration(call)
+    async with call.shared.editing:
+        await call.node.driver.settled()
+        selected, more = await _select(call, ids, prefix, author, all, with_restored=False)
+        selected = with_targets(call, selected)
+        try:
+            for kept in () if dry_run else selected:
+                await run.restore(kept)
+            await run.flush()
+        except Refused as error:
+            error.hint += f" Choose a valid agent with --agent. Restored so far: {len(run.copies)}."
+            raise
+    return {
+        "dry_run": dry_run,
+        "entries": await paced_map(lambda kept: _entry(call, kept), selected),
+        "restored_count": len(run.copies),
+        "skipped": [{"id": id.hex(), "reason": reason} for id, reason in run.skipped.items()],
+        "more": more,
+    }
+
+
+@operation(destructive=True)
+async def cut_off_drop(
+    call: Call,
+    ids: Ids = (),
+    prefix: Prefix = "",
+    author: Author = "",
+    all: Everything = False,
+    agent: Agent = "",
+    local: Annotated[bool, "Only on this node; this needs no agent."] = False,
+    dry_run: DryRun = False,
+) -> View:
+    """Erase cut-off deltas on every node now, up to 4,096 a call. Restored copies stay."""
+    async with call.shared.editing:
+        selected, more = await _select(call, ids, prefix, author, all, with_restored=True)
+        entries = await paced_map(lambda kept: _entry(call, kept), selected)
+        if selected and not local:
+            call.agent = find_agent(call.node, agent)
+            await _drop_everywhere(call, selected, dry_run)
+        elif selected and not dry_run:
+            drops = [DropCutOff(kept.delta.id) for kept in selected]
+            await trio.to_thread.run_sync(call.node.store.apply, drops)
+    return {"dry_run": dry_run, "entries": entries, "more": more}
+
+
+async def _drop_everywhere(call: Call, selected: Sequence[CutOff], dry_run: bool) -> None:
+    """A forget of the ids themselves would also erase other versions and restored copies."""
+    try:
+        for kept in selected:
+            header = replace(kept.delta.header, kind=Kind.MEMORY)  # a cut-off forget may go too
+            held = replace(as_held(kept), delta=replace(kept.delta, header=header))
+            require_forgettable(call.core, call.agent, call.chain.leaf, held)
+    except (NotPermitted, Refused) as error:
+        error.hint += " Choose another agent with --agent, or run this with --local on each holder."
+        raise
+    if dry_run:
+        return
+    targets = [
+        as_held(replace(k, delta=replace(k.delta, id=drop_target(k.delta.id)))) for k in selected
+    ]
+    for namespace, draft in forgetting(targets, "dropped after a cut"):
+        await call.write(namespace, (draft,))
+    await call.node.eraser.sweep_cut_off()
+
+
+async def _select(
+    call: Call, ids: Sequence[str], prefix: str, author: str, is_all: bool, *, with_restored: bool
+) -> tuple[list[CutOff], bool]:
+    """The deltas that a request names, and whether more match."""
+    if bool(ids) == bool(prefix or author or is_all):
+        raise ConfigError(
+            "ids and filters are mixed" if ids else "no cut-off deltas were selected",
+            hint="give either ids, or --author, --prefix or --all; see `hive cut-off list`",
+        )
+    if ids:
+        named = await paced_map(lambda id: _require_text(call, find_cut_off(call, id)), ids)
+        return list({kept.delta.id: kept for kept in named}.values()), False
+    found = await _matching(call, prefix, author, ITEM_COUNT_MAX + 1, with_restored=with_restored)
+    return found[:ITEM_COUNT_MAX], len(found) > ITEM_COUNT_MAX
+
+
+def _require_text(call: Call, kept: CutOff) -> CutOff:
+    if not call.node.peer.stores.cut_off.is_restorable(kept):
+        raise NotFound(
+            f"the text of {kept.delta.id.hex()[:12]} was forgotten, dropped or has expired",
+            hint="`hive cut-off list` shows what is still kept",
+        )
+    return kept
+
+
+async def _matching(
+    call: Call,
+    prefix: str,
+    author: str,
+    count_max: int,
+    after: Position | None = None,
+    *,
+    with_restored: bool,
+) -> list[CutOff]:
+    def is_wanted(delta: Delta) -> bool:
+        leaf = call.core.trust.chain_of(RecordId(delta.header.leaf))
+        is_author = author in ("", delta.header.author.hex(), leaf.name if leaf else "")
+        return is_author and (with_restored or not restored_as(call, delta))
+
+    if prefix:
+        require_namespace(prefix)
+    return await restorable(call, prefix, is_wanted, count_max, after)
+
+
+def _entry(call: Call, kept: CutOff) -> CutOffEntry:
+    delta, header = kept.delta, kept.delta.header
+    leaf, copy = call.core.trust.chain_of(RecordId(header.leaf)), restored_as(call, delta)
+    return {
+        "id": delta.id.hex(),
+        "kind": Kind(header.kind).name.lower(),
+        "namespace": header.namespace,
+        "sequence": header.sequence,
+        "author": header.author.hex(),
+        "author_name": leaf.name if leaf else "",
+        "hlc_ms": header.hlc >> 16,
+        "text": views.text_of(delta),
+        "body": views.body_view(views.body_of(delta)),
+        "cause": _cause(call, kept),
+        "cut_at_ms": kept.cut_at_ms,
+        "kept_until_ms": call.node.peer.stores.cut_off.kept_until_ms(kept),
+        "restored_as": copy.hex() if copy else None,
+    }
+
+
+def _cause(call: Call, kept: CutOff) -> str:
+    core, delta, header = call.core, kept.delta, kept.delta.header
+    writer = parse_receipt_untrusted(delta.receipt).receipt.node_record
+    chains = [core.trust.chain_of(RecordId(id)) for id in (header.leaf, writer)]
+    for chain in filter(None, chains):
+        standing = core.trust.standing(chain, header.chain, header.sequence, delta.id)
+        if isinstance(standing, Sealed):
+            return standing.reason
+    generation = chains[0].generation if chains[0] else 0
+    return (
+        "fork"
+        if core.quarantine.excludes(header.chain, header.sequence, generation)
+        else "replaced"
+    )

@@ -1,0 +1,147 @@
+"""Writes cut-off deltas again under a valid key, in an order that keeps their references."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from hive.api.call import Call
+from hive.api.cut_off.lookup import is_visible
+from hive.api.memories.keys import current_of, versions_by_key
+from hive.api.versions import version_ids
+from hive.errors import MalformedFrame
+from hive.memory.authoring import Draft
+from hive.memory.bodies import ForgetBody, InvalidateBody, body_for, content_of
+from hive.memory.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
+from hive.memory.expiry import markers_of
+from hive.memory.log import Held
+from hive.memory.reissue import first_signed_ms, origins_of, references, reissue_draft
+from hive.node import clocks, views
+from hive.protocol.persistence.cut_off import current_id, header_of, restored_copies
+from hive.protocol.ports import CutOff
+from hive.wire.ids import DeltaId
+
+BATCH_COUNT: Final = 256
+
+
+def restored_as(call: Call, delta: Delta) -> DeltaId | None:
+    """The delta in a log that stands for a cut-off one: a copy of it or of its original."""
+    for id in (delta.id, *(origin.id for origin in origins_of(delta.header))):
+        if id != delta.id and call.node.store.has(id):
+            return id
+        if copies := restored_copies(call.core, id, delta.header):
+            return copies[0].delta.id
+    return None
+
+
+def with_targets(call: Call, selected: Iterable[CutOff]) -> list[CutOff]:
+    """Adds the cut-off deltas that these update or invalidate, and sorts all by time."""
+    pending, found = list(selected), dict[DeltaId, CutOff]()
+    while pending:
+        kept = pending.pop()
+        found[kept.delta.id] = kept
+        id = _target_of(kept.delta)
+        target = call.node.store.cut_off(id) if id and id not in found else None
+        if target and is_visible(call, target.delta.header) and not restored_as(call, target.delta):
+            pending += [target] if call.node.peer.stores.cut_off.is_restorable(target) else []
+    return sorted(found.values(), key=lambda kept: kept.position)
+
+
+def _target_of(delta: Delta) -> DeltaId | None:
+    body = views.body_of(delta)
+    if isinstance(body, InvalidateBody):
+        return DeltaId(body.target)
+    return content.supersedes if (content := content_of(body)) else None
+
+
+class Restoration:
+    """One run. The caller holds `SharedState.editing`, so no two runs copy the same delta."""
+
+    def __init__(self, call: Call) -> None:
+        self._call = call
+        self._batch: dict[DeltaId, Draft] = {}
+        self._namespace = ""
+        self.copies: dict[DeltaId, DeltaId] = {}
+        self.skipped: dict[DeltaId, str] = {}
+
+    async def restore(self, kept: CutOff) -> None:
+        """Queues one delta; call it in order of time, and `flush` at the end."""
+        call, delta, header = self._call, kept.delta, kept.delta.header
+        try:
+            needed = [*references(delta), *(origin.id for origin in origins_of(header))]
+        except MalformedFrame:
+            self.skipped[delta.id] = "this version of hive cannot read its body"
+            return
+        is_dependent = any(id in self._batch for id in needed)
+        if is_dependent or header.namespace != self._namespace or len(self._batch) == BATCH_COUNT:
+            await self.flush()
+        if restored_as(call, delta):
+            return
+        self._namespace = header.namespace
+        draft = reissue_draft(delta, partial(current_id, call.core, like=header))
+        if isinstance(draft.body, ForgetBody):
+            self._queue_forget(delta, draft, draft.body)
+        elif newer := await self._newer_version(delta, draft):
+            await self._insert_below(newer, delta, draft)
+        else:
+            self._batch[delta.id] = draft
+
+    async def flush(self) -> None:
+        """Writes what is queued."""
+        batch, self._batch = self._batch, {}
+        if batch:
+            made = await self._call.write(self._namespace, list(batch.values()))
+            self.copies.update(zip(batch, made, strict=True))
+
+    def _queue_forget(self, delta: Delta, draft: Draft, body: ForgetBody) -> None:
+        """Only targets that the original erased: the restoring agent may have more rights."""
+        core = self._call.core
+        targets = tuple(
+            id
+            for id in map(DeltaId, body.targets)
+            if (target := header_of(core, id))
+            if any(each.binds(target, core.trust.org_of) for each in core.reader.forgets_of(id))
+        )
+        if targets:
+            self._batch[delta.id] = replace(draft, body=replace(body, targets=targets))
+        else:
+            self.skipped[delta.id] = "this forget erased nothing that this node knows"
+
+    async def _newer_version(self, delta: Delta, draft: Draft) -> Held | None:
+        """The current version of the same memory or key, if it was written after the cut one."""
+        call, content = self._call, content_of(draft.body)
+        if content is None:
+            return None
+        if content.key is not None:
+            (ids,) = await versions_by_key(call, delta.header.namespace, [content.key])
+        elif content.supersedes and (target := call.get(content.supersedes)):
+            ids = await version_ids(call, target)
+        else:
+            return None
+        current = current_of(call, ids)
+        if current is None or current.delta.id in self.copies.values():
+            return None
+        return current if first_signed_ms(current.delta.header) > delta.header.hlc >> 16 else None
+
+    async def _insert_below(self, newer: Held, delta: Delta, draft: Draft) -> None:
+        """Adds the restored version to the history, then repeats the newer one on top of it."""
+        await self.flush()
+        self._batch[delta.id] = _replacing(newer.delta.id, draft)
+        await self.flush()
+        header, body = newer.delta.header, views.body_of(newer.delta)
+        assert body is not None
+        repeated = Draft(
+            Kind.MEMORY, replace(body, salt=clocks.entropy(SALT_BYTES)), markers_of(header)
+        )
+        await self._call.write(header.namespace, [_replacing(self.copies[delta.id], repeated)])
+
+
+def _replacing(target: DeltaId, draft: Draft) -> Draft:
+    """The draft of a memory or version, as the version after `target`."""
+    content = content_of(draft.body)
+    assert content is not None
+    rest = draft.parents[draft.kind == Kind.SUPERSEDE :][1 - PARENT_COUNT_MAX :]
+    body = body_for(replace(content, supersedes=target), draft.body.salt)
+    return Draft(Kind.SUPERSEDE, body, (target, *rest))
