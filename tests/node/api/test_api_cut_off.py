@@ -92,7 +92,7 @@ def test_a_restore_keeps_content_dates_versions_and_links_and_happens_once(home)
             child = await scene.write(text="so come early", parents=[first])
             ends = {"subject": "ferry", "relation": "leaves_from"}
             link = await scene.write("link", **ends, object="pier 1")
-            await scene.write("invalidate", id=link)
+            await scene.write("kg_invalidate", id=link)
             await scene.write("link", **ends, object="pier 4")
             before = await scene.call("get", id=child)
             await scene.cut()

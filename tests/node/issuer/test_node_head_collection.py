@@ -125,7 +125,10 @@ def test_only_what_holders_prove_or_witness_is_sealed(tmp_path, monkeypatch):
 
     async def main():
         async with living(first) as one:
-            homes = [await enrol(one, "web", ("scribe",), "us-east"), await enrol(one, "db", (), "us-east")]
+            homes = [
+                await enrol(one, "web", ("scribe",), "us-east"),
+                await enrol(one, "db", (), "us-east"),
+            ]
         for home in homes:
             if "residency" not in home.config_file.read_text().replace("# residency", ""):
                 configure(home, rule)
