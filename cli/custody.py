@@ -36,7 +36,8 @@ CUSTODY = click.option(
 
 def call_with_custody(session: Session, verb: str, custody: str, **given: Any) -> dict[str, Any]:
     """Calls an operation that generates keys, after unlocking their device."""
-    with session.client() as client:
+    seals = verb == "rotate"  # a seal needs the holders' log heads
+    with session.online_client() if seals else session.client() as client:
         unlock_if_needed(client, custody)
         return client.call(verb, **given, **({"custody": custody} if custody else {}))
 

@@ -30,7 +30,8 @@ _ENDED: Final = (OrgRecord, IssuerRecord, NodeRecord, AgentRecord)
 
 def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -> None:
     """A proposal made at a node; where the file is there already for the same end, it stays."""
-    made = session.call("propose_revocation", **wanted)
+    with session.online_client() as client:
+        made = client.call("propose_revocation", **wanted)
     proposal = made.pop("proposal").encode("ascii")
     data = {"file": str(output), **made}
     if output.exists() and _terms(_first_record(output)) == _terms(read_ceremony(proposal)[0]):

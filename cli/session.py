@@ -85,6 +85,31 @@ class Session:
         with self._connect(patience_s) as client:
             yield client
 
+    @contextmanager
+    def online_client(self) -> Iterator[Client]:
+        """Like `client`, but a stopped node that has peers joins them for this command."""
+        with self._join_peers() or self._connect(None) as client:
+            yield client
+
+    def _join_peers(self) -> Client | None:
+        from hive.node.home import Home
+        from hive.store.lock import StoreInUse
+
+        home = Home(self.home)
+        if self.is_node_running() or not home.peers.is_file() or not home.peers.stat().st_size:
+            return None
+        from hive.client.client import Client
+        from hive.client.embedded import Embedded
+
+        passphrase = self.passphrase(self.home / "keys")
+        try:
+            return Client(Embedded(home, passphrase, online=home.settings()))
+        except StoreInUse:
+            return None  # `_connect` waits for it
+        except TransportError as error:
+            self.say(f"warning: this node cannot join its peers: {error}")
+            return None
+
     def _connect(self, patience_s: float | None) -> Client:
         from hive.client.client import connect
         from hive.store.lock import OWN_HINT, StoreInUse

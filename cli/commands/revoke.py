@@ -51,7 +51,7 @@ def revoke(
 
     NAME is a name or a hexadecimal inception id. The node first asks the holders for their log
     heads, and names those that do not answer. Entries that it or an answering holder has remain
-    valid; later ones are hidden and kept (`hive cut-off`).
+    valid; later ones are hidden and kept (`hive cut-off`). A stopped node joins its peers for this.
 
     `--reason retired` is permanent. After any other reason, `hive keys rotate` can
     start a new generation on a node that holds both its keys and the issuer key. If this home
@@ -62,7 +62,7 @@ def revoke(
     """
     kept: dict[str, Any] = {"keep": list(keep)} if keep else {}  # an older node knows neither
     kept |= {"wait_s": wait} if wait else {}
-    with session.client() as client:
+    with session.online_client() as client:
         if not yes:
             found = client.call("revoke", name=name, reason=reason, dry_run=True, **kept)
             _require_meant(session, found, is_for_ever=reason == "retired")

@@ -49,6 +49,17 @@ class StoredDeltas:
     def ids_with_prefix(self, prefix: bytes, count_max: int) -> Sequence[DeltaId]:
         return self._store.ids_with_prefix(prefix, count_max)
 
+    def restored(self, id: DeltaId) -> Held | None:
+        """The copy of a cut-off delta, if its own organisation restored it."""
+        ids = self._store.copies_of(id)
+        if not ids or (kept := self._store.cut_off(id)) is None:
+            return None
+        place = kept.delta.header.namespace, self.org(kept.delta)
+        copies = filter(None, map(self._store.delta, ids))
+        return next(
+            (x for x in copies if (x.delta.header.namespace, self.org(x.delta)) == place), None
+        )
+
     def org(self, delta: Delta) -> str:
         return (self._org_of(delta.header.leaf) or b"").hex()
 

@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import chain, zip_longest
 from typing import Final, Literal, NamedTuple
 
-from hive.graph.deltas import Deltas
+from hive.graph.deltas import Deltas, StoredDeltas
 from hive.graph.index import GraphIndex
 from hive.memory.expiry import replaced_by
 from hive.memory.log import Held
-from hive.memory.reissue import cited_parents
+from hive.memory.reissue import cited_parents, origins_of
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import DeltaId
 
@@ -61,7 +61,7 @@ class Lineage:
     ) -> Iterator[tuple[bytes, Held | None]]:
         if direction == "up":
             return chain.from_iterable(map(self.parents, frontier))
-        children = self.children_of([id for each in frontier for id in _ids(each)])
+        children = self.children_of([id for each in frontier for id in self._names(each)])
         return ((each.delta.id, each) for each in children)
 
     def parents(self, child: Held) -> Iterator[tuple[bytes, Held | None]]:
@@ -72,7 +72,7 @@ class Lineage:
 
     def cited(self, id: bytes) -> Held | None:
         """The readable delta with this real or blinded id."""
-        if held := self._store.delta(DeltaId(id)):
+        if held := self._restored(id) or self._store.delta(DeltaId(id)):
             return held if held.delta.header.namespace in self._namespaces else None
         return next((x for x in self._readable(self._index.unblinded(id)) if id in _ids(x)), None)
 
@@ -92,6 +92,14 @@ class Lineage:
             for held in self._readable([prefix]):
                 if cited in cited_parents(held.delta.header):
                     yield held
+
+    def _restored(self, id: bytes) -> Held | None:
+        return self._store.restored(DeltaId(id)) if isinstance(self._store, StoredDeltas) else None
+
+    def _names(self, held: Held) -> list[bytes]:
+        """The ids by which children cite a delta, including those that it was restored from."""
+        origins = (each.id for each in origins_of(held.delta.header))
+        return [*_ids(held), *(id for id in origins if self._restored(id) == held)]
 
     def _readable(self, prefixes: Iterable[bytes]) -> Iterator[Held]:
         for prefix in prefixes:

@@ -152,7 +152,9 @@ class Node:
         self.driver = Driver(
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
-        self.heads = HeadCollector(self.driver, lambda: self.address is not None)
+        self.heads = HeadCollector(
+            self.driver, lambda: self.address is not None, self.acquaintances
+        )
         self.copies = CopyWatch(core, self.desk, self.admit, log, self.heads)
         self.scrubber = Scrubber(store, self.driver)
         self.driver.on_news = self._on_news

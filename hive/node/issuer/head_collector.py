@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
+import trio
+
 from hive.errors import StateError
 from hive.node.labels import NodeLabels
+from hive.node.network.peer_cache import PeerCache
 from hive.node.runtime.driver import Driver
 from hive.node.views import View
 from hive.protocol.attestation.head_collection import CollectedHeads, CollectHeads
@@ -17,6 +20,7 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 
 WAIT_S: Final = 5
+POLL_S: Final = 0.05
 NAMED_COUNT_MAX: Final = 16
 """Holders named in a warning; the JSON lists all."""
 
@@ -24,8 +28,8 @@ NAMED_COUNT_MAX: Final = 16
 class HeadCollector:
     """Every route that signs or proposes a seal calls `collect` first."""
 
-    def __init__(self, driver: Driver, is_online: Callable[[], bool]) -> None:
-        self._driver, self._is_online = driver, is_online
+    def __init__(self, driver: Driver, is_online: Callable[[], bool], peers: PeerCache) -> None:
+        self._driver, self._is_online, self._peers = driver, is_online, peers
 
     async def collect(
         self,
@@ -35,10 +39,15 @@ class HeadCollector:
         kept: Sequence[bytes] = (),
     ) -> CollectedHeads:
         """Returns when all have answered, or after `wait_s`. An offline node asks nobody."""
+        ends_at = trio.current_time() + wait_s
+        if self._is_online() and not self._has_joined() and self._peers.greeted:
+            with trio.move_on_after(wait_s / 2):  # a node that has just started knows few holders
+                await self._until_joined()
+        left_us = max(1, int((ends_at - trio.current_time()) * SECOND_US))
         command = CollectHeads(
             Inception(subject.inception),
             is_agent=isinstance(subject, AgentRecord),
-            timeout_us=wait_s * SECOND_US if self._is_online() else 0,
+            timeout_us=left_us if self._is_online() else 0,
             is_key_safe=reason in (RETIRED, ROTATED),
             kept=tuple(kept),
         )
@@ -52,6 +61,16 @@ class HeadCollector:
             )
         return answer
 
+    async def _until_joined(self) -> None:
+        while True:
+            await trio.sleep(POLL_S)
+            if self._has_joined():
+                return
+
+    def _has_joined(self) -> bool:
+        peer = self._driver.peer
+        return bool(peer.core.connected) and not peer.discovery.is_joining()
+
     def report(self, collected: CollectedHeads) -> View:
         """The result keys that all sealing operations share."""
         labels = NodeLabels(self._driver.peer.core.trust)
@@ -61,6 +80,7 @@ class HeadCollector:
                 {**self._described(each.member, labels), "state": each.state}
                 for each in collected.unanswered
             ],
+            "orgs_without_known_nodes": list(collected.unknown_orgs),
             "warnings": self.warnings(collected),
         }
 
@@ -77,6 +97,10 @@ class HeadCollector:
             found.append(
                 f"no log heads from {', '.join(names)}{why}: writes that only they hold are cut "
                 "off; see `hive cut-off list` there"
+            )
+        if collected.unknown_orgs:
+            found.append(
+                f"no node of {', '.join(collected.unknown_orgs)} is known here, so none was asked"
             )
         if collected.unconfirmed_count:
             found.append(

@@ -39,7 +39,7 @@ from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
 from hive.protocol.persistence.erasure import Pins
 from hive.trust.copies import sources_of
-from hive.trust.records import SEAL_ENTRY_COUNT_MAX, IssuerRecord, NodeRecord
+from hive.trust.records import SEAL_ENTRY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets
 from hive.wire.framing import FRAME_BYTES_MAX
@@ -135,6 +135,8 @@ class CollectedHeads(ExtensionAnswer):
     """Such logs with more entries than were witnessed."""
     answered: tuple[Member, ...] = ()
     unanswered: tuple[Unanswered, ...] = ()
+    unknown_orgs: tuple[str, ...] = ()
+    """The organisations of which this node knows no node."""
 
 
 def subject_heads(core: Core, subject: Inception, *, is_agent: bool) -> list[Head]:
@@ -330,6 +332,10 @@ class HeadCollection(Extension):
         for collection in self._collections.values():
             if holder := collection.holders.get(peer):
                 holder.retry_at_us = 0
+            elif len(collection.holders) < HOLDER_COUNT_MAX:  # a node that was not known before
+                members = self._holders(collection.command)
+                found = (each for each in members if peer_id(each.node, each.org) == peer)
+                collection.holders.update((peer, _Holder(each)) for each in found)
         return self.ticked(now)
 
     def ticked(self, now: Now) -> Effects:
@@ -450,7 +456,17 @@ class HeadCollection(Extension):
             tuple(
                 Unanswered(each.member, each.state) for each in holders if each.state != "answered"
             ),
+            self._unknown_orgs(collection.command),
         )
+
+    def _unknown_orgs(self, command: CollectHeads) -> tuple[str, ...]:
+        trust = self.core.trust
+        known = dict.fromkeys(
+            [command.subject, *(m.org for m in known_nodes(self.core, self._members))]
+        )
+        chains = filter(None, (trust.chain_of(each.id) for each in trust.records_of(OrgRecord)))
+        names = (c.org_name for c in chains if c.org not in known and not trust.is_revoked(c))
+        return tuple(sorted(dict.fromkeys(names)))
 
     def _witnessed(self, collection: _Collection) -> tuple[tuple[tuple[Digest, int], ...], int]:
         """The lengths that enough holders report, and the number of logs with higher claims."""

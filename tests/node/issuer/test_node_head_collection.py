@@ -3,6 +3,7 @@
 from dataclasses import replace
 from functools import partial
 
+import pytest
 import trio
 from node_processes import processes
 from node_world import address, eventually, federation, found, living, run, until
@@ -35,6 +36,7 @@ def texts(laptop):
     return sorted(each["text"] for each in laptop.ask("list", "--prefix", "commons")["memories"])
 
 
+@pytest.mark.slow
 def test_retiring_an_agent_at_a_narrow_issuer_loses_nothing(launcher, tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     homes = [realm.member("acme"), realm.member("bell")]
@@ -65,6 +67,11 @@ def test_retiring_an_agent_at_a_narrow_issuer_loses_nothing(launcher, tmp_path):
                 write(text=text, agent="clerk")
         assert issuer.ask("log")["entries"] == []
 
+        nodes[0].stop()
+        proposed = issuer.ask("org", "revoke", "scribe", "-o", str(tmp_path / "proposal"))
+        assert proposed["sealed_chains"] == 1, "a stopped node joins its peers to ask"
+        start(homes[0])
+        eventually(lambda: issuer.ask("status")["peers"]["connected"] == 2, "a mesh again")
         done = issuer.ask("revoke", "scribe", "--reason", "retired")
         assert (done["sealed_chains"], done["holders_answered"]) == (1, 2)
         assert done["holders_unanswered"] == done["warnings"] == []
