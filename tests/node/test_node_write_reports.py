@@ -87,9 +87,10 @@ def test_peers_get_new_writes_now_and_future_ones_at_their_date(laptop: Laptop, 
             await trio.to_thread.run_sync(lambda: join(homes[1].path, invite, listen=address()))
             async with living(homes[1]) as two:
                 await until(lambda: two.holds(secret), "replication")
-            (warning,) = (await one.call("revoke", name="second", dry_run=True))["warnings"]
+                assert not (await one.call("revoke", name="me", dry_run=True))["warnings"]
+            plan = await one.call("revoke", name="second", dry_run=True, wait_s=1)
+            (warning,) = plan["warnings"]
             assert "the writes of second that no other node has received" in warning
-            assert not (await one.call("revoke", name="me", dry_run=True))["warnings"]
 
     async def blocked() -> None:
         async with living(homes[0]) as one:
