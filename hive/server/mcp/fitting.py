@@ -65,6 +65,22 @@ def shortened(item: Any, length: int, query: str = "") -> Any:
     return item if short == item else short | {"is_cut": True}
 
 
+def part_of(memory: Result, offset: int, limit: int, metadata: str = "") -> Result:
+    """A memory with as much as fits of its text, and then of `metadata`, from `offset` on."""
+    text = memory["text"]
+    limit = max(limit, size_of(memory | {"text": ""}) + limit // 4)  # so that every part advances
+    end = min(offset + limit, len(text) + len(metadata))
+    while True:
+        part = memory | {"text": text[offset:end]}
+        if more := metadata[max(offset - len(text), 0) : max(end - len(text), 0)]:
+            part["metadata_json"] = more
+        if end < len(text) + len(metadata):
+            part["note"] = f"Incomplete: call memory_get with offset={end} for the next part."
+        if (size := size_of(part)) <= limit:
+            return part
+        end = offset + min(end - offset - 1, (end - offset) * limit // size)
+
+
 def by_organisation(items: Sequence[Result]) -> list[Result]:
     """Each organisation's first item, then each one's second, so that none fills a short list."""
     seen: Counter[tuple[str, bool]] = Counter()

@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from hive.api.schema import Schema
-from hive.errors import ConfigError, HiveError, NotPermitted, Refused
+from hive.errors import HiveError, NotPermitted, Refused
 from hive.server.mcp.catalogue import Declaration, declarations
 from hive.server.mcp.fitting import Result, fit
 from hive.server.mcp.lean_results import (
@@ -21,11 +21,11 @@ from hive.server.mcp.lean_results import (
     NOTE_LENGTH,
     LeanView,
     iso_time,
-    part_of,
+    memory_part,
     present,
     short_id,
 )
-from hive.server.mcp.tools import Caller, Tool
+from hive.server.mcp.tools import OFFSET, Caller, Tool
 
 if TYPE_CHECKING:
     from mcp import types
@@ -72,6 +72,7 @@ _TOOLS: Final = {
             "tags": _LIST,
             "metadata": _OBJECT,
             "valid_until": _DATE,
+            "ttl_s": _field("integer", "Erase it after this many seconds"),
             "parents": _field("array", "Ids of memories it rests on"),
         },
     ),
@@ -164,7 +165,7 @@ class LeanTool(Tool):
         full = Tool(self.operation)._accepted
         found = full | {self.outer_names.get(each[0], name): each for name, each in full.items()}
         found.pop("max_bytes", None)
-        return found | ({"offset": ("offset", _NUMBER)} if self.operation.name == "get" else {})
+        return found
 
     @cached_property
     def input_schema(self) -> Schema:
@@ -216,13 +217,10 @@ class LeanTool(Tool):
         return (await fit(view.finish(result, body), RESULT_BYTES))[0]
 
     async def _get(self, call: Caller, arguments: dict[str, Any]) -> Result:
-        offset = arguments.pop("offset", 0)
-        if type(offset) is not int or offset < 0:
-            hint = "use the offset that the previous part named"
-            raise ConfigError(f"{self.name}: offset is not a whole number", hint=hint)
+        offset = self._own_argument(arguments, "offset", OFFSET, 0)
         result, org = await call("get", arguments)
         view = LeanView(org)
-        return part_of(view.finish(result, view.memory(result, None)), offset, RESULT_BYTES)
+        return memory_part(view.finish(result, view.memory(result, None)), offset, RESULT_BYTES)
 
     async def _shown(self, call: Caller, arguments: dict[str, Any]) -> Result:
         result, org = await self._fetch(call, arguments)

@@ -7,7 +7,15 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from hive.server.mcp.fitting import Result, by_organisation, excerpt, shortened, size_of, to_json
+from hive.server.mcp.fitting import (
+    Result,
+    by_organisation,
+    excerpt,
+    part_of,
+    shortened,
+    size_of,
+    to_json,
+)
 
 ID_DIGITS: Final = 10
 """An id is ambiguous about once in 10^6 lookups on a node with 10^6 deltas."""
@@ -170,9 +178,9 @@ def _ancestor(note: Mapping[str, Any]) -> Result:
     return {"id": short_id(note["id"]), "state": note["state"], "reason": reason}
 
 
-def part_of(memory: Result, offset: int, limit: int) -> Result:
+def memory_part(memory: Result, offset: int, limit: int) -> Result:
     """What fits of a memory from `offset` on. Long metadata follows its text, as JSON text."""
-    text, metadata, rest = memory["text"], "", dict(memory)
+    metadata, rest = "", dict(memory)
     if size_of(memory.get("metadata")) > limit // 4:
         metadata = to_json(rest.pop("metadata"))
     while size_of(rest | {"text": ""}) > limit // 2:  # long keys and tags, or escaped characters
@@ -180,13 +188,4 @@ def part_of(memory: Result, offset: int, limit: int) -> Result:
         value = rest[name]
         rest[name] = value[: len(value) // 2] if isinstance(value, str | list) else {}
         rest["is_cut"] = True
-    end = min(offset + limit, len(text) + len(metadata))
-    while True:
-        part = rest | {"text": text[offset:end]}
-        if more := metadata[max(offset - len(text), 0) : max(end - len(text), 0)]:
-            part["metadata_json"] = more
-        if end < len(text) + len(metadata):
-            part["note"] = f"Incomplete: call memory_get with offset={end} for the next part."
-        if (size := size_of(part)) <= limit:
-            return part
-        end = offset + min(end - offset - 1, (end - offset) * limit // size)
+    return part_of(rest, offset, limit, metadata)

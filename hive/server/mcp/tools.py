@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 from hive.api.arguments import Id
-from hive.api.schema import ECHO_MAX, Invalid, Range, Schema, compile_type
+from hive.api.schema import ECHO_MAX, Invalid, JsonType, Range, Schema, compile_type
 from hive.errors import ConfigError, DeltaTooLarge, HiveError
 from hive.memory.namespaces import COMMONS
 from hive.server.mcp import fitting
@@ -60,6 +60,9 @@ _MAX_BYTES: Final = compile_type(
     Annotated[
         int, Range(2_000, RESULT_BYTES_MAX), f"Shorten the result to this. Default: {RESULT_BYTES}."
     ]
+)
+OFFSET: Final = compile_type(
+    Annotated[int, Range(0, 2**20), "Return a long text in parts, from this character on."]
 )
 _OWN_DEFAULT: Final = ("dispute", "confirm", "policy_show", "policy_history", "aggregate_budget")
 """Operations whose `namespace` is not the place of the agent's memories."""
@@ -111,6 +114,8 @@ class Tool:
             found["id"] = "ids", compile_type(Id).schema
         if self.operation.name in _LISTINGS:
             found["max_bytes"] = "max_bytes", _MAX_BYTES.schema
+        if self.operation.name == "get":
+            found["offset"] = "offset", OFFSET.schema
         return found
 
     @cached_property
@@ -203,14 +208,24 @@ class Tool:
             raise ConfigError("no filter was given", hint=hint)
         arguments[inner] = namespace
 
-    async def _answer(self, call: Caller, arguments: dict[str, Any]) -> Result:
-        limit = arguments.pop("max_bytes", RESULT_BYTES)
+    def _own_argument(
+        self, arguments: dict[str, Any], name: str, kind: JsonType, default: int
+    ) -> int:
+        """Removes and validates an argument that the operation does not have."""
+        value: int = arguments.pop(name, default)
         try:
-            _MAX_BYTES.check(limit, "max_bytes")
+            kind.check(value, name)
         except Invalid as invalid:
             raise ConfigError(f"{self.name}: {invalid}", hint=invalid.hint) from None
+        return value
+
+    async def _answer(self, call: Caller, arguments: dict[str, Any]) -> Result:
         if self.operation.name in _LISTINGS:
+            limit = self._own_argument(arguments, "max_bytes", _MAX_BYTES, RESULT_BYTES)
             return await self._listing(call, arguments, limit)
+        if self.operation.name == "get" and "offset" in arguments:
+            offset = self._own_argument(arguments, "offset", OFFSET, 0)
+            return fitting.part_of(await self._shown(call, arguments), offset, RESULT_BYTES)
         shown = await self._shown(call, arguments)
         if self.operation.read_only and fitting.size_of(shown) > RESULT_BYTES_MAX:
             raise DeltaTooLarge(f"the result exceeds {RESULT_BYTES_MAX} bytes", hint="ask for less")

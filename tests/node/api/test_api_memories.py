@@ -126,7 +126,7 @@ def test_as_of_shows_an_earlier_version_until_any_version_is_forgotten(hive, spa
         {"author": "other"},
         {"source": "notes.md"},
         {"until": "1999-12-31"},
-        {"since": "1970-01-01T01:00:05+01:00", "until": 5_000},
+        {"since": "1970-01-01T01:00:05+01:00", "until": "1970-01-01T00:00:05Z"},
         {"valid_at": "2020-01-01T00:00:00Z"},
     ],
 )

@@ -168,6 +168,17 @@ def test_a_program_can_ask_for_whole_texts_and_a_forget_counts_its_targets(serve
     assert len(planned["targets"]) + hidden == len(long_ids)
 
 
+def test_a_long_memory_can_be_read_in_parts(host):
+    whole = "".join(f'語"{n}\x01' for n in range(7_000))
+    id, parts, offset = host.served.operator.remember(whole)["id"], [], 0
+    while offset is not None:
+        text = host.text("get", id=id, offset=offset)
+        assert len(text.encode()) <= RESULT_BYTES
+        parts.append(json.loads(text)["text"])
+        offset = (note := json.loads(text).get("note")) and re.search(r"=(\d+)", note)[1]
+    assert "".join(parts) == whole
+
+
 def test_a_token_budget_returns_excerpts_of_long_memories(host, long_ids):
     found = host.use(
         "search" if host.query["profile"] != "lean" else "recall",
