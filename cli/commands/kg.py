@@ -433,6 +433,7 @@ def _pages(
     with session.client() as client:
         while count > 0:
             page = client.call(operation, count=min(count, _PAGE_COUNTS[key]), **arguments)
+            session.warn(page)
             yield page
             count = count - len(page[key]) if page["cursor"] else 0
             # The answer's own times keep `now` the same on every page.

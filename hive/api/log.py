@@ -15,7 +15,7 @@ from hive.api.graph.watching import Event, Watch
 from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.reach.gathering import Reach
-from hive.api.results import Change, Changes, Entry, Provenance
+from hive.api.results import Change, Changes, Entry, Provenance, Warned
 from hive.api.schema import Range
 from hive.errors import ConfigError
 from hive.memory.bodies import ForgetBody
@@ -64,7 +64,7 @@ class Fork(TypedDict):
     kind: str
 
 
-class Log(TypedDict):
+class Log(Warned):
     """Entries, newest first, and proven forks."""
 
     entries: list[Entry]

@@ -311,7 +311,7 @@ class Change(Entry):
     about: NotRequired[Annotated[str, "The start of its target's text."]]
 
 
-class Changes(TypedDict):
+class Changes(Warned):
     """Deltas in order of arrival."""
 
     changes: list[Change]

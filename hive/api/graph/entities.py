@@ -13,7 +13,7 @@ from hive.api.graph.arguments import BATCH_COUNT_MAX, AsOf, require_citable, sco
 from hive.api.graph.links import BatchWritten
 from hive.api.graph.queries import Follow, Suggestion, past_scope, suggested
 from hive.api.operation import operation
-from hive.api.results import Written
+from hive.api.results import Warned, Written
 from hive.api.schema import Range
 from hive.errors import ConfigError, StateError
 from hive.graph.model import Scope, checked_name
@@ -49,7 +49,7 @@ class EntityView(TypedDict):
     via: NotRequired[Annotated[str, "`spelling` or `alias`, if found by a suggested name."]]
 
 
-class EntitiesFound(TypedDict):
+class EntitiesFound(Warned):
     entities: list[EntityView]
     final: bool
     suggestions: NotRequired[list[Suggestion]]

@@ -13,7 +13,7 @@ from hive.api.graph.arguments import AsOf, Name, ValidAt, node_name, scope_of, t
 from hive.api.operation import operation
 from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
 from hive.api.reach.graph import page_everywhere
-from hive.api.results import ReachReport
+from hive.api.results import ReachReport, Warned
 from hive.api.schema import Range
 from hive.graph import results
 from hive.graph.model import Direction, Scope, format_time
@@ -45,7 +45,7 @@ class Suggestion(TypedDict):
     org_name: str
 
 
-class Answer(TypedDict):
+class Answer(Warned):
     """`digest` covers the results up to the end of this page. `truncated` means that more may
     exist: continue with `cursor`, or narrow the query if there is none."""
 

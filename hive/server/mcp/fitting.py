@@ -51,16 +51,16 @@ def excerpt(text: str, length: int, query: str = "") -> str:
 
 
 def shortened(item: Any, length: int, query: str = "") -> Any:
-    """A list's item with an excerpt for its text, and without long metadata or nested lists."""
+    """A list's item with an excerpt for its text, and without long metadata, tags or lists."""
     if not isinstance(item, dict):
         return item
     short: Result = {}
     for name, value in item.items():
-        if name in ("text", "key") and isinstance(value, str):
+        if name in ("text", "key", "title", "source") and isinstance(value, str):
             short[name] = excerpt(value, length, query)
         elif isinstance(value, list) and value and isinstance(value[0], dict):
             short[name] = value[: max(_NESTED_COUNT, length // 100)]
-        elif name != "metadata" or size_of(value) <= length:
+        elif name not in ("metadata", "tags") or size_of(value) <= length:
             short[name] = value
     return item if short == item else short | {"is_cut": True}
 

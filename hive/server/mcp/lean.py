@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from hive.api.schema import Schema
 from hive.errors import HiveError, NotPermitted, Refused
 from hive.server.mcp.catalogue import Declaration, declarations
-from hive.server.mcp.fitting import Result, fit
+from hive.server.mcp.fitting import EXCERPT_NOTE, Result, excerpt, fit, size_of
 from hive.server.mcp.lean_results import (
     HIT_LENGTH,
     LISTED_LENGTH,
@@ -37,9 +37,12 @@ INSTRUCTIONS: Final = (
 )
 RESULT_BYTES: Final = 18_000
 """Leaves room for notes and warnings within the cap of 20,000."""
+_NOTES_BYTES: Final = 1_000
+_CLIPPED_LENGTH: Final = 64
 SIMILAR_COUNT: Final = 3
-SIMILAR_SHARE: Final = 0.5
-"""The share of the shorter text's words that a close match has in common with a new memory."""
+SIMILAR_SHARE: Final = 0.35
+"""A close match shares more than this of its words with a new memory (Dice coefficient)."""
+_COMMON_WORDS: Final = frozenset({"the", "a", "we", "i", "it", "user", "that", "this", "with"})
 _QUERY_LENGTH: Final = 1_000
 
 
@@ -63,7 +66,8 @@ class _Listing(NamedTuple):
 _TOOLS: Final = {
     "remember": _Listing(
         "Save a fact, decision or preference worth keeping, as one self-contained statement. If "
-        "the result lists `similar` memories, keep one: update it and delete the other.",
+        "it repeats or corrects one of the result's `similar` memories, update that one and "
+        "delete the new one.",
         ("content",),
         {
             "content": _TEXT,
@@ -148,7 +152,11 @@ _TOOLS: Final = {
 }
 _TIMES: Final = {f"{n}_ms": n for n in ("valid_from", "valid_until", "created_at", "expires_at")}
 _NAMES: Final = {"recall": {"text": "query"}, "remember": _TIMES, "update": _TIMES}
-_DEFAULTS: Final[dict[str, dict[str, Any]]] = {"kg_query": {"direction": "both", "count": 30}}
+_DEFAULTS: Final[dict[str, dict[str, Any]]] = {
+    "kg_query": {"direction": "both", "count": 30},
+    "dispute": {"reach": "federation"},  # used only for the full id of a memory that is not here
+    "confirm": {"reach": "federation"},
+}
 
 
 @dataclass(frozen=True)
@@ -195,12 +203,22 @@ class LeanTool(Tool):
         is_empty = value == "" and is_optional and name in self.input_schema["properties"]
         return value is None or is_empty or super()._is_left_out(name, schema, value)
 
+    async def run(self, call: Caller, given: Mapping[str, Any], namespace: str = "") -> Result:
+        """The result for the model, within the cap even if its first item alone is not."""
+        shown = await super().run(call, given, namespace)
+        if size_of(shown) <= RESULT_BYTES + _NOTES_BYTES:
+            return shown
+        return {n: _clipped(v) if isinstance(v, list) else v for n, v in shown.items()} | {
+            "note": EXCERPT_NOTE
+        }
+
     async def _answer(self, call: Caller, arguments: dict[str, Any]) -> Result:
         name = self.operation.name
+        arguments = _DEFAULTS.get(name, {}) | arguments
         if name == "get":
             return await self._get(call, arguments)
         if self.operation.read_only:
-            return await self._listing(call, _DEFAULTS.get(name, {}) | arguments, RESULT_BYTES)
+            return await self._listing(call, arguments, RESULT_BYTES)
         result, org = await call(name, arguments)
         view = LeanView(org)
         if name == "forget":
@@ -224,7 +242,7 @@ class LeanTool(Tool):
 
     async def _shown(self, call: Caller, arguments: dict[str, Any]) -> Result:
         result, org = await self._fetch(call, arguments)
-        view = LeanView(org, arguments.get("text", ""))
+        view = LeanView(org, arguments.get("text", ""), result.get("reach"))
         links = [view.link(each) for each in result.get("links", ())]
         if "memories" in result:
             body = view.memories("memories", result["memories"], LISTED_LENGTH)
@@ -238,6 +256,14 @@ class LeanTool(Tool):
             names = [each["name"] for each in result.get("suggestions", ())]
             body = {"links": links, **present({"suggestions": list(dict.fromkeys(names))})}
         return view.finish(result, body)
+
+
+def _clipped(value: Any) -> Any:
+    if isinstance(value, list):
+        return list(map(_clipped, value[:2]))
+    if isinstance(value, dict):
+        return {name: _clipped(each) for name, each in value.items()} | {"is_cut": True}
+    return excerpt(value, _CLIPPED_LENGTH) if isinstance(value, str) else value
 
 
 def _reading(result: Result) -> Result:
@@ -279,15 +305,20 @@ async def _similar(call: Caller, view: LeanView, text: str, written: Result) -> 
 
 
 def _is_close(text: str, hit: Result) -> bool:
-    ours, theirs = (
-        set(re.findall(r"\w+", t.casefold())) for t in (text, hit["text"][:_QUERY_LENGTH])
-    )
-    return hit.get("match") == "strong" or len(ours & theirs) > SIMILAR_SHARE * max(
-        len(ours), len(theirs)
-    )
+    """A strong match answers a question; a changed fact also has words that the old one lacks."""
+    ours, theirs = _stems(text), _stems(hit["text"][:_QUERY_LENGTH])
+    is_overlapping = 2 * len(ours & theirs) > SIMILAR_SHARE * (len(ours) + len(theirs))
+    return is_overlapping or hit.get("match") == "strong"
+
+
+def _stems(text: str) -> set[str]:
+    """The first five letters of each word that is unlikely to be an article or a preposition."""
+    words = re.findall(r"\w+", text)
+    kept = (w for w in words if len(w) > 3 or not w.islower())
+    return {word.casefold()[:5] for word in kept} - _COMMON_WORDS
 
 
 def lean_tools(table: Mapping[str, Declaration] | None = None) -> dict[str, Tool]:
     """The tools of the profile `lean` by name; `table` defaults to the registry's."""
     table = table or declarations()
-    return {tool.name: tool for tool in (LeanTool(table[name]) for name in _TOOLS if name in table)}
+    return {tool.name: tool for tool in (LeanTool(table[name]) for name in _TOOLS)}

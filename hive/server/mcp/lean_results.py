@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
+from hive.memory.namespaces import prefixes_of
 from hive.server.mcp.fitting import (
     Result,
     by_organisation,
@@ -53,8 +54,13 @@ def present(fields: Mapping[str, Any]) -> Result:
 class LeanView:
     """Presents the items of one result, and remembers whether any was foreign."""
 
-    def __init__(self, own_org: str, query: str = "") -> None:
+    def __init__(
+        self, own_org: str, query: str = "", reach: Mapping[str, Any] | None = None
+    ) -> None:
         self._own_org, self._query = own_org, query
+        self._is_local = (
+            {each["prefix"]: each["local"] for each in reach["prefixes"]} if reach else {}
+        )
         self._has_foreign = False
 
     def finish(self, result: Mapping[str, Any], body: Result) -> Result:
@@ -90,11 +96,17 @@ class LeanView:
         return {"namespace": items[0]["namespace"], key: shown}
 
     def memory(self, item: Mapping[str, Any], length: int | None) -> Result:
-        """One memory, with its text cut to `length` characters if that is given."""
+        """One memory, with its text cut to `length` characters if that is given.
+
+        One from another node keeps its full id, which a dispute needs, and its text, which
+        `memory_get` cannot fetch.
+        """
+        known = (self._is_local[p] for p in prefixes_of(item["namespace"]) if p in self._is_local)
+        is_local = next(known, True)
         state, end_ms = item.get("state"), item.get("invalidated_from_ms") or item["valid_until_ms"]
         shown = present(
             {
-                "id": short_id(item["id"]),
+                "id": short_id(item["id"]) if is_local else item["id"],
                 "title": item["title"],
                 "text": item["text"],
                 **self._signed(item),
@@ -115,7 +127,7 @@ class LeanView:
             }
         )
         shown.setdefault("text", "")
-        return shown if length is None else dict(shortened(shown, length, self._query))
+        return dict(shortened(shown, length, self._query)) if length and is_local else shown
 
     def _evidence(self, item: Mapping[str, Any]) -> Result:
         shapes: dict[str, Callable[[Mapping[str, Any]], Result]] = {

@@ -113,6 +113,11 @@ def test_a_read_of_a_short_namespace_gets_the_hint_of_a_write(host):
         assert "warnings" not in host.use("list", namespace=known)
 
 
+def test_every_read_by_prefix_declares_its_warnings():
+    reads = [each for each in catalogue.declarations().values() if each.place == "prefix"]
+    assert [each.name for each in reads if "warnings" not in each.result_schema["properties"]] == []
+
+
 def test_the_hint_names_only_readable_namespaces(served):
     served.operator.remember("hidden", namespace="home/board/merger")
     host = Host(served, "core", served.token_of("clerk"))
