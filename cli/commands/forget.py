@@ -88,7 +88,8 @@ def forget(
             confirmed = [each["id"] for each in done["targets"]]
             session.confirm(f"Permanently forget {len(confirmed)} memories and versions?")
             done |= call("forget", ids=confirmed)
-    session.emit(done, outline({name: done[name] for name in done if name != "memory"}))
+    session.warn(done)
+    session.emit(done, outline({n: done[n] for n in done if n not in ("memory", "warnings")}))
     if done["dry_run"]:
         session.say("Nothing was changed.")
     if done.get("more"):
