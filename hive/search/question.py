@@ -19,7 +19,7 @@ from hive.search.embedders.static import Embedder
 from hive.search.names import name_terms, subject_phrases
 from hive.search.scoring import MASK_BITS, UNIT
 
-STRONG_PERCENT: Final = 80
+STRONG_PERCENT: Final = 78
 """The least `closeness` of a strong match."""
 SIMILAR_PERCENT: Final = 60
 """A similarity that makes a match strong without any shared word."""
@@ -106,7 +106,6 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
         elif len(text.split()) > 1 and words.terms and not (periods or query.is_keyword):
             periods = [Period("", filter.since_ms or 0, filter.until_ms or FOREVER // 2)]
         dates = _mask(words, undated)
-    at_ms = min([now_ms, *(each.since_ms for each in periods if each.until_ms < now_ms)])
     return Question(
         text,
         words,
@@ -115,7 +114,7 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
         dates,
         subject_phrases(text),
         periods,
-        at_ms if filter.valid_at_ms is None else filter.valid_at_ms,
+        now_ms if filter.valid_at_ms is None else filter.valid_at_ms,
     )
 
 

@@ -155,6 +155,8 @@ class Retrieval:
             was_true = (begun <= until_ms) & (ended > since_ms)
             was_bounded = (ended <= now_ms) & ((begun > -FOREVER) | (created > ended))
             distance[was_true & ((begun >= since_ms) | was_bounded)] = 0
+            if until_ms < now_ms:  # what held then is the answer, although it has ended since
+                self._is_ended &= ~(was_true & was_bounded)
         self._is_dated = corpus.visible & (distance <= 0)
         bonus = corpus.bonus(DATE_PERCENT)
         near = (DATE_EDGE_MS - np.maximum(distance, 0)) * bonus // (2 * DATE_EDGE_MS)

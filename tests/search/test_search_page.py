@@ -119,13 +119,14 @@ def test_many_ended_memories_do_not_bury_the_current_one(store):
 def test_only_a_known_invalidation_by_the_same_organisation_demotes(store):
     safe, leaks = "Valve nine is safe", "An inspection found that valve nine leaks"
     (target, _) = store.add(safe, leaks)
-    ending = {"role": Role.INVALIDATE, "target": target, "valid_until_ms": ms("2026-01-01")}
+    ending = {"role": Role.INVALIDATE, "target": target, "valid_until_ms": NOW_MS - 1}
     store.add("", org=b"bell", **ending)
     before_ms = store.written_ms
     assert store.find("is valve nine safe?")[0] == safe
     (id,) = store.add("", **ending)
     found = store.find("is valve nine safe?")
     assert (found[0], found[-1]) == (leaks, safe)
+    assert store.find("was valve nine safe in 2020?")[-1] == safe
     assert store.find("is valve nine safe?", as_of_ms=before_ms)[0] == safe
     assert store.find("is valve nine safe?", hidden=frozenset([id]))[0] == safe
 
