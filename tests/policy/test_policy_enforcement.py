@@ -17,6 +17,7 @@ from hive.protocol.messages import Deltas
 from hive.protocol.policy.leases import LEASE_US
 from hive.trust.envelope import parse_untrusted, sign_record
 from hive.trust.revocation import make_revocation
+from simulations.world.federation import START_US
 from tests.policy.policy_world import Governed, holds
 from tests.protocol.peer.peer_history import EU as PLACE
 from tests.protocol.peer.peer_history import pen
@@ -300,3 +301,21 @@ def test_a_node_of_protocol_4_is_sent_nothing_under_a_policy(world):
     assert core.may_hold(peer, "acme/x")
     core.contact(peer).version = 4
     assert (core.may_hold(peer, "acme/x"), core.may_hold(peer, "acme/y")) == (False, True)
+
+
+def test_a_handover_keeps_nothing_and_erases_what_a_seal_cut_off(world):
+    cut = world.write(world.us, "acme/x").ids
+    handed_over = world.write(world.eu, "acme/x").ids
+    world.until(lambda: holds(world.eu, cut) and holds(world.us, handed_over))
+    author = world.us.store.delta(cut[0]).delta.header.leaf
+    agent = world.us.peer.core.trust.signed(author)
+    revocation = world.federation.orgs["acme"].revocation(
+        agent, world.now(world.eu).wall_us - START_US
+    )
+    world.ask(world.eu, AdmitRecords((revocation,)))
+    world.until(lambda: world.us.store.cut_off(cut[0]))
+    world.enact("acme/x", EU)
+    world.until(lambda: not world.us.store.namespaces())
+    assert world.us.store.cut_off(handed_over[0]) is None
+    world.until(lambda: not world.us.store.cut_offs(1), 120)
+    assert world.eu.store.cut_off(cut[0]).delta.body

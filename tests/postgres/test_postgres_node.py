@@ -16,6 +16,7 @@ from hive.node import clocks, config
 from hive.node.home import Home, initialise
 from hive.protocol.ports import Truncate
 from tests.cli.shell import Laptop
+from tests.node.api.test_api_cut_off import scene_in
 from tests.postgres.postgres_world import is_in_files, sql
 
 pytestmark = pytest.mark.slow
@@ -327,5 +328,23 @@ def test_no_receipt_is_given_without_the_whole_governance_log(home, audited, pos
             ledger.position = replace(ledger.position, first=1)
             await remember(node, "third")
             assert len(copied(postgres_url)) == 3
+
+    run(main)
+
+
+def test_cut_off_text_leaves_the_database_and_returns_with_a_restore(home, postgres_url):
+    async def main():
+        async with scene_in(home) as scene:
+            kept, forgotten = [await scene.write(text=text) for text in ("amber", "basalt")]
+            await scene.call("postgres_sync")
+            await scene.cut()
+            await scene.call("forget", ids=[forgotten])
+            await scene.call("compact")
+            assert not copied(postgres_url) & {kept, forgotten}
+            assert (await scene.call("forget_status", id=forgotten))["confirmed"]
+            (entry,) = (await scene.call("cut_off_restore", all=True))["entries"]
+            await scene.call("postgres_sync")
+            assert entry["restored_as"] in copied(postgres_url, "has_body")
+            assert await found(scene, "amber") == ["amber"]
 
     run(main)
