@@ -3,8 +3,8 @@
 The key is claimed on disk before the write starts, and the response is stored afterwards. A claim
 without a response means that the node stopped in between, and the retry is refused.
 
-Nothing here may outlive a forget. Responses are stored without memory text, and a request only as
-an HMAC under its key, which is itself stored only as a hash.
+Nothing here may outlive a forget. Responses are stored without a memory's text or key, and a
+request only as an HMAC under its key, which is itself stored only as a hash.
 """
 
 from __future__ import annotations
@@ -142,6 +142,7 @@ def _may_have_effect(error: HiveError) -> bool:
 
 
 def _without_text(result: dict[str, Any]) -> dict[str, Any]:
+    result = {name: value for name, value in result.items() if name not in ("key", "memory")}
     if "forgets" not in result:
         return result
     return result | {"targets": [each | {"text": ""} for each in result["targets"]]}

@@ -50,3 +50,12 @@ def test_one_key_through_every_interface(served):
     assert len(run("history", "--key", "K")["memories"]) == 3
     assert run("forget", "--key", "K")["memory"]["expires_at_ms"] == 32_472_144_000_000
     assert post("get", key="K").status_code == 404
+
+
+def test_stored_responses_keep_neither_key_nor_text(served):
+    for operation, more in (("remember", {"text": "private text"}), ("forget", {})):
+        arguments, headers = {"key": "private key", **more}, {"Idempotency-Key": f"k-{operation}"}
+        first = served.http.post(f"/v1/{operation}", json=arguments, headers=headers)
+        again = served.http.post(f"/v1/{operation}", json=arguments, headers=headers)
+        assert "private" in first.text
+        assert (again.status_code, "private" in again.text) == (200, False)
