@@ -21,6 +21,7 @@ from hive.trust.records import (
 from hive.wire.ids import RecordId
 
 from .files import write_once
+from .flags import warn
 from .inputs import read_file_bounded
 from .session import Session
 from .times import moment
@@ -34,8 +35,11 @@ def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -
         made = client.call("propose_revocation", **wanted)
     proposal = made.pop("proposal").encode("ascii")
     data = {"file": str(output), **made}
-    if output.exists() and _terms(_first_record(output)) == _terms(read_ceremony(proposal)[0]):
+    old = _terms(_first_record(output)) if output.exists() else ()
+    if old[:2] == (new := _terms(read_ceremony(proposal)[0]))[:2]:
         session.emit(data, str(output))
+        if old != new:
+            warn(f"--reason and --by have no effect: {output} has other terms; move it away first")
         session.say("A proposal for this revocation already exists and is unchanged.")
         return
     write_once(output, proposal)
@@ -55,7 +59,7 @@ def _first_record(path: Path) -> object:
 
 
 def _terms(record: object) -> tuple[object, ...]:
-    """What the flags decide; the date and the log positions move on."""
+    """The subject and its generation, then the other terms; the date and the log positions move on."""
     if not isinstance(record, RevocationRecord):
         return ()
     return record.subject, record.generation, record.reason, record.signer_record, not record.seal

@@ -142,6 +142,8 @@ def join(
         agent_name=agent or "",
         custody=custody,
     )
+    if name != made.name:
+        warn_ignored(f"because the invite names the node {made.name}", "--name")
     finish(session, made, passphrase, is_up=is_up)
 
 

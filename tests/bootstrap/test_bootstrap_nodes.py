@@ -82,6 +82,15 @@ def test_an_interrupted_init_removes_only_what_it_made(world, monkeypatch):
     world.ask("home", "init")
 
 
+def test_the_invite_overrides_the_name_with_a_warning(world):
+    world.start()
+    world.ask("acme", "invite two -o plain")
+    done = world.type("two", "join plain --name three --no-wait --listen 127.0.0.1:0")
+    assert done.exit_code == 0, done.stderr
+    assert "--name has no effect because the invite names the node two" in done.stderr
+    assert "--no-wait has no effect" in done.stderr
+
+
 def test_bad_options_leave_invites_usable(world):
     world.start()
     world.ask("acme", "invite two -o plain")
@@ -100,7 +109,6 @@ def test_bad_options_leave_invites_usable(world):
     bad = [f"{invite} {options}" for invite in ("plain", "org") for options in BAD_EVERYWHERE]
     for options in (
         *bad,
-        "plain --name three",
         "plain --agent me",
         "plain --custody file",
         "''",

@@ -79,7 +79,10 @@ def test_flags_that_depend_on_the_state_are_not_dropped(laptop: Laptop, folder: 
     (folder / "l.csv").write_text("subject,relation,object\na,b,c\n")
     assert "no agent" in laptop.type("kg", "import", "l.csv", "--dry-run", "-a", "nobody").stderr
     laptop.ask("org", "revoke", "me", "-o", "p")
-    assert laptop.type("org", "revoke", "me", "-o", "p", "--reason=retired").exit_code == 1
+    proposal = (folder / "p").read_bytes()
+    again = laptop.type("org", "revoke", "me", "-o", "p", "--reason=retired")
+    assert (again.exit_code, "warning: --reason" in again.stderr) == (0, True)
+    assert (folder / "p").read_bytes() == proposal
     laptop.ask("governance", "enable")
     assert laptop.type("governance", "enable", "--faults=0").exit_code == 1
 

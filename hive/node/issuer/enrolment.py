@@ -84,11 +84,12 @@ def join(
 ) -> Made:
     """Makes a home, enrols its node through the invite, and keeps what came back.
 
+    The invite's name overrides `name`.
     Where neither joiner nor invite names a cell, the inviting node chooses one that has room.
     With a writer's invite or an `agent_name`, the node issues its first agent.
     """
     invite = read_node_invite(invite_text)
-    name = name or invite.name
+    name = invite.name or name
     if read_token(invite_text)[0] == WRITER:
         agent_name = agent_name or re.sub("[./]", "-", name[:51]) + "-agent"
     _require_fitting(invite, name, NodePlace(region, zone, cell), agent_name)
@@ -158,7 +159,6 @@ def _require_fitting(invite: Invite, name: str, place: NodePlace, agent_name: st
         hint = f"omit --agent, or ask for `hive invite {name} --writer`"
         raise ConfigError("the invite does not let this node issue agents", hint=hint)
     for what, wanted, bound in (
-        ("name", name, invite.name),
         ("region", place.region, invite.region),
         ("zone", place.zone, invite.zone),
         ("cell", place.cell, invite.cell),
