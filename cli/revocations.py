@@ -59,7 +59,7 @@ def _first_record(path: Path) -> object:
 
 
 def _terms(record: object) -> tuple[object, ...]:
-    """The subject and its generation, then the other terms; the date and the log positions move on."""
+    """The subject and generation, then the other terms; the date and log positions move on."""
     if not isinstance(record, RevocationRecord):
         return ()
     return record.subject, record.generation, record.reason, record.signer_record, not record.seal

@@ -108,7 +108,7 @@ def test_bad_options_leave_invites_usable(world):
         world.fails("acme", f"invite {options}", 2, "")
     bad = [f"{invite} {options}" for invite in ("plain", "org") for options in BAD_EVERYWHERE]
     for options in (
-        *bad,
+        *(each for each in bad if not each.startswith("plain --name")),  # it is ignored
         "plain --agent me",
         "plain --custody file",
         "''",

@@ -21,6 +21,7 @@ from tests.architecture.source_tree import PRODUCT, sources
 ROOT = Path(__file__).parents[2]
 FLAG = re.compile(r"(?<![\w-])--[a-z][a-z-]*[a-z]\b")
 SETTINGS = {each.name for each in fields(NodeConfig)}
+SETTINGS_OF_OTHER_PROGRAMS = {"synchronous_standby_names"}
 
 
 def walk(command: click.Command, name: str) -> Iterator[tuple[str, click.Command]]:
@@ -105,7 +106,7 @@ def hints(node: ast.AST) -> list[ast.AST]:
 
 
 def test_every_hint_names_what_exists() -> None:
-    shipped, identifiers, unknown = sources(*PRODUCT), set(), []
+    shipped, identifiers, unknown = sources(*PRODUCT), set(SETTINGS_OF_OTHER_PROGRAMS), []
     for node in (node for source in shipped for node in source.nodes):
         if isinstance(
             node, ast.Name | ast.arg | ast.Constant | ast.FunctionDef | ast.AsyncFunctionDef
