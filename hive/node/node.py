@@ -155,7 +155,7 @@ class Node:
         self.heads = HeadCollector(
             self.driver, lambda: self.address is not None, self.acquaintances
         )
-        self.copies = CopyWatch(core, self.desk, self.admit, log, self.heads)
+        self.copies = CopyWatch(self.peer, self.desk, self.admit, log, self.heads)
         self.scrubber = Scrubber(store, self.driver)
         self.driver.on_news = self._on_news
         self.devices = DeviceMonitor(self.signers, self.driver, log, self.renew_what_is_due)

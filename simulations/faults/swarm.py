@@ -46,6 +46,7 @@ from .catalogue import (
     TornRecord,
     Weather,
 )
+from .disk_faults import ClonedNode, DamagedEntries
 from .rollback import StoreRollback, WriteAroundRollback
 
 
@@ -277,6 +278,19 @@ def _partial_view(lot: Lot) -> Iterator[Fault]:
     )
 
 
+def _damaged(lot: Lot, node: int) -> Fault:
+    number, count = lot.between(0, 1_000), lot.between(1, 6)
+    return DamagedEntries(name=lot.name, node=node, number=number, count=count, **lot.span(1, 2))
+
+
+def _cloned(lot: Lot) -> Iterator[Fault]:
+    """One of the later nodes, which hold no issuer key."""
+    count = lot.ground.node_count
+    node, depth = lot.between(count // 2, count - 1), lot.between(1, 2)
+    is_revoked = lot.hits(2 * MILLION // 3)
+    yield ClonedNode(name=lot.name, node=node, depth=depth, is_revoked=is_revoked, **lot.span(2, 5))
+
+
 def _stale(lot: Lot, node: int) -> Fault:
     return OtherDisk(name=lot.name, node=node, share_ppm=lot.between(0, MILLION), **lot.span(1, 10))
 
@@ -373,6 +387,8 @@ DRAWS: Final[dict[str, Draw]] = {
     ),
     "stale disk": _each_of_some(_stale, 1),
     "store rollback": _rollbacks,
+    "cloned node": _cloned,
+    "damaged entries": _each_of_some(_damaged),
     "empty disk": _each_of_some(_empty, 1),
     "foreign disk": _each_of_some(_foreign, 1),
     "lying disk": _each_of_some(

@@ -21,6 +21,7 @@ class Forked:
     sequence: int
     author: Inception
     namespace: str
+    writer: bytes = b""
 
 
 @dataclass(slots=True)
@@ -31,6 +32,9 @@ class GroundTruth:
     orgs: dict[bytes, str] = field(default_factory=dict)
     nodes: dict[bytes, NodeRecord] = field(default_factory=dict)
     revocations: dict[Inception, bytes] = field(default_factory=dict)
+    ended_writers: dict[bytes, None] = field(default_factory=dict)
+    """Nodes that an operator revokes, and their copies."""
+    node_revocations: list[bytes] = field(default_factory=list)
     _hearers: dict[Inception, dict[int, None]] = field(default_factory=dict)
     _keepers: dict[tuple[Digest, int], dict[DeltaId, dict[int, None]]] = field(default_factory=dict)
     _forks: dict[tuple[Digest, int], Forked] = field(default_factory=dict)
@@ -51,7 +55,9 @@ class GroundTruth:
             keepers.pop(node.number, None)
         branches.setdefault(delta.id, {})[node.number] = None
         if len(branches) > 1:
-            self._forks[position] = Forked(*position, Inception(header.author), header.namespace)
+            self._forks[position] = Forked(
+                *position, Inception(header.author), header.namespace, header.writer
+            )
 
     def heard(self, node: Node, envelope: bytes) -> bool:
         """A record is durable at an honest node; whether it is the first to know of an end."""
@@ -79,7 +85,8 @@ class GroundTruth:
         logs are cut, whichever side they show."""
         for position, fork in self._forks.items():
             sides = [keepers for keepers in self._keepers[position].values() if keepers]
-            if len(sides) > 1 and fork.author not in self.revocations:
+            is_ended = fork.author in self.revocations or fork.writer in self.ended_writers
+            if len(sides) > 1 and not is_ended:
                 yield fork
 
     def is_sealed(self, delta: Delta) -> bool:

@@ -117,11 +117,11 @@ class Guarantees:
     def begun(self, fault: Fault) -> None:
         """A fault has begun; some of them no promise covers."""
         if isinstance(fault, OtherDisk | LyingDisk):
-            self._is_other(fault.node)
+            self.replaced(fault.node)
         if isinstance(fault, ClockFault):
             self._odd_clocks[fault.node] = None
 
-    def _is_other(self, number: int) -> None:
+    def replaced(self, number: int) -> None:
         """A node has another disk than it wrote, and with it another identity."""
         self.truth.learn(self._world.nodes[number])
         self.truth.lost(number)
@@ -137,7 +137,7 @@ class Guarantees:
             self.truth.lost(fault.node)
             self._rollbacks.roll_back(self._world.nodes[fault.node])
         if isinstance(fault, TornRecord):
-            self._is_other(fault.node)
+            self.replaced(fault.node)
 
     def revoked(self, agent: Inception, revocation: bytes) -> None:
         """An agent was ended by its issuer, who signed this."""
@@ -210,7 +210,7 @@ class Guarantees:
         if source in self.liars:
             self._met_hostile[node.number] = None
             return
-        for revocation in self.truth.revocations.values():
+        for revocation in (*self.truth.revocations.values(), *self.truth.node_revocations):
             payload = payload.replace(revocation, b"")  # a seal names logs, by digest, to everybody
         if self.ownership.is_at_stake(node.identity.org):
             found = self.ownership.leak(node.identity.org, payload)
@@ -421,11 +421,12 @@ class Guarantees:
         self.expect("P8", is_there, node, text)
 
     def _is_excused(self, id: DeltaId) -> bool:
-        """Whether its author was revoked: a seal takes what it does not call good."""
+        """Whether its author or writer was revoked: a seal takes what it does not call good."""
         header_bytes = self._bytes_of.get(id)
         if header_bytes is None:
             return False
-        return Header.from_body_untrusted(header_bytes).author in self.truth.revocations
+        header = Header.from_body_untrusted(header_bytes)
+        return header.author in self.truth.revocations or header.writer in self.truth.ended_writers
 
 
 def _is_whole(delta: Delta) -> bool:

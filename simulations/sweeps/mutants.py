@@ -487,6 +487,20 @@ MUTANTS: Final = (
         settings=(("faults.store rollback", "1"),),
         scenario_name="operations",
     ),
+    Mutant(
+        name="leaves damaged entries",
+        promises=("P8",),
+        around=returning([], "repairs._round_of_entries"),
+        settings=(("faults.damaged entries", "1"), ("phases.converge_s", "20")),
+        scenario_name="operations",
+    ),
+    Mutant(
+        name="spares the copies of a revoked node",
+        promises=("P4",),
+        around=returning([], "recordkeeping.copies_to_revoke"),
+        settings=(("faults.cloned node", "1"), ("phases.converge_s", "20")),
+        scenario_name="operations",
+    ),
     *_GOVERNANCE,
     *(
         Mutant(name=name, promises=("P8",), around=around, scenario_name="durability")

@@ -113,7 +113,8 @@ class PartialViewRevocations:
         for copy in self._protected:
             store, header = copy.node.disk.store, copy.delta.header
             is_forked = any(fork.chain == header.chain for fork in store.forks())
-            if store is copy.store and not store.is_torn and not is_forked:
+            is_sealed_again = header.writer in self._checks.truth.ended_writers
+            if store is copy.store and not (store.is_torn or is_forked or is_sealed_again):
                 text = f"{copy.delta.id.hex()[:16]} was cut off although this holder answered"
                 self._checks.expect("P8", store.has(copy.delta.id), copy.node, text)
 

@@ -24,14 +24,16 @@ from ..invariants.guarantees import PROMISES
 from ..world.federation import COMMONS
 from ..world.workload import UserConfig
 from .agents import AGENT_SITUATIONS, AgentSettings
+from .clones import CLONE_SITUATIONS
 from .durability import DURABILITY_SITUATIONS, DurabilitySettings
 from .line_numbers import line_of
+from .repairs import REPAIR_SITUATIONS
 from .revocations import REVOCATION_SITUATIONS
 
 SCENARIOS: Final = Path(__file__).parents[1] / "scenarios"
 NODE_COUNT_MAX: Final = 1_000
 NETWORKS: Final = ("lan", "internet")
-UNDRAWN: Final = ("lying disk", "partial-view revocation")
+UNDRAWN: Final = ("lying disk", "partial-view revocation", "cloned node", "damaged entries")
 """Faults that `all` excludes: no guarantee covers the first, and the others are an operator's."""
 OCCURRENCES: Final = (
     *SITUATIONS,
@@ -39,6 +41,8 @@ OCCURRENCES: Final = (
     *DURABILITY_SITUATIONS,
     *AGENT_SITUATIONS,
     *REVOCATION_SITUATIONS,
+    *REPAIR_SITUATIONS,
+    *CLONE_SITUATIONS,
 )
 """The names that `occurs` accepts."""
 

@@ -46,8 +46,10 @@ from ..world.nodes import Identity
 from ..world.simulation import Make, World
 from ..world.workload import Deed, Revoke, draw_deeds
 from .agents import AgentWorkload, region_loss
+from .clones import Clones
 from .durability import DurabilityWorkload
 from .line_numbers import line_of
+from .repairs import Scans
 from .revocations import PartialViewRevocations
 from .scenario import SCENARIOS, Scenario, of_plain, to_plain
 
@@ -270,6 +272,8 @@ class Trial:
         self.revocations = PartialViewRevocations(self.world, self.promises, case.faults)
         questions = scenario.users.question_count
         self.reach = ReachWorkload(self.world, questions, self.promises) if questions else None
+        self.scans = Scans(self.world, self.promises, case.faults)
+        self.clones = Clones(self.world, self.promises, case.faults)
         self._loss = Loss(rate_ppm=int(scenario.world.loss * MILLION))
         self._active: dict[int, Fault] = {}
         self._fault_counts: dict[str, int] = {}
@@ -308,6 +312,8 @@ class Trial:
             left = self._is_unsettled()
         self.promises.conclude()
         self.revocations.conclude()
+        self.scans.conclude()
+        self.clones.conclude()
         if self.agents is not None:
             self.agents.conclude()
         for workload in self._workloads():
@@ -321,7 +327,7 @@ class Trial:
         if self.agents is not None and not self.agents.is_done:
             self.agents.tick()
             return True
-        if self.revocations.is_asking:
+        if any([self.scans.tick(), self.clones.tick(), self.revocations.is_asking]):
             return True
         has_recovered = self.governance is None or self.governance.recover()
         return not has_recovered or bool(self.promises.unconverged())
@@ -351,6 +357,8 @@ class Trial:
             self.agents,
             self.reach,
             self.revocations,
+            self.scans,
+            self.clones,
         ):
             if workload is None:
                 continue

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from hive.errors import HiveError, StoreError
-from hive.memory.delta import Kind
+from hive.memory.delta import Delta, Kind
 from hive.memory.log import Held, State
 from hive.protocol import events as ev
 from hive.protocol.ports import Row, Summary, Write
@@ -64,6 +64,8 @@ class Platter(MemoryStore):
     def __init__(self) -> None:
         super().__init__()
         self._rows: _Rows = _Rows()
+        self.originals: dict[DeltaId, Delta] = {}
+        """What `damage` changed, as a backup has it."""
 
     @property
     def is_torn(self) -> bool:
@@ -88,6 +90,20 @@ class Platter(MemoryStore):
             self._rows.torn[row] = None
         return row is not None
 
+    def damage(self, number: int) -> Delta | None:
+        """Flips or tears any entry that is still intact, and returns what it was."""
+        rows = [row for row, held in self._rows.items() if held.delta.id not in self.originals]
+        rows = [row for row in rows if row not in self._rows.torn]
+        if not rows:
+            return None
+        held = self._rows[rows[number % len(rows)]]
+        if number % 2 and (body := held.delta.body):
+            flipped = replace(held.delta, body=body[:-1] + bytes((body[-1] ^ 1,)))
+            self._rows[held.row] = replace(held, delta=flipped)
+        else:
+            self._rows.torn[held.row] = None
+        return held.delta
+
     def _damageable(self, number: int) -> int | None:
         """A live record with a body, and no forget: where the only copy of one changes, its log
         goes on nowhere else, as nobody takes a forget whose targets are not known."""
@@ -105,6 +121,8 @@ class Platter(MemoryStore):
         """Forgets and cuts reach what does not decode too."""
         with self._rows.as_written():
             super()._carry_out(write)
+        if self.originals:
+            self._rows.torn = {row: None for row in self._rows.torn if row in self._rows}
 
     def delta(self, id: DeltaId) -> Held | None:
         """What does not decode is passed over, here and below."""

@@ -109,7 +109,10 @@ class Org:
         return _agent(self, name, not_before_ms, life_ms, held)
 
     def revocation(
-        self, agent: Signed[AgentRecord], at_us: int, seal: Sequence[SealEntry] = ()
+        self,
+        agent: Signed[AgentRecord] | Signed[NodeRecord],
+        at_us: int,
+        seal: Sequence[SealEntry] = (),
     ) -> bytes:
         """The agent's revocation. Only what `seal` lists stays valid."""
         revocation = make_revocation(

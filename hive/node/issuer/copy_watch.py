@@ -18,8 +18,8 @@ from hive.node.issuer.seals import heads_signed_by, seal_of
 from hive.node.issuer.service import IssuerService
 from hive.node.labels import full_label
 from hive.node.logs import Log
-from hive.protocol.core import Core
-from hive.trust.copies import copies_in, keeping, kept_by, source_revocation, sources_of
+from hive.protocol.peer import Peer
+from hive.trust.copies import copies_in, keeping, kept_by, sources_of
 from hive.trust.envelope import sign_record
 from hive.trust.records import NodeRecord, RevocationRecord
 from hive.trust.revocation import make_revocation
@@ -34,12 +34,13 @@ class CopyWatch:
 
     def __init__(
         self,
-        core: Core,
+        peer: Peer,
         desk: IssuerService,
         admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
         log: Log,
         heads: HeadCollector,
     ) -> None:
+        core, self._records = peer.core, peer.recordkeeping
         self._core, self._desk, self._admit, self._log = core, desk, admit, log
         self._heads = heads
         self._logged = {copy.inception for copy in copies_in(core.trust, core.own.org)}
@@ -81,10 +82,9 @@ class CopyWatch:
         return copies
 
     async def _look(self) -> None:
-        for copy in self.log_new():
-            cause = source_revocation(self._core.trust, copy)
-            if cause is not None and copy.inception != self._core.own.inception:
-                await self._revoke(copy, cause)
+        self.log_new()
+        for copy, cause in self._records.copies_to_revoke():
+            await self._revoke(copy, cause)
 
     async def _revoke(self, copy: NodeRecord, cause: RevocationRecord) -> None:
         if (issuer := self._desk.issuer()) is None:

@@ -38,6 +38,7 @@ from hive.protocol.ports import Write
 from hive.trust.archive import RecordArchive
 from hive.trust.chain import Chain
 from hive.trust.checks import begins_ms
+from hive.trust.copies import copies_in, source_revocation
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.records import (
     AgentRecord,
@@ -323,6 +324,12 @@ class RecordSync:
                 standing[node] = None
                 revoked.pop(node, None)
         return list(revoked.values())
+
+    def copies_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
+        """Other nodes of this organisation that are copies of a revoked one, with the cause."""
+        trust, own = self._core.trust, self._core.own
+        copies = (each for each in copies_in(trust, own.org) if each.inception != own.inception)
+        return [(each, cause) for each in copies if (cause := source_revocation(trust, each))]
 
     def tell_all(self, envelopes: Sequence[bytes], but: PeerId | None) -> list[SendFrame]:
         """The same records to every connected peer, in messages that fit a frame."""
