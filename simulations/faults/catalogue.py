@@ -236,7 +236,7 @@ class BitFlip(NodeFault):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TornRecord(NodeFault):
     """One stored record does not decode any more, and is passed over. At the end its operator has
-    found it (`hive doctor`), takes the store away and lets peers refill an empty one, which belongs
+    found it (`hive doctor`), replaces the store with an empty one that peers refill, which belongs
     to a new identity."""
 
     number: int
