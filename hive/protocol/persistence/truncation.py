@@ -52,7 +52,7 @@ class Truncation:
         for head in self._logs_of(record, heads):
             if head.chain not in ends and self._is_spared(record, head):
                 continue
-            first = self._first_bad(head, Inception(record.org), ends.get(head.chain, 0))
+            first = self._first_bad(head, record, ends.get(head.chain, 0))
             if first:
                 cuts.append(Truncate(head.chain, first - 1))
                 self._core.pending.truncate(head.chain, first - 1)
@@ -119,18 +119,44 @@ class Truncation:
 
     # Where they are cut.
 
-    def _first_bad(self, head: Head, org: Inception, end: int) -> int:
+    def _first_bad(self, head: Head, record: RevocationRecord, end: int) -> int:
         """The first position from `end` on that revocations leave out; 0 where all is good.
 
         Each pair of records is looked at once.
         """
         reached: dict[tuple[bytes, ...], bool] = {}
-        for delta in self._deltas_of(head.chain, max(end, 1), _PAGE):
+        org, expected = Inception(record.org), max(end, 1)
+        for delta in self._deltas_of(head.chain, expected, _PAGE):
+            unread = range(expected, delta.header.sequence)
+            if first := self._first_unread(head, record, unread, delta.header.previous):
+                return first
+            expected = delta.header.sequence + 1
             records = _records_of(delta)
             if records not in reached:
                 reached[records] = self._is_reached(records, org)
             if reached[records] and not self._is_good(delta, records, head.chain):
                 return delta.header.sequence
+        return self._first_unread(head, record, range(expected, head.sequence + 1), head.delta)
+
+    def _first_unread(
+        self, head: Head, record: RevocationRecord, unread: range, last_id: bytes
+    ) -> int:
+        """The same for damaged entries, judged by the newest records of the author and writer.
+
+        Left in the log, they could never be repaired, because the other holders cut them off.
+        """
+        if not unread:
+            return 0
+        trust = self._core.trust
+        named = trust.named(head.author.hex(), record.at_ms)[-1:]
+        chains = [trust.node_chain(head.writer), *(trust.chain_of(each.id) for each in named)]
+        sealed = {(each.chain, each.last_sequence): each.head for each in record.seal}
+        for sequence in unread:
+            id = last_id if sequence == unread[-1] else sealed.get((head.chain, sequence), b"")
+            id = id if any(id) else b"unknown"
+            standings = (trust.standing(each, head.chain, sequence, id) for each in chains if each)
+            if any(isinstance(each, Sealed) for each in standings):
+                return sequence
         return 0
 
     def _deltas_of(self, chain: Digest, first: int, count: int) -> Iterator[Delta]:
