@@ -1,0 +1,90 @@
+"""Seeded random operations give the same results on `HiveStore` as on `InMemoryStore`."""
+
+import asyncio
+import sys
+import time
+from random import Random  # noqa: TID251 (seeded)
+
+from hive_client import connect
+from hive_client.adapters.langgraph import HiveStore
+from langgraph.store.base import GetOp, Item, ListNamespacesOp, MatchCondition, PutOp, SearchOp
+from langgraph.store.memory import InMemoryStore
+
+LABELS = ["Alice", "alice", "ann@example", "auth0|123", "蜂 /"]
+KEYS = ["k", "K", "", ".k", "a..b", "e\u0301", "\xe9"]
+TEXTS = ["pump seven", "valve nine", "e\u0301", ""]
+ALL = 1_000
+
+
+def labels(random, least):
+    return tuple(random.choices(LABELS, k=random.randint(least, 2)))
+
+
+def operation(random):
+    kind = random.choices(("put", "delete", "get", "search", "list"), (8, 2, 3, 4, 2))[0]
+    namespace, key = labels(random, 1), random.choice(KEYS)
+    if kind == "put":
+        value = {"n": random.choice([-1, 0, 2, 2.5, 10]), "text": random.choice(TEXTS)}
+        value |= random.choice([{}, {"in": {"a": random.choice(KEYS)}}, {"list": [1, "a"]}])
+        if random.random() < 0.03:
+            value["large"] = "蜂" * random.choice([9_000, 40_000])
+        return PutOp(namespace, key, value, index=random.choice([None, False, ["text"]]))
+    if kind == "search":
+        comparison = {random.choice(["$eq", "$ne", "$gt", "$gte", "$lt", "$lte"]): 2}
+        filters = [None, {"n": comparison}, {"text": random.choice(TEXTS)}, {"list": [1, "a"]}]
+        filters += [{"in": {"a": key}}, {"list": None}, {"in": {"$ne": None}, "n": 0}]
+        query = random.choice([None, "pump", "unrelated"])
+        return SearchOp(labels(random, 0), random.choice(filters), ALL, query=query)
+    if kind == "list":
+        path = tuple(random.choices([*LABELS, "*"], k=random.randint(0, 2)))
+        condition = MatchCondition(random.choice(["prefix", "suffix"]), path)
+        depth = random.choice([None, 1])
+        return ListNamespacesOp((condition,), depth, random.randint(1, 9), random.randint(0, 2))
+    return GetOp(namespace, key) if kind == "get" else PutOp(namespace, key, None)
+
+
+def plain(result):
+    """A result without its times and ranking."""
+    if isinstance(result, Item):
+        return result.namespace, result.key, result.value
+    if result and isinstance(result[0], Item):
+        return sorted(map(plain, result), key=lambda item: item[:2])
+    return result
+
+
+def reference_results(items, ops):
+    """`InMemoryStore` keeps listing a namespace that was emptied or only read, so use a new one."""
+    results = []
+    for op in ops:
+        store = InMemoryStore()
+        store.batch([PutOp(item.namespace, item.key, item.value) for item in items])
+        results += store.batch([op])
+    return results
+
+
+with connect(sys.argv[1]) as hive:
+    for seed in range(3):
+        random, reference = Random(seed), InMemoryStore()
+        store = HiveStore(hive, scope_id=f"Seed {seed}")
+        for _ in range(60):
+            ops = [operation(random) for _ in range(random.randint(1, 4))]
+            expected = reference_results(reference.search((), limit=ALL), ops)
+            reference.batch(ops)
+            results = asyncio.run(store.abatch(ops)) if seed == 1 else store.batch(ops)
+            for op, ours, theirs in zip(ops, results, expected, strict=True):
+                assert plain(ours) == plain(theirs), (seed, op)
+        for query in (None, "pump"):
+            pages = [store.search((), query=query, limit=7, offset=at) for at in range(0, 140, 7)]
+            found = [item for page in pages for item in page]
+            assert plain(found) == plain(reference.search((), limit=ALL)), (seed, query)
+        assert found[0].value["text"] == "pump seven"
+
+    store = HiveStore(hive)
+    assert store.search(()) == [], "the stores of its scopes are separate"
+    store.put(("a",), "empty", {})
+    store.put(("a",), "brief", {"n": 1}, ttl=0.01)
+    give_up_at = time.perf_counter() + 60
+    while store.get(("a",), "brief"):
+        assert time.perf_counter() < give_up_at
+        time.sleep(0.1)
+    assert plain(store.search(("a",))) == [(("a",), "empty", {})]

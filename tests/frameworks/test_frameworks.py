@@ -1,0 +1,147 @@
+"""The client distribution and its adapters, in the real frameworks and against real nodes.
+
+The frameworks get an environment of their own, without the node. `checks/` runs there.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from examples import two_organisations
+from hive import connect
+from tests.custody.key_stores import require
+
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).parents[2]
+UV = (sys.executable, "-m", "uv", "--quiet")
+HIVE = (sys.executable, "-P", "-m", "hive.cli")
+NO_TELEMETRY = {
+    "LANGSMITH_TRACING": "false",
+    "OPENAI_AGENTS_DISABLE_TRACING": "1",
+    "OTEL_SDK_DISABLED": "true",
+    "REDOCLY_TELEMETRY": "off",
+    "npm_config_update_notifier": "false",
+}
+
+
+def run(*command, cwd=None, **variables):
+    env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    env |= NO_TELEMETRY | variables
+    done = subprocess.run(command, cwd=cwd, env=env, capture_output=True, text=True, timeout=600)
+    assert done.returncode == 0, done.stdout + done.stderr[-5_000:]
+    return done.stdout
+
+
+@pytest.fixture(scope="module")
+def wheel(tmp_path_factory):
+    """Built from the sdist, as a package index would serve it."""
+    folder = tmp_path_factory.mktemp("wheel")
+    options = ("--no-build-isolation", "--python", sys.executable, "--out-dir", folder)
+    run(*UV, "build", *options, ROOT / "hive/client")
+    (path,) = folder.glob("*-py3-none-any.whl")
+    return path
+
+
+def environment(folder, *requirements):
+    run(*UV, "venv", "--python", sys.executable, folder)
+    run(*UV, "pip", "install", "--python", folder, "--no-build", *requirements)
+    return folder / "bin/python"
+
+
+@pytest.fixture(scope="module")
+def python(wheel, tmp_path_factory):
+    pins = ROOT / ".ci/requirements-frameworks.txt"
+    return environment(tmp_path_factory.mktemp("frameworks"), "-r", pins, wheel)
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    home = tmp_path_factory.mktemp("node") / "home"
+    run(*HIVE, "init", "--home", home, "--listen", "127.0.0.1:0")
+    started = run(*HIVE, "up", "--detach", "--home", home, "--http", "127.0.0.1:0", "--json")
+    yield home, json.loads(started)["http"]
+    run(*HIVE, "down", "--home", home)
+
+
+@pytest.fixture(scope="module")
+def home(node):
+    return node[0]
+
+
+@pytest.fixture(scope="module")
+def http(node):
+    home, url = node
+    return {"HIVE_URL": url, "HIVE_TOKEN": run(*HIVE, "token", "create", "--home", home).strip()}
+
+
+def test_the_client_alone_is_small_and_works_over_http(wheel, http, tmp_path):
+    python = environment(tmp_path / "venv", wheel)
+    installed = run(*UV[:-1], "pip", "freeze", "--python", python).splitlines()
+    assert len(installed) <= 11
+    assert not [line for line in installed if line.startswith("mcp")]
+    (tmp_path / "config.toml").touch()
+    program = """
+import os, hive_client
+with hive_client.connect(os.environ["HIVE_URL"], token=os.environ["HIVE_TOKEN"]) as hive:
+    hive.remember("Gate three is shut", key="gate")
+    print(hive.get(key="gate")["text"])
+try:
+    hive_client.connect(".")
+except hive_client.TransportError as error:
+    print(error.hint)
+"""
+    printed = run(python, "-c", program, cwd=tmp_path, **http)
+    assert printed == "Gate three is shut\nstart it with `hive up`\n"
+
+
+def test_the_client_resolves_beside_frameworks_that_pin_an_older_mcp(wheel, tmp_path):
+    (tmp_path / "wanted.txt").write_text(f"{wheel}\ncrewai>=1.15\nlangchain-mcp-adapters>=0.3.2\n")
+    resolved = run(*UV[:-1], "pip", "compile", "--python", sys.executable, tmp_path / "wanted.txt")
+    assert "crewai==" in resolved
+
+
+@pytest.mark.parametrize("name", ["langgraph", "openai", "adk", "anthropic"])
+def test_an_adapter_keeps_its_contract(python, home, name, tmp_path):
+    run(python, Path(__file__).with_name("checks") / f"{name}_checks.py", home, cwd=tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("langgraph_store", "told: ['I am vegetarian']"),
+        ("openai_session", "told: Pump seven was replaced in May"),
+        ("adk_memory", "-> Pump seven is new.\nBob: Which pump was replaced? -> I do not know."),
+        ("anthropic_memory_tool", "1\tPump seven is new"),
+    ],
+)
+def test_an_example_runs_in_its_framework(python, home, name, expected, tmp_path):
+    assert expected in run(python, ROOT / f"examples/frameworks/{name}.py", home, cwd=tmp_path)
+
+
+def test_agents_of_two_organisations_share_a_finding(python, tmp_path):
+    (tmp_path / "federation").write_bytes(two_organisations.found(tmp_path))
+    nodes = [two_organisations.start(tmp_path, "acme")]
+    try:
+        with connect(tmp_path / "acme") as acme:
+            address = acme.status()["node"]["address"]
+        nodes.append(two_organisations.start(tmp_path, "bell", address))
+        example = ROOT / "examples/frameworks/shared_finding.py"
+        printed = run(python, example, "acme", "bell", cwd=tmp_path)
+    finally:
+        for node in nodes:
+            node.terminate()
+            node.communicate(timeout=60)
+    assert "acme reports: Seals of batch 41 crack" in printed
+
+
+def test_the_typescript_example_compiles_against_the_openapi_document(http, tmp_path, pytestconfig):
+    require(pytestconfig, "npm")
+    shutil.copytree(ROOT / "examples/typescript", tmp_path, dirs_exist_ok=True)
+    run("npm", "install", "--no-audit", "--no-fund", cwd=tmp_path)
+    assert "Pump seven was replaced in May (" in run("npm", "start", cwd=tmp_path, **http)
