@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from hive.api.schema import Schema
-from hive.errors import HiveError, NotPermitted, Refused
+from hive.errors import HiveError, NotFound, NotPermitted, Refused
 from hive.server.mcp.catalogue import Declaration, declarations
 from hive.server.mcp.fitting import EXCERPT_NOTE, Result, excerpt, fit, size_of
 from hive.server.mcp.lean_results import (
@@ -236,7 +236,13 @@ class LeanTool(Tool):
 
     async def _get(self, call: Caller, arguments: dict[str, Any]) -> Result:
         offset = self._own_argument(arguments, "offset", OFFSET, 0)
-        result, org = await call("get", arguments)
+        try:
+            result, org = await call("get", arguments)
+        except NotFound:
+            id = arguments.get("id", "")
+            if short_id(id) == id or "reach" in arguments:
+                raise
+            result, org = await call("get", arguments | {"reach": "federation"})
         view = LeanView(org)
         return memory_part(view.finish(result, view.memory(result, None)), offset, RESULT_BYTES)
 
@@ -253,8 +259,8 @@ class LeanTool(Tool):
                 for hit in body["hits"]:
                     hit.pop("match", None)
         else:
-            names = [each["name"] for each in result.get("suggestions", ())]
-            body = {"links": links, **present({"suggestions": list(dict.fromkeys(names))})}
+            names = {each["name"]: view.suggestion(each) for each in result.get("suggestions", ())}
+            body = {"links": links, **present({"suggestions": list(names.values())})}
         return view.finish(result, body)
 
 

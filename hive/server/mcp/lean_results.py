@@ -98,8 +98,7 @@ class LeanView:
     def memory(self, item: Mapping[str, Any], length: int | None) -> Result:
         """One memory, with its text cut to `length` characters if that is given.
 
-        One from another node keeps its full id, which a dispute needs, and its text, which
-        `memory_get` cannot fetch.
+        One from another node keeps its full id, because holders are asked by full ids only.
         """
         known = (self._is_local[p] for p in prefixes_of(item["namespace"]) if p in self._is_local)
         is_local = next(known, True)
@@ -127,7 +126,7 @@ class LeanView:
             }
         )
         shown.setdefault("text", "")
-        return dict(shortened(shown, length, self._query)) if length and is_local else shown
+        return dict(shortened(shown, length, self._query)) if length else shown
 
     def _evidence(self, item: Mapping[str, Any]) -> Result:
         shapes: dict[str, Callable[[Mapping[str, Any]], Result]] = {
@@ -169,6 +168,13 @@ class LeanView:
             **self._signed(note),
             "is_correction": note["is_correction"],
         }
+
+    def suggestion(self, item: Mapping[str, Any]) -> Result:
+        """Another spelling of the name that was asked for, or another organisation's alias."""
+        if item["via"] == "spelling":
+            return {"name": item["name"]}
+        self._has_foreign = True
+        return {"name": item["name"], "org": item["org_name"], "untrusted": True}
 
     def link(self, item: Mapping[str, Any]) -> Result:
         """One link of the knowledge graph."""

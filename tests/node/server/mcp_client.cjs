@@ -13,6 +13,8 @@ async function main(kind, target, ...args) {
       : new StdioClientTransport({ command: target, args }),
   );
   const { tools } = await client.listTools(); // also compiles the output schemas
+  // On a busy machine, that outlasts the idle timeout. Let the pool notice a closed connection.
+  await new Promise((resolve) => setTimeout(resolve, 100));
   const call = (name, values) => client.callTool({ name, arguments: values });
   const { id } = (await call("memory_store", { content: "Wombats dig 🕳" })).structuredContent;
   const [hit] = (await call("memory_recall", { context: "wombats" })).structuredContent.hits;

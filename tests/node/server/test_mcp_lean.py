@@ -115,7 +115,7 @@ def test_graph_queries_look_both_ways(lean):
         "2020-05-01",
         memory,
     )
-    assert lean.use("kg_query", entity="alice") == {"links": [], "suggestions": ["Alice"]}
+    assert lean.use("kg_query", entity="alice") == {"links": [], "suggestions": [{"name": "Alice"}]}
 
 
 def test_no_result_exceeds_the_cap(lean, served):
@@ -182,5 +182,6 @@ def test_disputes_copies_and_staleness_between_organisations(tmp_path):
         far = acme.use("store", content="An otter. " * 90, namespace="commons/far")["id"]
         where = {"namespace": "commons/far", "reach": "federation", "timeout_s": 25}
         (remote,) = bell.use("recall", query="otter", **where)["hits"]
-        assert (remote["id"][:10], "is_cut" in remote) == (far, False)
+        assert (remote["id"][:10], "is_cut" in remote) == (far, True)
+        assert bell.use("get", id=remote["id"], timeout_s=25)["text"] == "An otter. " * 90
         bell.use("confirm", id=remote["id"], namespace="commons/pumps", timeout_s=25)
