@@ -215,7 +215,8 @@ def judge(
     step = -(-len(questions) // FLOODED_QUESTIONS_MAX)
     sharing, bm25, answerable, others = [], list[list[set[int]]](), list[bool](), list[bool]()
     for org_count in ORG_COUNTS:
-        pages, attacked, flooded, kept, cpu_s = [], [], [], [], 0.0
+        pages: list[list[set[int]]] = []
+        attacked, flooded, kept, cpu_s = [], [], [], 0.0
         for number, collection in enumerate(collections):
             shared = Shared(embedder, collection, org_count)
             began_s = time.process_time()
@@ -248,7 +249,7 @@ def judge(
 
 def _numbers(hits: Sequence[Candidate]) -> list[set[int]]:
     """The texts that each hit stands for."""
-    return [{int.from_bytes(each.delta_id) for each in (hit, *hit.copies)} for hit in hits]
+    return [set(map(int.from_bytes, hit.ids)) for hit in hits]
 
 
 def _starts_strong(hits: Sequence[Candidate]) -> bool:

@@ -87,6 +87,11 @@ class Candidate(NamedTuple):
     copy_count: int = 0
     hlc: int = 0
 
+    @property
+    def ids(self) -> list[bytes]:
+        """The id of a hit on a page, then those of its copies."""
+        return [self.delta_id, *(copy.delta_id for copy in self.copies)]
+
 
 def fair_page(ranked: Sequence[Candidate], count: int) -> list[Candidate]:
     """Picks `count` of the candidates (best first) so that no organisation can flood the page.

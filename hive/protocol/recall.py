@@ -107,7 +107,7 @@ class RecallHandler:
         for each in event.details or bare:
             if len(hits) == command.count:
                 break
-            ids = map(DeltaId, [each.delta_id, *(copy.delta_id for copy in each.copies)])
+            ids = map(DeltaId, each.ids)
             if live := [held for id in ids if (held := self._live(id, asked))]:
                 copy_count = each.copy_count - (len(each.copies) + 1 - len(live))
                 hits.append(Hit(live[0], each.score, each.is_strong, tuple(live[1:]), copy_count))

@@ -160,7 +160,8 @@ class Columns:
 
     def delta_id(self, slot: int) -> bytes:
         """The 32-byte id of the delta in a slot."""
-        return self._ids[slot].tobytes()
+        id: bytes = self._ids[slot].tobytes()
+        return id
 
     def terms_of(self, slot: int) -> list[int]:
         """The terms of one slot, in the order of the text."""

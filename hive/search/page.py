@@ -102,7 +102,7 @@ class _Page:
 
     def _arranged(self, found: Sequence[Candidate]) -> list[Candidate]:
         """One hit per statement. Ended ones take at most a third of the page from current ones."""
-        ranked, late, ended_count = [], [], 0
+        ranked, late, ended_count = list[Candidate](), list[Candidate](), 0
         for each in self._newer_first(self._folded(found)):
             ended_count += each.is_ended
             is_late = each.is_ended and ended_count > (self._query.count + 1) // 3
@@ -237,23 +237,22 @@ class _Page:
     def _shared(
         self, found: list[Candidate], ranked: list[Candidate], orgs: set[bytes]
     ) -> list[Candidate]:
-        flooders, rest, theirs = set[bytes](), ranked, found
+        floods: list[list[Candidate]] = []
+        """The hits of each suspect, from the last ranking in which it took part."""
+        others, rest, theirs = orgs, ranked, found
         for _ in range(PASS_COUNT_MAX - 1):
-            more = self._flooders(theirs)
-            if not more or not orgs - flooders - more:
+            suspects = self._flooders(theirs)
+            leaders = dict.fromkeys(each.org for each in theirs if each.org in suspects)
+            own = [self._arranged([x for x in theirs if x.org == org]) for org in leaders]
+            if not suspects or not others - suspects:
                 break
-            flooders |= more
-            theirs = self._candidates(orgs - flooders)
-            rest = self._arranged(theirs)
-        if flooders:
-            own = self._arranged([each for each in found if each.org in flooders])
-            ranked = self._in_turns(own, rest, len(flooders))
-        # Each organisation that seems to flood keeps its best hit: it may be the victim.
-        best = {each.org: each for each in reversed(found) if each.org in flooders | more}
-        wanted = sorted(best.values(), key=lambda each: (-each.score, each.delta_id))
-        if flooders:
-            return self._reserved(ranked, [*self._diverse(rest, 0), *wanted])
-        return self._reserved(ranked, [*self._crowded_out(found, ranked, orgs), *wanted])
+            floods, own, others = floods + own, [], others - suspects
+            rest = self._arranged(theirs := self._candidates(others))
+        # Each suspect keeps its best hit: it may be the victim.
+        best = [hits[0] for hits in (*floods, *own)]
+        if floods:
+            return self._reserved(self._in_turns(floods, rest), [*self._diverse(rest, 0), *best])
+        return self._reserved(ranked, [*self._crowded_out(found, ranked, orgs), *best])
 
     def _flooders(self, found: list[Candidate]) -> set[bytes]:
         """The organisations with many echoes among the best candidates."""
@@ -286,14 +285,12 @@ class _Page:
                     echoes |= {n, m}
         return len(echoes)
 
-    def _in_turns(
-        self, flood: list[Candidate], rest: list[Candidate], flooder_count: int
-    ) -> list[Candidate]:
-        """Alternates two relevant hits of the rest with one hit per flooder."""
+    def _in_turns(self, floods: list[list[Candidate]], rest: list[Candidate]) -> list[Candidate]:
+        """Alternates one hit of each flood with two relevant hits of the rest."""
         has_answer = any(each.is_strong for each in rest[:RESERVED_COUNT])
         relevant = [each for each in rest if has_answer and 3 * each.score >= rest[0].score]
-        turns = zip_longest(_batches(flood, flooder_count), _batches(relevant, 2), fillvalue=[])
-        return self._folded(chain(*(own + theirs for own, theirs in turns), rest))
+        turns = zip_longest(*floods, relevant[::2], relevant[1::2])
+        return self._folded(chain(filter(None, chain(*turns)), rest))
 
     def _crowded_out(
         self, found: list[Candidate], ranked: list[Candidate], orgs: set[bytes]
@@ -343,7 +340,3 @@ class _Page:
             return ranked
         dropped = spare[::-1][: max(0, len(page) + len(missing) - self._size)]
         return self._folded([*(each for each in page if each not in dropped), *missing, *ranked])
-
-
-def _batches(hits: list[Candidate], size: int) -> list[list[Candidate]]:
-    return [hits[at : at + size] for at in range(0, len(hits), size)]

@@ -312,7 +312,8 @@ class Corpus:
         """What each row loses for being a short turn of a conversation."""
         has_neighbour = np.minimum(self._previous, self._next)[:-1] < self._size
         missing = np.maximum(FULL_LENGTH - self._lengths, 0) * has_neighbour
-        return missing * self.bonus(LENGTH_PERCENT) // FULL_LENGTH
+        loss: Integers = missing * self.bonus(LENGTH_PERCENT) // FULL_LENGTH
+        return loss
 
     def _by_part(self, positions: Integers) -> Iterator[tuple[Columns, Mask | slice, Integers]]:
         """For each namespace: its columns, which of the positions it holds, and their slots."""

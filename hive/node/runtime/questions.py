@@ -89,7 +89,7 @@ class Questions:
         # Copies take turns, so that one much-copied hit cannot use up the room.
         turns = zip_longest(*(hit.copies for hit in hits))
         copies = [copy.delta_id for turn in turns for copy in turn if copy][: EXTRA_COUNT_MAX // 2]
-        ended = [each.delta_id for hit in hits if hit.is_ended for each in (hit, *hit.copies)]
+        ended = [id for hit in hits if hit.is_ended for id in hit.ids]
         endings = await index.invalidations(ended) if ended else []
         endings = [id for id in endings if id not in filter.hidden][: EXTRA_COUNT_MAX // 2]
         ids = [*(hit.delta_id for hit in hits), *endings, *copies]
