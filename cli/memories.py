@@ -180,7 +180,7 @@ def marks(hit: Mapping[str, Any]) -> Iterator[str]:
 
 def _stance(stance: Mapping[str, Any], verb: str, relation: str) -> str:
     reason = f"{relation} {stance['memory'][:12]}" if "memory" in stance else stance["reason"]
-    earlier = " before an update" * stance.get("earlier_version", False)
+    earlier = " (an earlier version)" * stance.get("earlier_version", False)
     return f"{verb}{earlier} by {_author(stance)}{_because(reason)}"
 
 

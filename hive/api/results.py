@@ -101,7 +101,7 @@ class Stance(_Remark):
 
     reason: str
     memory: NotRequired[Annotated[str, "The memory that contradicts or confirms it."]]
-    earlier_version: NotRequired[Annotated[bool, "It was made before the memory was updated."]]
+    earlier_version: NotRequired[Annotated[bool, "It names a version that was replaced."]]
 
 
 class Citing(_Remark):

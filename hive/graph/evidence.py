@@ -96,7 +96,9 @@ class EvidenceReader:
         self.asked: dict[str, str] = {}
         """Each id looked up, with the namespace in which it was found."""
         self.asked_children: dict[str, str] = {}
-        self.used: dict[bytes, None] = {}
+        self.statements: dict[bytes, None] = {}
+        """The ids of the links, invalidations and forgets used."""
+        self._versions: dict[bytes, None] = {}
         self.lineage = Lineage(index, index.deltas, dict(scope.namespaces))
         self._marks: dict[str, list[Mark]] = {}
         self._families: dict[str, tuple[list[Version], list[Mark]]] = {}
@@ -134,6 +136,15 @@ class EvidenceReader:
             links += standing.links
         return links
 
+    def used(self) -> list[bytes]:
+        """The ids of all deltas used, in an order that is fair if an answer must be cut short."""
+        memories = in_turns(
+            filter(None, self._cited.values()), lambda x: self.view.deltas.org(x.delta)
+        )
+        return [
+            *dict.fromkeys((*self.statements, *(x.delta.id for x in memories), *self._versions))
+        ]
+
     def ask_children(self, parents: Iterable[Held]) -> None:
         """Notes that a walk looked for the children of these deltas."""
         for held in parents:
@@ -144,9 +155,7 @@ class EvidenceReader:
         if id not in self._cited:
             held = self.lineage.cited(id)
             self._cited[id] = held = held if held and self.view.sees(held) else None
-            if held:
-                self.used[held.delta.id] = None
-            elif by:
+            if by and not held:
                 self.asked.setdefault(id.hex(), by.delta.header.namespace)
         return self._cited[id]
 
@@ -194,7 +203,7 @@ class EvidenceReader:
         family = versions, [each for each in marks if each.kind != MarkKind.UPDATE]
         for each in versions:
             self.asked.setdefault(each.id, held.delta.header.namespace)
-            self.used[bytes.fromhex(each.id)] = None
+            self._versions[bytes.fromhex(each.id)] = None
             if len(versions) <= VERSION_COUNT_MAX:  # otherwise each version sees its own window
                 self._families[each.id] = family
         return family
@@ -218,7 +227,7 @@ class EvidenceReader:
         links = (each for each in marks if each.kind == MarkKind.LINK)
         standing.links = in_turns(links, lambda each: each.origin.org)[:CITATION_COUNT_MAX]
         for each in (*standing.disputes, *standing.confirmations):
-            self.used[each.id] = None
+            self.statements[each.id] = None
 
     def _invalidation(self, held: Held, ids: Sequence[str]) -> Mark | None:
         found = [each for each in self.marks(ids) if each.kind == MarkKind.INVALIDATION]
@@ -228,7 +237,7 @@ class EvidenceReader:
         binding = [each for each in found if (each.origin.namespace, each.origin.org) == owner]
         first = min(binding, key=lambda each: (each.valid_until_ms, each), default=None)
         if first:
-            self.used[first.id] = None
+            self.statements[first.id] = None
         return first
 
     def is_in_force(self, invalidation: Mark) -> bool:
@@ -239,7 +248,7 @@ class EvidenceReader:
         """What is wrong with a source, worst first. A later version's retraction reaches it."""
         if forgets := list(filter(self.view.sees, self.view.deltas.forgets(id, held))):
             first = min(forgets, key=lambda each: (each.delta.header.hlc, each.delta.id)).delta
-            self.used[first.id] = None
+            self.statements[first.id] = None
             body = intact_body(first)
             return [Flaw("forgotten", body.reason if isinstance(body, ForgetBody) else "")]
         if held is None or held.state is not State.LIVE:

@@ -50,9 +50,8 @@ def used_by(
     if questions:
         relevant += relevant_links(reader.view, questions[0], (), lambda link: True, reader.now_ms)
     for link in relevant:
-        reader.used.update(dict.fromkeys(filter(None, (link.invalidated_by, link.id))))
+        reader.statements.update(dict.fromkeys(filter(None, (link.invalidated_by, link.id))))
     children = reader.lineage.children_of([id for what, id in named if what == CHILDREN])
-    for held in filter(reader.view.sees, islice(children, CHILD_COUNT_MAX)):
-        reader.used[held.delta.id] = None
+    cited_by = [x.delta.id for x in filter(reader.view.sees, islice(children, CHILD_COUNT_MAX))]
     known = {id for what, id in named if what == ABOUT}
-    return [id for id in reader.used if id not in known]
+    return [id for id in dict.fromkeys((*reader.used(), *cited_by)) if id not in known]

@@ -12,6 +12,7 @@ from hive.graph.model import OPEN_END, OPEN_START, Fact, Origin
 from hive.graph.words import ID
 from hive.memory.bodies import Content
 from hive.memory.delta import Delta
+from hive.memory.expiry import replaced_by
 from hive.memory.reissue import cited_parents
 
 T = TypeVar("T")
@@ -95,7 +96,8 @@ def link_markings(fact: Fact) -> Iterator[Marking]:
 
 
 def memory_markings(delta: Delta, content: Content) -> Iterator[Marking]:
-    sources = [id for id in dict.fromkeys(cited_parents(delta.header)) if id != content.supersedes]
+    replaced = content.supersedes, *replaced_by(delta.header)
+    sources = [id for id in dict.fromkeys(cited_parents(delta.header)) if id not in replaced]
     if content.supersedes:
         ids = delta.blinded_id.hex(), delta.id.hex()
         update = Marking(content.supersedes.hex(), MarkKind.UPDATE, *ids)

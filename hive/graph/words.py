@@ -26,10 +26,9 @@ _ACCENT: Final = re.compile("[\u0300-\u036f]")
 _UNSPACED: Final = "\u0e01-\u0eff\u3041-\u30ff\u3400-\u9fff"
 _WORD: Final = re.compile(rf"\d+|[{_UNSPACED}]|[^\W\d_{_UNSPACED}]+")
 _SUFFIX: Final = re.compile("(?<=...)(?:ie[sdr]|iers|ing|e[sdr]|ers|(?<!s)s|e|y)$")
-_STOP_WORD: Final = re.compile(
-    "about|an?|and|are|as|at|be|by|did|do|does|for|from|ha[sd]|have|how|in|is|it|of|on|or|s|that"
-    "|the|this|to|was|were|what|when|where|which|who|whom|whose|why|with"
-)
+_STOP_TEXT: Final = """a about an and are as at be by did do does for from had has have how in is it
+of on or s that the this to was were what when where which who whom whose why with"""
+_STOP_WORDS: Final = frozenset(_STOP_TEXT.split())
 
 
 def spelling(name: str) -> str:
@@ -49,11 +48,18 @@ def words(text: str) -> list[str]:
     if not text.isascii():
         text = _ACCENT.sub("", unicodedata.normalize("NFKD", text))
     found = _WORD.findall(text.casefold())
-    kept = [word for word in found if not _STOP_WORD.fullmatch(word)] or found
-    return [word if word.isdigit() else _SUFFIX.sub("", word)[:STEM_LENGTH] for word in kept]
+    return [*filter(None, map(_stem, found))] or found
 
 
-@lru_cache(maxsize=4_096)
+def _stem(word: str) -> str:
+    if word in _STOP_WORDS:
+        return ""
+    if word.endswith(("s", "d", "r", "g", "e", "y")):
+        word = _SUFFIX.sub("", word)
+    return word if word.isdigit() else word[:STEM_LENGTH]
+
+
+@lru_cache(maxsize=16_384)
 def name_words(name: str) -> tuple[str, ...]:
     return () if ID.fullmatch(name) else tuple(words(name)[:NAME_WORD_COUNT_MAX])
 

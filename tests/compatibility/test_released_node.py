@@ -91,6 +91,14 @@ def test_a_released_node_votes_signs_receipts_and_answers_queries(release, tmp_p
             call(org, "remember", text="The heron is back", namespace=f"{org}/open")
         best = call("acme", "recall", text="is the heron back?", reach="federation")["hits"][0]
         assert (best["copy_count"], best["corroboration"], best["match"]) == (2, 2, "strong")
+        # A released holder serves disputes, which are plain links to it, but no other evidence.
+        far = {"text": "otter", "reach": "federation", "prefix": "bell"}
+        (otter,) = call("acme", "recall", **far)["hits"]
+        dispute = {"subject": "a mink", "relation": "contradicts", "object": otter["id"]}
+        call("bell", "link", namespace="bell/open", **dispute)
+        answer = call("acme", "recall", **far)
+        assert [each["reason"] for each in answer["hits"][0]["disputed_by"]] == ["a mink"]
+        assert "older holder" in answer["evidence_incomplete"]
         # The release's command line and client, against the current node.
         assert release.hive("recall otter --home acme")["hits"]
 

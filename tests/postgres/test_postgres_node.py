@@ -348,3 +348,20 @@ def test_cut_off_text_leaves_the_database_and_returns_with_a_restore(home, postg
             assert await found(scene, "amber") == ["amber"]
 
     run(main)
+
+
+def test_hits_from_postgres_carry_their_evidence(home):
+    async def main():
+        async with living(home) as node:
+            cursor = (await node.call("changes", query="valve nine"))["cursor"]
+            finding = await remember(node, "Valve nine is safe")
+            await remember(node, "Keep valve nine open", parents=[finding])
+            await node.call("dispute", id=finding, because="it drips")
+            await node.call("kg_invalidate", id=finding, reason="it leaked")
+            decision, old = (await node.call("recall", text="is valve nine safe"))["hits"]
+            assert (old["state_reason"], len(old["disputed_by"])) == ("it leaked", 1)
+            assert [each["id"] for each in decision["rests_on"]] == [finding]
+            heard = (await node.call("changes", query="valve nine", cursor=cursor))["changes"]
+            assert [x["event"] for x in heard] == ["memory", "memory", "dispute", "retraction"]
+
+    run(main)

@@ -144,7 +144,7 @@ async def kg_invalidate(
     if not has_authority(call.core.trust, call.chain.leaf, namespace, target.header):
         raise NotPermitted(
             f"{id} is not a link or memory of this organisation",
-            hint="to dispute it, write a link with the relation `contradicts`",
+            hint="to dispute it, use `hive dispute`: a link with the relation `contradicts`",
         )
     if body is None:
         raise StateError(f"the content of {id} is gone", hint=f"see `hive show {id}`")

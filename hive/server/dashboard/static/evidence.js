@@ -15,7 +15,7 @@ const mark = (label, tone, ...rest) => el("li", badge(label, tone), " ", rest);
 
 export function stance(each, label, tone) {
   const other = each.memory && [tone === "bad" ? ": contradicts " : ": see ", idLink(each.memory)];
-  const when = each.earlier_version && muted(" before an update");
+  const when = each.earlier_version && muted(" (an earlier version)");
   return mark(label, tone, "by ", author(each), when, other || because(each.reason));
 }
 
