@@ -71,8 +71,9 @@ def _line(item: Mapping[str, Any]) -> str:
     if item["state"] == "unavailable":
         return f"{item['id'][:12]}  (not on this node, or not readable)"
     states = ", ".join(item.get("states", [item["state"]]))
-    if item.get("reason"):
-        states += f": {line(item['reason'], 100)}"
+    disputes = item["disputed_by"] if item["state"] == "disputed" else [item]
+    if reason := disputes[0].get("reason"):
+        states += f": {line(reason, 100)}"
     if "kind" not in item:
         return f"{item['id'][:12]}  ({states})"
     kind = item["kind"] if item["state"] == "live" else f"{item['kind']} ({states})"

@@ -94,6 +94,6 @@ def event_line(change: Mapping[str, Any]) -> str:
     if change["event"] in ("memory", "link"):
         return f"{unbroken(head)}  {change['event']}: {line(change['text'], TEXT_WIDTH)}"
     targets = ", ".join(id[:12] for id in change["targets"])
-    about = change["about"] and f' "{line(change["about"], TEXT_WIDTH // 2)}"'
+    about = f' "{line(change["about"]["text"], TEXT_WIDTH // 2)}"' if "about" in change else ""
     reason = change["reason"] and f": {line(change['reason'], TEXT_WIDTH)}"
     return f"{unbroken(head)}  {change['event']} of {targets}{about}{reason}"

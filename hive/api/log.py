@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Annotated, Any, Final, NotRequired, TypedDict, cast
+from typing import Annotated, Any, Final, NotRequired, TypedDict, TypeVar, cast
 
 import trio
 
@@ -18,12 +18,14 @@ from hive.api.reach.gathering import Reach
 from hive.api.results import Change, Changes, Entry, Provenance, Warned
 from hive.api.schema import Range
 from hive.errors import ConfigError
-from hive.memory.bodies import ForgetBody
+from hive.memory.bodies import ForgetBody, LinkBody, LinkBodyV2, searchable_text
 from hive.memory.log import Held
 from hive.node import views
 from hive.node.monitoring.status import fork_view
 from hive.protocol.ports import Row
 from hive.trust.capability import RECALL, covers_namespace
+
+E = TypeVar("E", bound=Entry)
 
 LOG_COUNT_MAX: Final = 10_000
 WAIT_S_MAX: Final = 60
@@ -212,11 +214,17 @@ def _change(call: Call, event: Event) -> Change:
     if event.name:
         change["event"], change["reason"] = event.name, event.reason
         change["targets"] = [id.hex() for id in event.targets]
-        change["about"] = event.about[: views.LINE_TEXT_MAX]
-    if event.name == "link":
-        change["text"] = event.text[: views.LINE_TEXT_MAX]
-        change["is_cut"] = len(event.text) > views.LINE_TEXT_MAX
-    return change
+    if event.about:
+        change["about"] = _with_link_text(entry(call, event.about), event.about)
+    return _with_link_text(change, event.held) if event.name == "link" else change
+
+
+def _with_link_text(line: E, held: Held) -> E:
+    body = views.body_of(held.delta)
+    if isinstance(body, LinkBody | LinkBodyV2):
+        text = searchable_text(body)
+        line["text"], line["is_cut"] = text[: views.LINE_TEXT_MAX], len(text) > views.LINE_TEXT_MAX
+    return line
 
 
 def _targets(held: Held) -> list[str]:

@@ -153,7 +153,7 @@ async def recollection(
     links, gap = await add_evidence(call, hits, answer, asked, remote, spare_bytes)
     result: Recollection = {
         "hits": hits,
-        "links": [dict(each) for each in links],
+        "links": links,
         "match": _best_match(hits),
         "dates": _dates_read(asked),
         "namespaces": list(answer.namespaces),

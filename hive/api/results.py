@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import Annotated, Any, NotRequired, TypedDict
 
+from hive.graph.shapes import LinkView
+
 
 class Receipts(TypedDict):
     """Signed storage receipts, for `hive verify`."""
@@ -119,6 +121,7 @@ class FlawedSource(TypedDict):
     state: Annotated[str, "forgotten, invalidated, removed, revoked, cut_off or disputed."]
     reason: str
     depth: Annotated[int, "1 for a parent."]
+    foreign: Annotated[bool, "Another organisation wrote `reason`."]
 
 
 class Evidence(TypedDict, total=False):
@@ -237,7 +240,7 @@ class Recollection(Warned):
     omitted: Annotated[int, "Hits left out to stay within `budget_tokens`."]
     final: Annotated[bool, "Whether nothing will ever be added at or before `as_of`."]
     reach: NotRequired[ReachReport]
-    links: NotRequired[Annotated[list[dict[str, Any]], "Relevant links, as in `kg_query`."]]
+    links: NotRequired[Annotated[list[LinkView], "Graph links about the question or the hits."]]
     evidence_incomplete: NotRequired[Annotated[str, "Why marks or links may be missing."]]
 
 
@@ -308,7 +311,7 @@ class Change(Entry):
     targets: Annotated[list[str], "The ids that it forgets, supersedes or invalidates."]
     event: NotRequired[Annotated[str, "memory, link, dispute, confirmation or retraction."]]
     reason: NotRequired[Annotated[str, "Of a dispute, confirmation or retraction."]]
-    about: NotRequired[Annotated[str, "The start of its target's text."]]
+    about: NotRequired[Annotated[Entry, "Its relevant target, unless that is forgotten."]]
 
 
 class Changes(Warned):

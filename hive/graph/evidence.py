@@ -63,6 +63,8 @@ class Flaw(NamedTuple):
 
     state: str
     reason: str
+    org: str = ""
+    """Who wrote the reason, in hex; "" if hive did."""
 
 
 class Ancestor(NamedTuple):
@@ -250,18 +252,19 @@ class EvidenceReader:
             first = min(forgets, key=lambda each: (each.delta.header.hlc, each.delta.id)).delta
             self.statements[first.id] = None
             body = intact_body(first)
-            return [Flaw("forgotten", body.reason if isinstance(body, ForgetBody) else "")]
+            reason = body.reason if isinstance(body, ForgetBody) else ""
+            return [Flaw("forgotten", reason, self.view.deltas.org(first))]
         if held is None or held.state is not State.LIVE:
             return []
         standing, found = self.standing(held), []
         later = [each.id for each in standing.versions if each.hlc > held.delta.header.hlc]
         ending = self._invalidation(held, [held.delta.id.hex(), *later])
         if ending and self.is_in_force(ending):
-            found.append(Flaw("invalidated", ending.text))
+            found.append(Flaw("invalidated", ending.text, ending.origin.org))
         if standing.versions and standing.versions[-1].is_removal:
             found.append(Flaw("removed", ""))
         for dispute in standing.disputes[:1]:
-            found.append(Flaw("disputed", dispute.text or _conflict(dispute)))
+            found.append(Flaw("disputed", dispute.text or _conflict(dispute), dispute.origin.org))
         return found
 
     def ancestors(self, start: Held, count: int) -> tuple[list[Ancestor], bool]:

@@ -11,8 +11,9 @@ import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import chain
+from operator import itemgetter
 from pathlib import Path
-from typing import Final
+from typing import Final, cast
 
 from hive import system
 from hive.graph.deltas import Deltas, FetchedDeltas, intact_body
@@ -151,6 +152,8 @@ class GraphIndex:
                     self._add_statements(rows, held, origin)
             parents = cited_parents(held.delta.header)
             rows["children"] += [(_key(id), org, key, space) for id in parents]
+        rows["terms"].sort(key=itemgetter(0))  # inserting in key order touches each page once
+        rows["spellings"] = _spellings(cast("list[tuple[int, str]]", rows["spellings"]))
         position = batch[-1][0].row, batch[-1][0].delta.id
         with self.db:
             for table, values in rows.items():
@@ -189,7 +192,7 @@ class GraphIndex:
                 if stance_of(fact.relation, fact.object) is None:
                     terms = link_terms(fact.subject, fact.relation, fact.object)
                     rows["terms"] += [(key, org, header.hlc, held.row) for key in terms]
-                    rows["spellings"] += _spellings(org, (fact.subject, fact.object))
+                    rows["spellings"] += (org, fact.subject), (org, fact.object)
             case InvalidateBody():
                 end = min(body.valid_until_ms or header.hlc >> 16, OPEN_END)
                 rows["invalidations"].append((*common, body.target, end))
@@ -201,7 +204,7 @@ class GraphIndex:
                 rows["names"] += [(*common, alias, entity) for alias in aliases]
                 if entity:
                     rows["names"].append((*common, entity, entity))
-                    rows["spellings"] += _spellings(org, (entity, *aliases))
+                    rows["spellings"] += [(org, name) for name in (entity, *aliases)]
             case _ if content := content_of(body):
                 markings = memory_markings(delta, content)
         for each in markings:
@@ -319,8 +322,9 @@ def needs_origin(header: Header) -> bool:
     return header.kind in GRAPH_KINDS or header.kind == Kind.SUPERSEDE or bool(header.parents)
 
 
-def _spellings(org: int, names: Iterable[str]) -> list[tuple[object, ...]]:
-    return [(key_of(spelling(name)), org, name) for name in names if not ID.fullmatch(name)]
+def _spellings(uses: Iterable[tuple[int, str]]) -> list[tuple[object, ...]]:
+    distinct = [(org, name) for org, name in dict.fromkeys(uses) if not ID.fullmatch(name)]
+    return [(key_of(spelling(name)), org, name) for org, name in distinct]
 
 
 def _marks(values: Sequence[object]) -> str:

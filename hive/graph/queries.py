@@ -51,6 +51,7 @@ class Variant(NamedTuple):
 
     name: str
     via: str
+    org: str
     org_name: str
 
 
@@ -65,16 +66,19 @@ class Graph:
     def variants(self, name: str) -> list[Variant]:
         """The other spellings of a name, and the aliases that any organisation has for them."""
         found = [
-            Variant(each, "spelling", by.org_name) for each, _, by in self.view.spellings(name)
+            Variant(each, "spelling", by.org, by.org_name)
+            for each, _, by in self.view.spellings(name)
         ]
         for each in dict.fromkeys((name, *(variant.name for variant in found))):
             if self.entities.references(each):
                 orgs = {one.origin.org: one.origin.org_name for one in self.view.namings(each)}
                 for org, org_name in sorted(orgs.items()):
                     others = [alias for alias in self.entities.names(org, each) if alias != each]
-                    found += [Variant(x, "alias", org_name) for x in others[:SPELLINGS_PER_ORG]]
+                    found += [
+                        Variant(x, "alias", org, org_name) for x in others[:SPELLINGS_PER_ORG]
+                    ]
         unique: dict[str, Variant] = {}
-        for variant in in_turns(found, lambda variant: variant.org_name):
+        for variant in in_turns(found, lambda variant: variant.org):
             unique.setdefault(variant.name, variant)
         return [variant for variant in unique.values() if variant.name != name]
 

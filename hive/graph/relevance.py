@@ -54,7 +54,7 @@ def _candidates(view: View, asked: Sequence[str]) -> list[Link]:
         return found
     ends = {name_words(end) for link in found for end in (link.subject, link.object)}
     hubs = names & {" ".join(end[:PHRASE_WORD_COUNT_MAX]) for end in ends}
-    keys = {key_of(qualified(hub, word)) for hub in hubs for word in asked}
+    keys = {qualified(hub, word) for hub in hubs for word in asked}
     return found + view.links_with_terms(keys, LINKS_PER_TERM)
 
 

@@ -74,11 +74,22 @@ def link_terms(subject: str, relation: str, object: str) -> set[int]:
 
     The last kind finds the one `based_in` among thousands of links about Acme.
     """
-    found: set[str] = set()
-    for name in filter(None, map(name_words, (subject, object))):
-        phrase = " ".join(name[:PHRASE_WORD_COUNT_MAX])
-        found.update(name, (phrase,), (qualified(phrase, x) for x in relation_words(relation)))
-    return set(map(key_of, found))
+    found: set[int] = set()
+    for keys in filter(None, (_name_keys(subject), _name_keys(object))):
+        found.update(keys, [keys[0] ^ each for each in _relation_keys(relation)])
+    return found
+
+
+@lru_cache(maxsize=16_384)
+def _name_keys(name: str) -> tuple[int, ...]:
+    """Of the whole name, then of each word."""
+    found = name_words(name)
+    return tuple(map(key_of, (" ".join(found[:PHRASE_WORD_COUNT_MAX]), *found))) if found else ()
+
+
+@lru_cache(maxsize=1_024)
+def _relation_keys(relation: str) -> tuple[int, ...]:
+    return tuple(key_of(f"|{word}") for word in relation_words(relation) if not word.isdigit())
 
 
 def phrases(question: Sequence[str]) -> Iterator[str]:
@@ -88,8 +99,9 @@ def phrases(question: Sequence[str]) -> Iterator[str]:
             yield " ".join(question[start : start + length])
 
 
-def qualified(phrase: str, relation_word: str) -> str:
-    return f"{phrase}|{relation_word}"
+def qualified(phrase: str, relation_word: str) -> int:
+    """The term of a name with a word of the relation."""
+    return key_of(phrase) ^ key_of(f"|{relation_word}")
 
 
 def key_of(text: str) -> int:

@@ -195,6 +195,7 @@ async def a_retraction_reaches_a_decision(acme, bell, corp):
 
     await bell.write("dispute", id=reading, because="it is stuck")
     assert pairs((await flags())["rests_on"], "id", "state", "depth") == [(reading, "disputed", 2)]
+    assert column((await flags())["rests_on"], "foreign") == [True]
     await acme.write("kg_invalidate", id=reading, reason="faulty sensor")
     assert pairs((await flags())["rests_on"], "state", "reason") == [
         ("invalidated", "faulty sensor")
@@ -359,7 +360,8 @@ async def a_watch_hears_only_what_is_relevant(acme, bell, corp):
         ("retraction", [claim], "it leaked"),
         ("retraction", [earlier], ""),
     ]
-    assert column(heard, "about")[3:] == ["Valve nine is safe", ""]
+    assert heard[3]["about"]["text"] == "Valve nine is safe"
+    assert "about" not in heard[4]
     for wrong in ({"query": " "}, {"query": "", "reach": "federation"}):
         with pytest.raises(ConfigError):
             await watch(**wrong)

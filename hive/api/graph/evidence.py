@@ -304,8 +304,14 @@ def _flawed(call: Call, ancestor: Ancestor, now_ms: int) -> FlawedSource | None:
     flaws = with_revocation(call, ancestor.held, ancestor.flaws, now_ms)
     if not flaws:
         return None
-    state, reason = flaws[0]
-    return {"id": ancestor.id.hex(), "state": state, "reason": reason, "depth": ancestor.depth}
+    state, reason, org = flaws[0]
+    return {
+        "id": ancestor.id.hex(),
+        "state": state,
+        "reason": reason,
+        "depth": ancestor.depth,
+        "foreign": org not in ("", call.core.own.org.hex()),
+    }
 
 
 def with_revocation(

@@ -193,7 +193,9 @@ def _traced_item(call: Call, traced: Traced) -> LineageItem:
     item = _item(call, traced.relative, traced.parents)
     flaws = with_revocation(call, held, traced.flaws, call.now_ms)
     if flaws and item["state"] != "expired":
-        item["state"], item["reason"] = flaws[0]
+        item["state"], reason, _ = flaws[0]
+        # Another organisation's words go only where they are marked as such.
+        item["reason"] = "" if held is None or item["state"] == "disputed" else reason
         item["states"] = [each.state for each in flaws]
     if held and traced.standing.disputes:
         item["disputed_by"] = [

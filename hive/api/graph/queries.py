@@ -42,6 +42,7 @@ class Suggestion(TypedDict):
 
     name: str
     via: str
+    org: str
     org_name: str
 
 
@@ -253,4 +254,4 @@ def _answer(scope: Scope, then: PastView, page: Page[Any]) -> Answer:
 
 
 def suggested(variants: Iterable[Variant]) -> list[Suggestion]:
-    return [{"name": name, "via": via, "org_name": org_name} for name, via, org_name in variants]
+    return [Suggestion(name=x.name, via=x.via, org=x.org, org_name=x.org_name) for x in variants]

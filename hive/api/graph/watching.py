@@ -55,8 +55,8 @@ class Event(NamedTuple):
     """Its own words, if they can make it relevant."""
     targets: Sequence[bytes] = ()
     reason: str = ""
-    about: str = ""
-    """The text of its target."""
+    about: Held | None = None
+    """Its first relevant target that is not forgotten."""
 
 
 class Watch:
@@ -95,8 +95,8 @@ class Watch:
                 id for id in each.targets if is_blind or about[id] in strong or id in matched
             ]
             if each.text in strong or targets:
-                text = next(filter(None, map(about.get, targets)), "")
-                found.append(each._replace(targets=targets or each.targets, about=text))
+                target = next((self._find(id) for id in targets if about[id]), None)
+                found.append(each._replace(targets=targets or each.targets, about=target))
                 if each.name != "retraction":
                     matched.put(each.held.delta.id, each.held.delta.header.namespace)
         return found

@@ -50,9 +50,7 @@ def test_the_command_line_shows_every_mark(served, typed):
     assert "either an ID or --author" in typed("lineage", exit_code=2)
     assert 'Similar names: "Winch Two" (spelling' in typed("kg", "query", "winch two")
     assert "(via spelling)" in typed("kg", "query", "winch two", "--follow")
-    assert 'Read "May 2023" as 2023-05-01' in typed("recall", "winch in May 2023").XX(
-        "in M", "M"
-    )
+    assert 'May 2023" as 2023-05-01' in typed("recall", "winch in May 2023")
 
 
 def test_every_interface_disputes_and_hears_of_it(served):
@@ -67,6 +65,8 @@ def test_every_interface_disputes_and_hears_of_it(served):
             await use(client, "link", subject="Alice", relation="works_at", object="Acme")
             (similar,) = (await use(client, "kg_query", entity="alice"))["suggestions"]
             assert similar["name"] == "Alice"
+            (link,) = (await use(client, "recall", context="Where does Alice work?"))["links"]
+            assert link["untrusted"] is similar["untrusted"] is False
             return (await use(client, "recall", context="ballast tank"))["hits"][0]
 
     async def by_async_client():

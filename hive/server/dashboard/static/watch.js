@@ -28,7 +28,7 @@ export async function watch(page) {
 }
 
 function row(change) {
-  const about = [change.targets.map(idLink), " ", muted(el("bdi", change.about))];
+  const about = [change.targets.map(idLink), " ", muted(el("bdi", change.about?.text))];
   return [
     badge(change.event, TONES[change.event]),
     change.event in TONES ? [about, because(change.reason)] : [idLink(change.id), " ", change.text],
