@@ -33,8 +33,9 @@ def record(commit, code):
     (FIXTURES / commit).mkdir(exist_ok=True)
     for part in (surface.commands, surface.names, surface.signatures):
         save(part.__name__, part())
-    if commit == PROTOCOL_6:
-        walkthrough.INPUTS["spare.toml"] += walkthrough.DEAD_RULE
+    if commit == PROTOCOL_6:  # it accepted a rule that can never match; its log must keep loading
+        inputs = walkthrough.INPUTS
+        inputs["spare.toml"] = inputs["spare.toml"].replace('"org/legal"', '"legal"')
     outputs = {}
     for first, session in walkthrough.SESSIONS.items():
         if commit in since(first):

@@ -207,15 +207,10 @@ actions = ["forget"]
 """,
     "spare.toml": """
 namespace = "org/spare"
+rules = '@id("dead") forbid (principal == Hive::Agent::"org/legal", action, resource);'
 aggregates = [{ org = "org", rho = 1.0, unit = "memory" }]
 """,
 }
-
-
-DEAD_RULE = (
-    """rules = '@id("dead") forbid (principal == Hive::Agent::"legal", action, resource);'"""
-)
-"""Release dcc2cc0 accepted this rule, which can never match. Its log must keep loading."""
 
 
 def hive(line):
