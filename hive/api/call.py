@@ -220,6 +220,9 @@ class Call:
                 f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
             )
         found = found or self._copies_of(octets, prefix)
+        if not found and self.sees_everything and self.node.store.cut_off_ids(octets, 1):
+            hint = "a revocation or a fork may have cut it off: see `hive cut-off list`"
+            raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
         if not found:
             raise NotFound(f"no delta on this node with id {prefix}", hint="see `hive log` for ids")
         if len(found) > 1:
@@ -337,6 +340,6 @@ class Call:
         if held is None:
             raise StateError(
                 f"{id.hex()[:12]} was written but has since been removed from its log",
-                hint="a revocation or a proven fork truncated the log: see `hive log`",
+                hint="a revocation or a proven fork truncated the log: see `hive cut-off list`",
             )
         return held

@@ -124,7 +124,9 @@ def _body(cut: Delta, current_id: CurrentId) -> Body:
         )
         return body_for(content, salt)
     if isinstance(body, InvalidateBody):
-        return replace(body, salt=salt, target=current_id(DeltaId(body.target)))
+        until_ms = body.valid_until_ms or first_signed_ms(cut.header)  # 0 means the signed time
+        target = current_id(DeltaId(body.target))
+        return replace(body, salt=salt, target=target, valid_until_ms=until_ms)
     if isinstance(body, ForgetBody):
         both = dict.fromkeys([*body.targets, *(current_id(DeltaId(id)) for id in body.targets)])
         return replace(body, salt=salt, targets=tuple(both)[:TARGET_COUNT_MAX])

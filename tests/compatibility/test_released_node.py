@@ -47,6 +47,9 @@ def test_rolling_upgrade_replicates_both_ways(release, protocol, released_federa
 
     wait_until_connected()
     assert [each["version"] for each in nodes.hive("bell", "peers")["peers"]] == [protocol]
+    nodes.hive("bell", "agent issue scribe")
+    revoked = nodes.hive("bell", "revoke scribe --reason retired --yes")
+    assert [each["state"] for each in revoked["holders_unanswered"]] == ["old_protocol"]
     remember("acme", "ferry four")
     remember("bell", "ferry five")
     nodes.hive("acme", f"forget {apart}")
@@ -129,15 +132,3 @@ def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
     eventually(lambda: state("bell", brief) == "expired")
     assert nodes.hive("bell", "get -n commons --key boat --org acme")["text"] == "ferry"
     assert state("acme", brief) == "expired"
-
-
-@pytest.mark.parametrize("release", [PROTOCOL_6], indirect=True)
-def test_a_revocation_names_a_holder_that_is_too_old_to_ask(release, released_federation):
-    nodes = released_federation
-    nodes.start("acme", CURRENT)
-    nodes.start("bell", release)
-    eventually(lambda: nodes.hive("acme", "status")["peers"]["connected"])
-    nodes.hive("acme", "agent issue scribe")
-    revoked = nodes.hive("acme", "revoke scribe --reason retired --yes --wait 60")
-    named = [(each["org_name"], each["state"]) for each in revoked["holders_unanswered"]]
-    assert named == [("bell", "old_protocol")]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Annotated, Any, Final, TypedDict
 
 import trio
@@ -80,14 +81,14 @@ async def cut_off_list(
     cursor: Cursor = "",
 ) -> CutOffPage:
     """List what a fork or a seal cut off this organisation's logs, as far as this node keeps it."""
-    key = await call.shared.cursors.key(call.node, "cut_off_list", None)
-    opened = open_cursor(key, cursor) if cursor else b""
+    key = partial(call.shared.cursors.key, call.node, "cut_off_list")  # may write to the store
+    opened = open_cursor(await key(), cursor) if cursor else b""
     after = (int.from_bytes(opened[:8]), opened[8:]) if opened else None
     found = await _matching(call, prefix, author, count + 1, after, with_restored=restored)
     page, cursor = found[:count], ""
     if len(found) > count:
         hlc, id = page[-1].position
-        cursor = seal_cursor(key, hlc.to_bytes(8) + id)
+        cursor = seal_cursor(await key(), hlc.to_bytes(8) + id)
     return {"entries": await paced_map(lambda kept: _entry(call, kept), page), "cursor": cursor}
 
 
@@ -122,7 +123,7 @@ async def cut_off_restore(
         "dry_run": dry_run,
         "entries": await paced_map(lambda kept: _entry(call, kept), selected),
         "restored_count": len(run.copies),
-        "skipped": [{"id": id.hex(), "reason": reason} for id, reason in run.skipped.items()],
+        "skipped": [{"id": id.hex(), "reason": reason} for id, reason in run.unrestorable.items()],
         "more": more,
     }
 

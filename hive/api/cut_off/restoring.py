@@ -64,7 +64,7 @@ class Restoration:
         self._batch: dict[DeltaId, Draft] = {}
         self._namespace = ""
         self.copies: dict[DeltaId, DeltaId] = {}
-        self.skipped: dict[DeltaId, str] = {}
+        self.unrestorable: dict[DeltaId, str] = {}
 
     async def restore(self, kept: CutOff) -> None:
         """Queues one delta; call it in order of time, and `flush` at the end."""
@@ -72,7 +72,7 @@ class Restoration:
         try:
             needed = [*references(delta), *(origin.id for origin in origins_of(header))]
         except MalformedFrame:
-            self.skipped[delta.id] = "this version of hive cannot read its body"
+            self.unrestorable[delta.id] = "this version of hive cannot read its body"
             return
         is_dependent = any(id in self._batch for id in needed)
         if is_dependent or header.namespace != self._namespace or len(self._batch) == BATCH_COUNT:
@@ -107,7 +107,7 @@ class Restoration:
         if targets:
             self._batch[delta.id] = replace(draft, body=replace(body, targets=targets))
         else:
-            self.skipped[delta.id] = "this forget erased nothing that this node knows"
+            self.unrestorable[delta.id] = "this forget erased nothing that this node knows"
 
     async def _newer_version(self, delta: Delta, draft: Draft) -> Held | None:
         """The current version of the same memory or key, if it was written after the cut one."""

@@ -7,8 +7,12 @@ from hive.node.views import View
 
 
 def status(node: Node) -> View:
-    """How many erased deltas may still be in the files, and the time allowed to remove them."""
-    return {"pending": node.eraser.pending_count, "within_s": node.settings.erase_within_s}
+    """The erased deltas that may still be in the files, their deadline, and what is kept hidden."""
+    return {
+        "pending": node.eraser.pending_count,
+        "within_s": node.settings.erase_within_s,
+        "cut_off_bytes": sum(node.store.cut_off_bytes().values()),
+    }
 
 
 def findings(node: Node) -> list[View]:

@@ -66,11 +66,11 @@ RETRY_US: Final = SECOND_US // 2
 SCAN_CHECKS: Final = 200
 """What a request costs its sender, in signature checks: the holder reads the heads of all logs."""
 _LOG_COUNT_MAX: Final = 2 * SEAL_ENTRY_COUNT_MAX
-_SKIP: Final = 2**63 - 1
+_LENGTH_MAX: Final = 2**63 - 1
 
 _Lengths = Annotated[
     tuple[tuple[Digest, int], ...],
-    Array(Fields((Octets(DIGEST_BYTES, DIGEST_BYTES), Integer(0, _SKIP))), _LOG_COUNT_MAX),
+    Array(Fields((Octets(DIGEST_BYTES, DIGEST_BYTES), Integer(0, _LENGTH_MAX))), _LOG_COUNT_MAX),
 ]
 
 
@@ -196,7 +196,7 @@ class _Holder:
     """The heads that its next page must continue."""
     branches: dict[Digest, Head | None] = field(default_factory=dict)
     """Its own progress in logs where it differs from another holder."""
-    skipped: dict[Digest, None] = field(default_factory=dict)
+    rejected: dict[Digest, None] = field(default_factory=dict)
     withheld: dict[Digest, int] = field(default_factory=dict)
 
 
@@ -370,7 +370,7 @@ class HeadCollection(Extension):
             shown = {chain: head for chain, head in longest if self._may_know(holder, head)}
             holder.told = {chain: head for chain, head in (shown | holder.branches).items() if head}
         lengths = {chain: head.sequence for chain, head in holder.told.items()}
-        known = tuple((lengths | dict.fromkeys(holder.skipped, _SKIP)).items())
+        known = tuple((lengths | dict.fromkeys(holder.rejected, _LENGTH_MAX)).items())
         command = collection.command
         return self.send(
             peer, WantSealHeads(holder.nonce, command.subject, command.is_agent, known)
@@ -394,7 +394,7 @@ class HeadCollection(Extension):
         if holder.member.org == self.core.own.org:
             holder.withheld = dict(page.withheld)
         holder.nonce = holder.retry_at_us = 0
-        if len(holder.skipped) >= SEAL_ENTRY_COUNT_MAX - PAGE_LOG_COUNT:
+        if len(holder.rejected) >= SEAL_ENTRY_COUNT_MAX - PAGE_LOG_COUNT:
             holder.state = "invalid"
         elif len(collection.longest) > SEAL_ENTRY_COUNT_MAX or (page.has_more and not tails):
             holder.state = "incomplete"
@@ -419,13 +419,13 @@ class HeadCollection(Extension):
             if chain not in holder.branches and holder.told.get(chain) != collection.own.get(chain):
                 holder.branches[chain] = collection.own.get(chain)
                 return True
-            holder.skipped[chain], holder.has_invalid = None, True
+            holder.rejected[chain], holder.has_invalid = None, True
             return False
         fault = header_fault(self.core.trust, last, now.wall_us // MILLISECOND_US)
         if fault.startswith("forged"):
             raise MalformedFrame(fault)
         if fault or not self._is_of(collection.command.subject, last):
-            holder.skipped[chain] = None
+            holder.rejected[chain] = None
             holder.has_invalid |= fault not in ("", "revoked")
             return False
         if chain in holder.branches or not self._may_know(holder, head):
@@ -473,7 +473,7 @@ class HeadCollection(Extension):
         claims: dict[Digest, list[int]] = {}
         for holder in collection.holders.values():
             for chain, length in holder.withheld.items():
-                claims.setdefault(chain, []).append(min(length, _SKIP - 1))
+                claims.setdefault(chain, []).append(min(length, _LENGTH_MAX - 1))
         needed = 1 if collection.command.is_key_safe else 2
         core, lengths, unconfirmed = self.core, dict[Digest, int](), 0
         is_excluded = not all(core.may_hold(core.own.peer, p) for p in core.law.region_prefixes())

@@ -123,6 +123,10 @@ def test_a_restore_keeps_content_dates_versions_and_links_and_happens_once(home)
             assert [each["text"] for each in ancestors] == ["gate one"]
             links = (await scene.call("kg_query", entity="ferry"))["links"]
             assert [each["object"] for each in links] == ["pier 4"]
+            entries = (await scene.call("cut_off_list", restored=True))["entries"]
+            (ending,) = (each for each in entries if each["kind"] == "invalidate")
+            copy = await scene.call("show", id=ending["id"])
+            assert copy["body"]["valid_until_ms"] == ending["hlc_ms"]
 
     run(main)
 
@@ -263,17 +267,14 @@ def test_retention_counts_from_the_original_and_the_keep_period_ends(home, skew)
 
 
 def test_the_commands_work_with_no_node_running(home):
-    async def cut():
-        async with scene_in(home) as scene:
-            ids = [await scene.write(text=text) for text in ("amber", "basalt \x1b[2J")]
-            await scene.cut()
-            return ids
-
     async def main():
-        ids.extend(await cut())
+        async with scene_in(home) as scene:
+            ids.extend([await scene.write(text=text) for text in ("amber", "basalt \x1b[2J")])
+            await scene.cut()
 
     ids, laptop = [], Laptop(home.path)
     run(main)
+    assert "hive cut-off list" in laptop.type("get", ids[0]).output
     listed = laptop.type("cut-off", "list").stdout
     assert "basalt" in listed
     assert "\x1b" not in listed
