@@ -1,7 +1,8 @@
 """Revocations by an issuer that has missed writes, made as `hive revoke` makes them.
 
 P8: what an answering holder had on its disk when it was asked stays in its log. The rest may be
-cut off, and P17 covers it.
+cut off, and P17 covers it. A forget that a seal cut off has reached only some nodes, so the
+operator repeats it under a valid key, as `hive cut-off restore` does.
 """
 
 from __future__ import annotations
@@ -11,12 +12,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from hive.memory.delta import Delta
+from hive.memory.delta import Delta, Kind
+from hive.memory.reissue import reissue_draft
 from hive.node.issuer.seals import heads_signed_by, seal_of
 from hive.protocol import events as ev
 from hive.protocol.attestation.head_collection import CollectedHeads, CollectHeads
-from hive.protocol.commands import AdmitRecords, Answer
-from hive.protocol.ports import Write
+from hive.protocol.commands import AdmitRecords, Answer, Author
+from hive.protocol.ports import Write, all_cut_offs
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 
@@ -62,10 +64,36 @@ class PartialViewRevocations:
             (each.at_us + each.revokes_after_us, partial(self._ask, each)) for each in self._faults
         ]
 
-    @property
-    def is_asking(self) -> bool:
-        """Whether an issuer may still be waiting for holders."""
-        return self._world.now_us < self._ends_at_us
+    def tick(self) -> bool:
+        """Called each second after the faults have ended. Returns whether work remains."""
+        if self._world.now_us < self._ends_at_us:
+            return True  # an issuer may still be waiting for holders
+        has_seals = self._faults or self._checks.truth.ended_writers
+        return bool(has_seals) and any([self._repeat(each) for each in self._late_forgets()])
+
+    def _late_forgets(self) -> list[Delta]:
+        truth = self._checks.truth
+        kept = (each.delta for node in self._checks.honest for each in all_cut_offs(node.store))
+        found = {each.id: each for each in kept if each.header.kind == Kind.FORGET and each.body}
+        return [
+            each
+            for each in found.values()
+            if each.header.author in truth.revocations or each.header.writer in truth.ended_writers
+        ]
+
+    def _repeat(self, forget: Delta) -> bool:
+        truth = self._checks.truth
+        if any(node.store.copies_of(forget.id) for node in self._checks.honest):
+            return False
+        for node in self._checks.honest:
+            agent = Inception(node.identity.agents[0].record.inception)
+            is_colleague = node.identity.org == truth.orgs[forget.header.leaf]
+            if is_colleague and node.is_up and node.may_author and agent not in truth.revocations:
+                self._world.ask(
+                    node, Author(agent, forget.header.namespace, (reissue_draft(forget),))
+                )
+                return True
+        return False
 
     def _ask(self, fault: PartialView) -> None:
         issuer, agent = fault.issuer(self._world), self._agent(fault)

@@ -327,7 +327,7 @@ class Trial:
         if self.agents is not None and not self.agents.is_done:
             self.agents.tick()
             return True
-        if any([self.scans.tick(), self.clones.tick(), self.revocations.is_asking]):
+        if any([self.scans.tick(), self.clones.tick(), self.revocations.tick()]):
             return True
         has_recovered = self.governance is None or self.governance.recover()
         return not has_recovered or bool(self.promises.unconverged())
