@@ -69,7 +69,7 @@ class PartialViewRevocations:
         if self._world.now_us < self._ends_at_us:
             return True  # an issuer may still be waiting for holders
         has_seals = self._faults or self._checks.truth.ended_writers
-        return bool(has_seals) and any([self._repeat(each) for each in self._late_forgets()])
+        return bool(has_seals) and sum(map(self._repeat, self._late_forgets())) > 0
 
     def _late_forgets(self) -> list[Delta]:
         truth = self._checks.truth
