@@ -234,7 +234,7 @@ def import_(
         str(file),
         read_file_bounded(file, FILE_BYTES_MAX),
         encoding,
-        skips_faults=not strict,
+        counts_faults=not strict,
         inclusive_end=inclusive_end,
     )
     try:

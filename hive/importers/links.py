@@ -56,7 +56,7 @@ class MemoryExport(ConfigError):
 class LinkFile:
     """The links in a file. Iterating raises `ConfigError`, naming the line, at the first fault.
 
-    With `skips_faults` an invalid link is only counted, unless the file has no valid one. With
+    With `counts_faults` an invalid link is only counted, unless the file has no valid one. With
     `inclusive_end` a link lasts through the year, month or day that its end names.
     """
 
@@ -66,13 +66,13 @@ class LinkFile:
         content: bytes,
         encoding: str | None = None,
         *,
-        skips_faults: bool = False,
+        counts_faults: bool = False,
         inclusive_end: bool = False,
     ) -> None:
         self._name = name
         self._text = unfenced(_decode(name, content, encoding))
         self._dates = DateReader(self._text)
-        self._skips_faults, self._inclusive_end = skips_faults, inclusive_end
+        self._counts_faults, self._inclusive_end = counts_faults, inclusive_end
         self.ignored_fields: set[str] = set()
         """The keys or columns seen so far that are not part of a link."""
         self.faults: list[ConfigError] = []
@@ -90,7 +90,7 @@ class LinkFile:
                 fact = self._fact(pairs)
             except LocalError as error:
                 fault, run = self._error(place, str(error), error.hint), run + 1
-                if not self._skips_faults or run > FAULT_RUN_MAX:
+                if not self._counts_faults or run > FAULT_RUN_MAX:
                     raise (fault if count or not self.faults else self.faults[0]) from None
                 self.faults += [fault][: FAULTS_NAMED_MAX - len(self.faults)]
                 self.fault_count += 1

@@ -114,7 +114,7 @@ class Document:
     dates: DateReader = field(default_factory=DateReader)
     room: int = OUTPUT_CHARACTERS_MIN
     """How many more characters the items may hold."""
-    skipped_count: int = 0
+    left_out_count: int = 0
 
     def add(self, text: str, id: str = "", **values: Any) -> None:
         """Appends a memory, in pieces if its text is too long. Reports what does not fit."""
@@ -139,8 +139,8 @@ class Document:
 
     def skip(self, place: str, reason: str) -> None:
         """Reports a record that is not imported."""
-        self.skipped_count += 1
-        is_named = self.skipped_count <= PLACES_NAMED_MAX
+        self.left_out_count += 1
+        is_named = self.left_out_count <= PLACES_NAMED_MAX
         self.left_out[f"{place}: {reason}" if is_named else f"more records of {self.name}"] += 1
 
     @contextmanager

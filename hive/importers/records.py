@@ -108,7 +108,9 @@ def record_of(memory: Mapping[str, Any]) -> dict[str, Any]:
     record |= {name: memory[name] for name in _PLAIN if memory[name]}
     if memory["confidence"] is not None:
         record["confidence"] = memory["confidence"]
-    for name in ("created_at", "valid_from", "valid_until"):
-        if time_ms := memory[f"{name}_ms"]:
+    if "key" in memory:
+        record["key"] = memory["key"]
+    for name in ("created_at", "valid_from", "valid_until", "expires_at"):
+        if time_ms := memory.get(f"{name}_ms"):
             record[name] = format_time(time_ms)
     return record | {name: memory[name] for name in _PROVENANCE}

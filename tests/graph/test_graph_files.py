@@ -118,11 +118,11 @@ def test_an_inclusive_end_covers_the_period_that_it_names(date, start, end):
 
 def test_invalid_links_are_counted_and_the_rest_are_read(monkeypatch):
     rows = "a,r,b,soon\nc,r,d,01/02/2024\ne,r,f,,,x\ng,r,h,13/02/2024\n"
-    file = LinkFile("f", (HEADER + rows).encode(), skips_faults=True)
+    file = LinkFile("f", (HEADER + rows).encode(), counts_faults=True)
     assert [format_time(fact.valid_from_ms)[:10] for fact in file] == ["2024-02-01", "2024-02-13"]
     assert [str(fault)[:9] for fault in file.faults] == ["f, line 2", "f, line 4"]
     with pytest.raises(ConfigError, match="line 2"):
-        LinkFile("f", (HEADER + "a,r,b,soon").encode(), skips_faults=True).check()
+        LinkFile("f", (HEADER + "a,r,b,soon").encode(), counts_faults=True).check()
     monkeypatch.setattr(links, "FAULT_RUN_MAX", 2)
     with pytest.raises(ConfigError, match="link 4"):
-        LinkFile("f", f"[{OBJECT},[],[],[],{OBJECT}]".encode(), skips_faults=True).check()
+        LinkFile("f", f"[{OBJECT},[],[],[],{OBJECT}]".encode(), counts_faults=True).check()
