@@ -11,12 +11,23 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+from hypothesis import HealthCheck, settings
 
 from cli.bench.fixtures.postgres import find_programs, temporary_server
 from hive.custody.file import create_keyring
 from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
 from tests.compatibility import release as releases
 from tests.postgres.postgres_world import sql
+
+# Every run draws the same examples, and none fails for being slow on a busy machine.
+settings.register_profile(
+    "seeded",
+    derandomize=True,
+    database=None,
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
+)
+settings.load_profile("seeded")
 
 Interpret = Callable[[str], str]
 Script = Callable[[Path, Interpret], None]

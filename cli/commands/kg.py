@@ -200,7 +200,7 @@ def _write(session: Session, operation: str, arguments: Mapping[str, Any]) -> No
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
 @click.option("--encoding", help="The file's encoding, if it is not UTF-8 or UTF-16.")
 @click.option("--dry-run", is_flag=True, help="Check the file and write nothing.")
-@click.option("--strict", is_flag=True, help="Write nothing if any link is invalid.")
+@click.option("--all-or-nothing", is_flag=True, help="Write nothing if any link is invalid.")
 @click.option(
     "--inclusive-end",
     is_flag=True,
@@ -212,7 +212,7 @@ def import_(
     file: Path,
     encoding: str | None,
     dry_run: bool,
-    strict: bool = False,
+    all_or_nothing: bool = False,
     inclusive_end: bool = False,
     **where: Any,
 ) -> None:
@@ -234,7 +234,7 @@ def import_(
         str(file),
         read_file_bounded(file, FILE_BYTES_MAX),
         encoding,
-        counts_faults=not strict,
+        counts_faults=not all_or_nothing,
         inclusive_end=inclusive_end,
     )
     try:

@@ -56,7 +56,7 @@ def test_aliases_merges_and_splits(ask, laptop):
 def test_import_checks_first_can_be_repeated_and_reads_an_export(ask, laptop, folder):
     good = "subject,relation,object,valid_from,valid_until\n"
     good += "".join(f"hub,r,n{number},1960,\n" for number in range(1_100))
-    refused = laptop.type("kg", "import", "--strict", "-", stdin=good + "a,r,b,2021,2020")
+    refused = laptop.type("kg", "import", "--all-or-nothing", "-", stdin=good + "a,r,b,2021,2020")
     assert (refused.exit_code, "line 1102" in refused.stderr) == (2, True)
     (folder / "links.csv").write_text(good + "a,r,b,2021,2020")
     done = ask("kg import links.csv")
