@@ -546,9 +546,7 @@ async def running(
             async with _driven(_opened(home, settings, keyring, store, log)) as copy:
                 await copy.renew_what_is_due()
                 await be_reborn(copy, is_online=is_online)
-        async with _driven(_opened(home, settings, keyring, store, log)) as node:
-            if is_online:
-                _require_own_chain(node)
+        async with _driven(_opened(home, settings, keyring, store, log, is_online)) as node:
             if node.postgres:
                 await node.nursery.start(node.postgres.run, is_online)
             if not (node.postgres and node.postgres.searches):
@@ -581,16 +579,28 @@ def _require_own_chain(node: Node) -> None:
 
 
 def _opened(
-    home: Home, settings: NodeConfig, keyring: FileKeyring, store: LmdbStore, log: Log
+    home: Home,
+    settings: NodeConfig,
+    keyring: FileKeyring,
+    store: LmdbStore,
+    log: Log,
+    is_online: bool = False,
 ) -> Node:
     """Repairs the store's indexes if they keep the node from starting."""
+
+    def make() -> Node:
+        node = Node(home, settings, keyring, store, log)
+        if is_online:
+            _require_own_chain(node)
+        return node
+
     try:
-        return Node(home, settings, keyring, store, log)
+        return make()
     except HiveError as error:
         if error.hint != DAMAGED_HINT or not (count := store.reindex()):
             raise
         log.write("warning", "indexes_repaired", reason=str(error), count=count)
-    return Node(home, settings, keyring, store, log)
+    return make()
 
 
 @asynccontextmanager

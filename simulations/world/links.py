@@ -220,6 +220,7 @@ class Links:
         other = self._world.number_of(peer)
         if other is not None:
             node.admitted.pop(other, None)
+            node.dialling.pop(other, None)
         self._close(node, peer)
 
     def _close(self, node: Node, peer: PeerId) -> None:

@@ -159,6 +159,7 @@ def find_damage(
         for head in reader.heads(namespace):
             if reader.at(head.chain, head.sequence) != head.delta:
                 note(found.entries, head.delta, Location(namespace, head.chain, head.sequence))
+        last_ids: dict[Digest, bytes] = {}
         for id in _ids_in(reader, namespace, pause):
             found.checked_count += 1
             held = reader.delta(id)
@@ -168,9 +169,15 @@ def find_damage(
             elif lacks_body(reader, held):
                 note(found.bodies, id, Location(namespace))
             header = held.delta.header if held and held.delta.is_its_own else None
-            if header and header.sequence > 1 and not reader.has(DeltaId(header.previous)):
-                at = Location(namespace, header.chain, header.sequence - 1)
-                note(found.entries, DeltaId(header.previous), at)
+            if header is None:
+                continue
+            previous, at = DeltaId(header.previous), (header.chain, header.sequence - 1)
+            is_checked = (
+                previous == last_ids.get(header.chain, ZERO_DIGEST) or previous in found.entries
+            )
+            if not is_checked and reader.at(*at) != previous:
+                note(found.entries, previous, Location(namespace, *at))
+            last_ids[header.chain] = id
     found.records = inspector.absent_records | damaged_records(reader, federation, pause)
     return found
 

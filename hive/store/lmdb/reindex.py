@@ -312,6 +312,8 @@ class Reindex:
             self._at_least(record=number_of(order))
             if signed is None or listed not in (None, signed.id):
                 is_whole = False
+            elif listed is None and self._is_stored_elsewhere(signed.id, order):
+                self._want("records", order, None)
             elif listed is None:
                 is_whole = False
                 self._want("record_ids", signed.id, order)
@@ -322,6 +324,12 @@ class Reindex:
                 self._want("meta", key, index.get(key[len(PREFIX) :]))
             for key, value in index.items():
                 self._want("meta", PREFIX + key, value)
+
+    def _is_stored_elsewhere(self, id: bytes, order: bytes) -> bool:
+        """A record that `record_ids` had lost is stored a second time when it is next admitted."""
+        listed = self._get("record_ids", id)
+        other = parse_stored(self._get("records", listed)) if listed and listed != order else None
+        return other is not None and other.id == id
 
 
 def _decoded(row: bytes, value: bytes) -> list[_Entry]:
