@@ -156,6 +156,7 @@ def test_another_node_recovers_from_a_lost_disk(laptop: Home, start: Start) -> N
     start(joined(laptop, "b"))
     eventually(lambda: shows(b, own, "written on b"), "the new node catches up")
     require_working(b)
+    assert ask(b, "status")["node"]["label"][2:] in ask(laptop, "revoke", "b", "--yes")["subject"]
 
 
 # Alone.

@@ -45,6 +45,8 @@ async def repair(
         found, index_count = set(_ids(scan.damage)), scan.index_fault_count
         if catch_up and has_peers:
             await _catch_up(node, wait_s)
+            scan = scan if scan.damage.checked_count else await node.scrubber.scan()
+            found |= _ids(scan.damage).keys()
         while scan.damage and not dry_run:
             await _fetch(node, source, wait_s if has_peers else QUIET_S)
             before, scan = _ids(scan.damage), await node.scrubber.scan()

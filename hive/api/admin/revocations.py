@@ -284,6 +284,7 @@ def own_if_copy(node: Node, subject: Ended, reason: str) -> list[bytes]:
 def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
     """The newest generation of the member with this name, label or inception.
 
+    A revoked member counts only if no other has the name.
     A name that a node shares only with its copies means the original, unless this node is one.
     """
     trust, own = node.peer.core.trust, node.peer.core.own
@@ -294,6 +295,8 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
         is_meant = record.org == own.org and record.inception.hex().startswith(digits)
         if is_meant and (before is None or record.generation >= before.generation):
             found[record.inception] = record
+    standing = {k: v for k, v in found.items() if not trust.is_signer_revoked(_record_of(v))}
+    found = standing or found
     if own.inception not in found:
         found = {
             inception: each

@@ -107,13 +107,14 @@ class Rebuilder:
             shutil.rmtree(fresh, ignore_errors=True)
             is_complete = lock is not None and salvage(home.store, fresh, discarded)
             with LmdbStore(fresh) as store:
+                was_empty = is_complete and not store.last_row() and not any(store.records())
                 store.apply([PutMeta(RESTORED, encode((0, 0)))])
                 self._complete_records(store)
             for index in (home.recall, home.graph):
                 shutil.rmtree(index, ignore_errors=True)
-            old = self._move_aside() if home.store.exists() else None
+            old = self._move_aside(was_empty) if home.store.exists() else None
             fresh.rename(home.store)
-            return Rebuilt(old, is_complete)
+            return Rebuilt(old, is_complete and not was_empty)
         except OSError as error:
             raise fault_of(error) from None
         finally:
@@ -121,9 +122,10 @@ class Rebuilder:
             if lock is not None:
                 lock.release()
 
-    def _move_aside(self) -> Path | None:
+    def _move_aside(self, is_empty: bool) -> Path | None:
         store = self._home.store
-        if store.is_dir() and not any(each.stat().st_size for each in store.glob(DATA_FILE)):
+        has_data = not store.is_dir() or any(each.stat().st_size for each in store.glob(DATA_FILE))
+        if is_empty or not has_data:
             shutil.rmtree(store)
             return None
         names = (store.with_name(f"store.before-{number}") for number in count(1))
