@@ -97,7 +97,7 @@ class Retrieval:
             positions = among.nonzero()[0]
             if not len(positions):
                 continue
-            orgs = corpus.orgs[positions]
+            orgs = corpus.orgs[positions if len(corpus.org_ids) > 1 else positions[:1]]
             present = np.bincount(orgs).nonzero()[0].tolist()
             if query.is_pooled or len(present) == 1:
                 best = self._leading(positions, query.count)
