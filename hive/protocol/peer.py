@@ -29,7 +29,6 @@ from hive.protocol.aggregates.asker import AggregateAsker
 from hive.protocol.aggregates.holder import AggregateHolder
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
-from hive.protocol.attestation.head_collection import HeadCollection
 from hive.protocol.attestation.private_writes import may_write_stale
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.authoring import Authoring
@@ -115,6 +114,7 @@ from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, WhereQuesti
 from hive.protocol.reach.routing import Routing
 from hive.protocol.recall import RecallHandler
 from hive.protocol.reconciliation.events import Changed
+from hive.protocol.recovery.head_collection import HeadCollection
 from hive.protocol.recovery.healing import Healing
 from hive.protocol.recovery.repair import Repairs
 from hive.protocol.refusals import Refusal

@@ -12,9 +12,9 @@ from functools import partial
 from typing import Final
 
 from hive.node.issuer.seals import heads_signed_by, seal_of
-from hive.protocol.attestation.head_collection import CollectedHeads, CollectHeads
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.peer import Peer
+from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads
 from hive.trust.copies import backends_of_copy
 from hive.trust.issuing import NodePlace
 from hive.trust.records import NodeRecord, RevocationRecord

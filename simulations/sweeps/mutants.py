@@ -14,7 +14,6 @@ from typing import Final
 from hive.memory.log import State
 from hive.memory.namespaces import COMMONS
 from hive.protocol import events as ev
-from hive.protocol.attestation.head_collection import CollectedHeads, CollectHeads, known_nodes
 from hive.protocol.core import Effects
 from hive.protocol.ingress import checks
 from hive.protocol.limits.bounded import BoundedMap
@@ -22,6 +21,7 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import PutDelta, PutForget, PutFork, PutRun, Truncate, Write
 from hive.protocol.reach.asker import Gathered
 from hive.protocol.reconciliation.messages import WantChains
+from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads, known_nodes
 from hive.protocol.state.holders import Holders
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, PeerId

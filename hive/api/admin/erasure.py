@@ -18,10 +18,10 @@ from hive.memory.log import Held, State
 from hive.node.labels import NodeLabels
 from hive.node.views import View
 from hive.policy.regions import admits
-from hive.protocol.attestation.head_collection import known_nodes
 from hive.protocol.consensus.members import Member
 from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, Progress, erasable
 from hive.protocol.ports import PutMeta, is_dropped, noted
+from hive.protocol.recovery.head_collection import known_nodes
 from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import RecordId, peer_id

@@ -29,7 +29,7 @@ from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, seal_of
 from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.views import View
-from hive.protocol.attestation.head_collection import CollectedHeads
+from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.trust.armour import unarmour
 from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
 from hive.trust.envelope import Signed, parse_untrusted

@@ -22,7 +22,7 @@ from hive.node.issuer.seals import NOT_COLLECTED, all_heads, heads_signed_by, se
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.node import Node
 from hive.node.views import View
-from hive.protocol.attestation.head_collection import CollectedHeads, rests_on
+from hive.protocol.recovery.head_collection import CollectedHeads, rests_on
 from hive.trust.copies import Source, descends, keeping, kept_by, sources_of
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.keys import PublicKey

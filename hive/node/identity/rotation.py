@@ -26,9 +26,9 @@ from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.node.signers import Signers
-from hive.protocol.attestation.head_collection import CollectedHeads
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord

@@ -17,7 +17,7 @@ from hive.node import clocks
 from hive.node.issuer.messages import RenewalReply, RotationLetter
 from hive.node.issuer.seals import NOT_COLLECTED, heads_signed_by, seal_of
 from hive.node.issuer.service import REVIVAL_HINT, IssuerService
-from hive.protocol.attestation.head_collection import CollectedHeads
+from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.trust.checks import has_begun
 from hive.trust.envelope import Signature, Signed, countersign, sign_record
 from hive.trust.keys import is_sound, verify

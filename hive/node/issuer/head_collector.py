@@ -12,8 +12,8 @@ from hive.node.labels import NodeLabels
 from hive.node.network.peer_cache import PeerCache
 from hive.node.runtime.driver import Driver
 from hive.node.views import View
-from hive.protocol.attestation.head_collection import CollectedHeads, CollectHeads
 from hive.protocol.consensus.members import Member
+from hive.protocol.recovery.head_collection import CollectedHeads, CollectHeads
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.wire.clock import SECOND_US

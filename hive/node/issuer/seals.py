@@ -8,9 +8,9 @@ from typing import Final
 from hive.errors import StateError
 from hive.memory.log import Head
 from hive.memory.namespaces import COMMONS
-from hive.protocol.attestation.head_collection import CollectedHeads
 from hive.protocol.core import noted_regions
 from hive.protocol.ports import StoreReader
+from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.protocol.state.handed_over import with_handed_over
 from hive.trust.archive import RecordArchive
 from hive.trust.capability import covers_namespace

@@ -11,4 +11,6 @@ branches off and keeps them. Then:
    the younger branch behind it.
 
 Each step is derived from the store, so a crash or a second revert repeats it without duplicates.
+
+`head_collection` guards against another partial view: that of a node that is about to sign a seal.
 """

@@ -12,7 +12,7 @@ from hive.memory.delta import Header, parse_delta_untrusted
 from hive.node.home import Home
 from hive.node.issuer.enrolment import join
 from hive.node.issuer.seals import seal_of
-from hive.protocol.attestation import head_collection
+from hive.protocol.recovery import head_collection
 from hive.trust.envelope import parse_untrusted
 from tests.cli.shell import Laptop
 from tests.node.test_node_erasure import configure, folders_with
