@@ -484,7 +484,7 @@ MUTANTS: Final = (
         name="does not re-issue after a rollback",
         promises=("P8",),
         around=returning([], "authorship.reissue"),
-        settings=(("faults.store rollback", "1"),),
+        settings=(("faults.all", "0"), ("faults.store rollback", "1")),
         scenario_name="operations",
     ),
     Mutant(
