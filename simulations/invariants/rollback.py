@@ -38,7 +38,7 @@ class RolledBackWrites:
         self._forgotten |= dict.fromkeys(self._targets(delta))
 
     def _targets(self, delta: Delta) -> list[DeltaId]:
-        if delta.header.kind != Kind.FORGET:
+        if delta.header.kind != Kind.FORGET or not delta.body:
             return []
         targets = map(DeltaId, ForgetBody.from_body_untrusted(delta.body).targets)
         return [self._originals.get(id, id) for id in targets]

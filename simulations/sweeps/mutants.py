@@ -354,6 +354,8 @@ _GOVERNANCE: Final = (
     _spending("refunds at a reset", returning(None, "aggregates.budgets.generation_started")),
 )
 
+_OTHER_OPERATOR_FAULTS: Final = "crash", "cloned node", "damaged entries", "partial-view revocation"
+
 MUTANTS: Final = (
     Mutant(
         name="signatures are not checked",
@@ -484,7 +486,11 @@ MUTANTS: Final = (
         name="does not re-issue after a rollback",
         promises=("P8",),
         around=returning([], "authorship.reissue"),
-        settings=(("faults.all", "0"), ("faults.store rollback", "1")),
+        settings=(
+            ("faults.store rollback", "1"),
+            *((f"faults.{name}", "0") for name in _OTHER_OPERATOR_FAULTS),
+            ("world.orgs", '["acme"]'),
+        ),
         scenario_name="operations",
     ),
     Mutant(

@@ -33,7 +33,13 @@ from .revocations import REVOCATION_SITUATIONS
 SCENARIOS: Final = Path(__file__).parents[1] / "scenarios"
 NODE_COUNT_MAX: Final = 1_000
 NETWORKS: Final = ("lan", "internet")
-UNDRAWN: Final = ("lying disk", "partial-view revocation", "cloned node", "damaged entries")
+UNDRAWN: Final = (
+    "lying disk",
+    "partial-view revocation",
+    "cloned node",
+    "damaged entries",
+    "store rollback",
+)
 """Faults that `all` excludes: no guarantee covers the first, and the others are an operator's."""
 OCCURRENCES: Final = (
     *SITUATIONS,
