@@ -181,7 +181,7 @@ class EvidenceReader:
             return self._standings[id]
         found, ids = Standing(), _ids(held)
         self.asked.setdefault(ids[0], header.namespace)
-        marks = self.marks(ids)
+        marks = self.marks([each.hex() for each in self.lineage.names(held)])
         if header.kind == Kind.SUPERSEDE or any(x.kind == MarkKind.UPDATE for x in marks):
             found.versions, on_versions = self._family(held)
             marks = sorted({*marks, *on_versions}, reverse=True)

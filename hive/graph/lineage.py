@@ -61,7 +61,7 @@ class Lineage:
     ) -> Iterator[tuple[bytes, Held | None]]:
         if direction == "up":
             return chain.from_iterable(map(self.parents, frontier))
-        children = self.children_of([id for each in frontier for id in self._names(each)])
+        children = self.children_of([id for each in frontier for id in self.names(each)])
         return ((each.delta.id, each) for each in children)
 
     def parents(self, child: Held) -> Iterator[tuple[bytes, Held | None]]:
@@ -96,7 +96,7 @@ class Lineage:
     def _restored(self, id: bytes) -> Held | None:
         return self._store.restored(DeltaId(id)) if isinstance(self._store, StoredDeltas) else None
 
-    def _names(self, held: Held) -> list[bytes]:
+    def names(self, held: Held) -> list[bytes]:
         """The ids by which children cite a delta, including those that it was restored from."""
         origins = (each.id for each in origins_of(held.delta.header))
         return [*_ids(held), *(id for id in origins if self._restored(id) == held)]

@@ -70,8 +70,9 @@ def resting_on(
             steps = [depths[x] + (x != replaced) for x in parents if x != replaced or x in resting]
             if id in resting or (id in depths and not steps):
                 continue
-            frontier += (id, held.delta.blinded_id)
-            depths[id] = depths[held.delta.blinded_id] = min(steps, default=0)
+            names = reader.lineage.names(held)
+            frontier += names
+            depths.update(dict.fromkeys(names, min(steps, default=0)))
             reader.ask_children([held])
             if steps:
                 resting.add(id)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from itertools import chain, islice
 from typing import Annotated, Final, Literal, NotRequired, TypedDict, TypeVar
@@ -32,7 +32,7 @@ from hive.memory.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
 from hive.memory.lineage import write_lineage
 from hive.memory.log import Held
 from hive.node import views
-from hive.protocol.ports import StoreReader
+from hive.protocol.ports import StoreReader, all_cut_offs
 from hive.trust.capability import RECALL
 from hive.wire.ids import DeltaId, Inception
 
@@ -145,7 +145,7 @@ async def dependents(
     def walk(reader: EvidenceReader) -> tuple[list[Traced], bool]:
         roots = _earlier_versions(reader, held) if held else []
         reader.ask_children(roots)
-        ids = [id for each in roots for id in (each.delta.id, each.delta.blinded_id)]
+        ids = [id for each in roots for id in reader.lineage.names(each)]
         found, has_more = resting_on(reader, ids or written, kind, count)
         return trace(reader, found), has_more
 
@@ -155,14 +155,17 @@ async def dependents(
 
 
 def _written(
-    store: StoreReader, authors: Iterable[Inception], namespaces: Sequence[str]
+    store: StoreReader, authors: Collection[Inception], namespaces: Sequence[str]
 ) -> tuple[list[DeltaId], bool]:
-    """The real and blinded ids of what some agents wrote, and whether there are more."""
+    """Both ids of what some agents wrote, cut off or not, and whether there are more."""
     heads = [
         x for each in sorted(authors) for x in store.heads_of(each) if x.namespace in namespaces
     ]
     logs = chain.from_iterable(views.log_of(store, head) for head in heads)
     ids = [id for x in islice(logs, WRITTEN_COUNT_MAX) for id in (x.delta.id, x.delta.blinded_id)]
+    for cut in (each.delta for each in islice(all_cut_offs(store), WRITTEN_COUNT_MAX)):
+        if cut.header.author in authors and cut.header.namespace in namespaces:
+            ids += cut.id, cut.blinded_id
     return ids, sum(head.sequence for head in heads) > WRITTEN_COUNT_MAX
 
 

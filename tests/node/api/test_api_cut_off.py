@@ -131,6 +131,28 @@ def test_a_restore_keeps_content_dates_versions_and_links_and_happens_once(home)
     run(main)
 
 
+def test_a_cut_off_source_flags_a_decision_until_it_is_restored(home):
+    async def main():
+        async with scene_in(home) as scene:
+            author, source = scene.scribe.inception.hex(), await scene.write(text="ice is thick")
+            decision = (await scene.call("remember", text="cross it", parents=[source]))["id"]
+            await scene.call("dispute", id=source, because="it cracked")
+
+            async def flags():
+                return [x["state"] for x in (await scene.call("get", id=decision))["rests_on"]]
+
+            await scene.cut()
+            assert await flags() == ["revoked"]
+            (ancestor,) = (await scene.call("lineage", id=decision))["ancestors"]
+            assert (ancestor["state"], ancestor["text"]) == ("revoked", "")
+            (found,) = (await scene.call("dependents", author=author))["dependents"]
+            assert found["id"] == decision
+            await scene.call("cut_off_restore", all=True)
+            assert await flags() == ["disputed"]
+
+    run(main)
+
+
 def test_a_restore_does_not_replace_a_newer_version(home):
     async def main():
         async with scene_in(home) as scene:
