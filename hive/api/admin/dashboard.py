@@ -135,6 +135,8 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
 
     answer = commands.Recalled(tuple(chain(*await paced_map(hits, ranked))), namespaces, False)
     found = await recollection(call, answer, asked, None, final=False)
+    if not (found["hits"] or found["links"]):
+        return {"memories": []}
     return {"memories": found["hits"], "recall": {**found, "hits": []}}
 
 
