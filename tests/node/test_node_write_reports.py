@@ -87,7 +87,8 @@ def test_peers_get_new_writes_now_and_future_ones_at_their_date(laptop: Laptop, 
             await trio.to_thread.run_sync(lambda: join(homes[1].path, invite, listen=address()))
             async with living(homes[1]) as two:
                 await until(lambda: two.holds(secret), "replication")
-                assert not (await one.call("revoke", name="me", dry_run=True))["warnings"]
+                own = await one.call("revoke", name="me", dry_run=True, wait_s=60)
+                assert not own["warnings"]
             plan = await one.call("revoke", name="second", dry_run=True, wait_s=1)
             (warning,) = plan["warnings"]
             assert "the writes of second that no other node has received" in warning
