@@ -279,6 +279,16 @@ def test_the_invalidations_of_a_memory_are_listed_until_forgotten():
     assert memories.index.invalidations([memories.rows["bus"]]) == []
 
 
+@pytest.mark.parametrize("org", [b"acme", b"bell"])
+@contract
+def test_an_update_of_a_cut_off_memory_applies_to_its_organisations_copy(org):
+    memories = Memories([update("bus 2", "cut off", 20)])
+    memories.add(memory("bus 1", 30, org=org, origins=(id_of("cut off"),)))
+    is_copy = org == b"acme"
+    assert memories.versions("bus 2") == (["bus 1", "bus 2"] if is_copy else ["bus 2"])
+    assert ("bus 1" in memories.find("bus")) != is_copy
+
+
 @contract
 def test_a_removal_hides_itself_and_its_target():
     removal = memory("no bus", 20, role=Role.REMOVE, target=id_of("bus"))
