@@ -15,10 +15,9 @@ SPREAD_S: Final = 20.0
 
 
 def play(stage: Stage, federation: Federation) -> None:
-    """Each organisation writes on its first node, and bell's second node reads."""
+    """Each organisation writes on its first node, and bell reads and watches."""
     stage.act(8, "evidence", "A finding is disputed and retracted, and a decision is flagged")
     acme, bell, corp = federation.writers
-    reader = federation["bell-2"]
 
     def write(member: Member, operation: str, **arguments: Any) -> str:
         id: str = member.call(operation, **arguments)["id"]
@@ -27,11 +26,11 @@ def play(stage: Stage, federation: Federation) -> None:
         return id
 
     def hit(question: str) -> dict[str, Any]:
-        first: dict[str, Any] = reader.call("recall", text=question, prefix=NAMESPACE)["hits"][0]
+        first: dict[str, Any] = bell.call("recall", text=question, prefix=NAMESPACE)["hits"][0]
         return first
 
     watch = {"query": "valve nine", "prefix": NAMESPACE}
-    cursor = reader.call("changes", **watch)["cursor"]
+    cursor = bell.call("changes", **watch)["cursor"]
     finding = write(acme, "remember", text=FINDING, namespace=NAMESPACE)
     write(bell, "confirm", id=finding, because="our test agrees")
     write(bell, "remember", text=DECISION, namespace=NAMESPACE, parents=[finding], kind="decision")
@@ -45,6 +44,6 @@ def play(stage: Stage, federation: Federation) -> None:
     flags = [(each["id"], each["state"]) for each in hit("night shift").get("rests_on", ())]
     require(flags == [(finding, "invalidated")], "the decision is not flagged")
     stage.good(f'acme retracts it, and "{DECISION}" now says that its source is invalidated')
-    heard = [each["event"] for each in reader.call("changes", cursor=cursor, **watch)["changes"]]
+    heard = [each["event"] for each in bell.call("changes", cursor=cursor, **watch)["changes"]]
     require(heard == ["memory", "confirmation", "dispute", "retraction"], f"it heard {heard}")
-    stage.good(f'a watch for "valve nine" on {reader.name} heard: {", ".join(heard)}')
+    stage.good(f'a watch for "valve nine" on {bell.name} heard: {", ".join(heard)}')

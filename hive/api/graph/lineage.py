@@ -15,7 +15,6 @@ from hive.api.call import Call
 from hive.api.graph.arguments import scope_of
 from hive.api.graph.evidence import stance, with_revocation
 from hive.api.graph.stances import find_anywhere
-from hive.api.log import entry
 from hive.api.operation import operation
 from hive.api.pacing import from_base64, paced_map, to_base64
 from hive.api.reach.evidence import RemoteEvidence
@@ -250,7 +249,9 @@ def _item(call: Call, relative: Relative, parents: list[str]) -> LineageItem:
     id, depth, held = relative
     if held is None:
         return {"id": id.hex(), "depth": depth, "state": "unavailable", "parents": []}
-    line, text = entry(call, held), ""
+    line, text = views.log_view(call.core, held), ""
+    if views.as_of_now(call.node.peer.stores.expiry, held) is not held:
+        line["state"] = "expired"
     if line["state"] == "live" and (body := views.body_of(held.delta)):
         text = body.reason if isinstance(body, InvalidateBody) else searchable_text(body)
     return {
