@@ -138,9 +138,10 @@ class PartialViewRevocations:
 
     def conclude(self) -> None:
         """A disk that was replaced or damaged, and a log that forked, are other faults' losses."""
+        forked = {fork.chain for node in self._checks.honest for fork in node.store.forks()}
         for copy in self._protected:
             store, header = copy.node.disk.store, copy.delta.header
-            is_forked = any(fork.chain == header.chain for fork in store.forks())
+            is_forked = header.chain in forked
             is_sealed_again = header.writer in self._checks.truth.ended_writers
             if store is copy.store and not (store.is_torn or is_forked or is_sealed_again):
                 text = f"{copy.delta.id.hex()[:16]} was cut off although this holder answered"
