@@ -53,6 +53,7 @@ def _field(kind: str, description: str = "") -> Schema:
 
 _TEXT, _LIST, _NUMBER, _OBJECT = map(_field, ("string", "array", "integer", "object"))
 _DATE: Final = _field("string", "ISO 8601")
+_END: Final = _field("string", "ISO 8601, or never")
 _WITHIN: Final = _field("string", "Look only here")
 _WHERE: Final = _field("object", 'Metadata filter, e.g. {"n":{"$gte":3}}')
 
@@ -115,7 +116,7 @@ _TOOLS: Final = {
         "Change a memory. Use when it is wrong or outdated, instead of storing another. Omitted "
         "fields are kept; [] or {} clears one.",
         ("id",),
-        {"id": _TEXT, "content": _TEXT, "tags": _LIST, "metadata": _OBJECT, "valid_until": _DATE},
+        {"id": _TEXT, "content": _TEXT, "tags": _LIST, "metadata": _OBJECT, "valid_until": _END},
     ),
     "forget": _Listing(
         "Erase a memory or link for good. Use when asked to forget, or for a duplicate.",
@@ -200,8 +201,20 @@ class LeanTool(Tool):
 
     def _is_left_out(self, name: str, schema: Schema, value: Any) -> bool:
         is_optional = name not in self.input_schema.get("required", ())
-        is_empty = value == "" and is_optional and name in self.input_schema["properties"]
+        is_empty = value in ("", "null") and is_optional and name in self.input_schema["properties"]
         return value is None or is_empty or super()._is_left_out(name, schema, value)
+
+    def arguments(self, given: Mapping[str, Any]) -> dict[str, Any]:
+        """Also reads a whole number as text where the tool lists text, so that 2027 is a year."""
+        listed, read = self.input_schema["properties"], dict(given)
+        for name, value in given.items():
+            field = listed.get(name, {})
+            if field is _END and value == "never":
+                read[name] = 0
+            elif type(value) is int and field.get("type") == "string":
+                is_milliseconds = field in (_DATE, _END) and not 1_000 <= value <= 9_999
+                read[name] = value if is_milliseconds else str(value)
+        return super().arguments(read)
 
     async def run(self, call: Caller, given: Mapping[str, Any], namespace: str = "") -> Result:
         """The result for the model, within the cap even if its first item alone is not."""

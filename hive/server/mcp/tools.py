@@ -175,6 +175,9 @@ class Tool:
         is_erasing_filter = self.operation.destructive and name in _ERASING_FILTERS
         if is_erasing_filter or name == "scope_id":
             return value is None  # dropping an empty one would reach more than was meant
+        if value == "null" and name in ("key", "key_prefix", "cursor"):
+            # As a key, it would make every such write replace the previous one.
+            return not (self.operation.destructive and name == "key_prefix")
         if value == "" and name not in self.input_schema.get("required", ()):
             # "" is a valid key, but here every such write would replace the previous one.
             return name in ("key", "namespace") or self.operation.read_only or is_absent(schema, "")

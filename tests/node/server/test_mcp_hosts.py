@@ -66,6 +66,24 @@ def test_values_are_read_as_hosts_send_them(host):
         assert len(host.use("recall", context="5", namespace=place, **extra)["hits"]) == 1
 
 
+def test_null_sent_as_text_is_no_key(host):
+    place = f"home/null-{host.query['profile']}"
+    for text in ("first", "second"):
+        id = host.use("store", content=text, namespace=place, key="null")["id"]
+    listed = host.use("list", namespace=place, cursor="null", key_prefix="null")["memories"]
+    assert [each["text"] for each in listed] == ["second", "first"]
+    assert host.use("get", id=id, key="null")["text"] == "second"
+
+
+def test_a_lean_update_keeps_the_text_on_null_and_sets_and_removes_an_end(served):
+    host = Host(served, "lean")
+    id = host.use("store", content=42, key=7, namespace="home/ends", valid_until=2127)["id"]
+    assert host.use("get", key=7, namespace="home/ends")["valid_until"] == "2127-01-01"
+    host.use("update", id=id, content="null", valid_until="never")
+    memory = served.operator.get(id)
+    assert (memory["text"], memory["key"], memory["valid_until_ms"]) == ("42", "7", 0)
+
+
 def test_a_wrong_argument_is_still_an_error(host):
     before = host.served.rows
     for arguments, expected in [
