@@ -18,8 +18,10 @@ from hive.memory.delta import Kind
 from hive.memory.expiry import expires_at_ms, replaced_by
 from hive.memory.log import Held, State
 from hive.node import views
+from hive.policy.decisions import ALLOW, DENY
 from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX, may_expire
 from hive.protocol.ports import is_dropped
+from hive.protocol.state.access import write_request
 from hive.wire.ids import DeltaId
 
 
@@ -77,6 +79,21 @@ async def next_version(
         return None
     concurrent = await _expiring_with(call, versions, current, new.expires_at_ms)
     return memory_draft(replace(new, supersedes=current.delta.id), parents, concurrent)
+
+
+def require_expirable(call: Call, namespace: str) -> None:
+    """An expiry is a forget in advance, so a policy that restricts forgets refuses it."""
+    if not (policy := call.core.policies.of(namespace)):
+        return
+    write, forget = (
+        policy.decide(write_request(call.chain, kind, namespace, call.core.own.region, call.now_ms))
+        for kind in (Kind.MEMORY, Kind.FORGET)
+    )
+    if forget.effect != ALLOW and write.effect != DENY:  # a denied write reports its own reason
+        raise NotPermitted(
+            f"a memory in {namespace} cannot have an expiry: {forget.reason}",
+            hint="leave the expiry out; `valid_until` ends a memory without erasing it",
+        )
 
 
 async def _expiring_with(

@@ -17,7 +17,7 @@ from hive.api.call import Call
 from hive.api.drafts import checked_content, memory_draft
 from hive.api.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
 from hive.api.memories.keys import current_of, require_version, versions_by_key
-from hive.api.memories.succession import next_version
+from hive.api.memories.succession import next_version, require_expirable
 from hive.api.pacing import paced_map
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
@@ -75,6 +75,8 @@ class Batch:
                     recent_memories, store, expiry, log, look_back_count
                 )
                 await self._drop_repeats(unkeyed, stored)
+            if any(put.draft and put.content.expires_at_ms and not put.replaces for put in puts):
+                require_expirable(call, self._namespace)
             drafts = [put.draft for put in puts if put.draft]
             made = iter(await call.write(self._namespace, drafts) if drafts or not puts else ())
         for put in puts:

@@ -44,6 +44,18 @@ def test_a_write_over_http_waits_for_both_approvers(post):
     assert len(post("clerk", "recall", text="otter").json()["hits"]) == 1
 
 
+def test_an_expiry_does_not_avoid_the_approval_of_a_forget(served, post):
+    for fields in ({"ttl_s": 60}, {"ttl_s": 60, "key": "k"}):
+        refused = post("clerk", "remember", text="a mayfly", namespace="home/clerk", **fields)
+        assert refused.status_code == 403
+        assert "cannot have an expiry" in refused.text
+    assert not post("legal", "policy_pending").json()["actions"]
+    source = 'namespace = "home/brief"\nretention_days = 30'
+    assert served.operator.policy_propose(source=source, approve=True)["state"] == "active"
+    id = served.operator.remember("a mayfly", namespace="home/brief", ttl_s=3_600)["id"]
+    assert served.operator.get(id)["expires_at_ms"]
+
+
 def test_an_agent_token_cannot_lift_a_policy(served, post):
     assert post("clerk", "policy_propose", source='namespace = "home/clerk"', approve=True).is_error
     id = served.operator.policy_propose(source='namespace = "home/clerk"', approve=True)["id"]
