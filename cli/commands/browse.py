@@ -60,6 +60,7 @@ def _labels(memory: Mapping[str, Any]) -> str:
     labels = {
         "invalidated": "invalidated_from_ms" in memory,
         "ended": memory.get("state") == "ended",
+        "superseded": memory.get("state") == "superseded",
         "disputed": memory.get("disputed_by"),
         "doubtful source": memory.get("rests_on"),
     }

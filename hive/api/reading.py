@@ -29,7 +29,7 @@ from hive.api.results import (
     Taxonomy,
 )
 from hive.api.schema import Range
-from hive.api.versions import live_memories
+from hive.api.versions import live_memories, mark_superseded
 from hive.errors import ConfigError
 from hive.memory.expiry import has_expired
 from hive.memory.filters import RecallFilter
@@ -151,6 +151,7 @@ async def recollection(
     hits, tokens = await within_budget(found, budget_tokens)
     spare_bytes = None if budget_tokens is None else (budget_tokens - tokens) * BYTES_PER_TOKEN
     links, gap = await add_evidence(call, hits, answer, asked, remote, spare_bytes)
+    await mark_superseded(call, hits, asked.filter)
     result: Recollection = {
         "hits": hits,
         "links": links,
@@ -251,7 +252,9 @@ async def list_memories(
     if last and len(ids) > count:
         following = seal_cursor(key, last.delta.header.hlc.to_bytes(8) + last.delta.id)
     memories = await live_memories(call, ids[:count])
-    await mark_memories(call, memories, replace(wanted, hidden=then.hidden), prefix)
+    known = replace(wanted, hidden=then.hidden)
+    await mark_memories(call, memories, known, prefix)
+    await mark_superseded(call, memories, known)
     return {"memories": memories, "cursor": following, "final": then.final}
 
 

@@ -22,6 +22,7 @@ from hive.api.reach.gathering import TIMEOUT_S, Reach, Timeout
 from hive.api.results import Memory, Page, Updated
 from hive.api.schema import Range
 from hive.errors import ConfigError, NotFound, StateError
+from hive.memory.filters import RecallFilter
 from hive.memory.log import Held, State
 from hive.node import views
 from hive.trust.capability import RECALL, SUPERSEDE
@@ -47,6 +48,25 @@ async def version_ids(call: Call, held: Held) -> list[DeltaId]:
     if not ids and (later := await surviving_version(call, held)):
         ids = await call.node.indexer.versions(later.delta.id)
     return ids or [held.delta.id]
+
+
+async def mark_superseded(call: Call, memories: Iterable[Memory], wanted: RecallFilter) -> None:
+    """Sets the state of the earlier versions that `include_superseded` adds to a result."""
+    if not wanted.include_superseded:
+        return
+
+    def is_known(id: DeltaId) -> bool:
+        if id in wanted.hidden or (held := call.get(id)) is None:
+            return False
+        return wanted.as_of_ms is None or held.delta.header.hlc >> 16 <= wanted.as_of_ms
+
+    current: dict[DeltaId, DeltaId] = {}
+    for memory in memories:
+        if (id := DeltaId(bytes.fromhex(memory["id"]))) not in current:
+            ids = await call.node.indexer.versions(id)
+            current |= dict.fromkeys(ids, next(filter(is_known, reversed(ids)), id))
+        if current.get(id, id) != id and memory.get("state") == "current":
+            memory["state"], memory["state_reason"] = "superseded", f"by {current[id].hex()[:12]}"
 
 
 async def _current(call: Call, named: Held, *, is_current: bool = False) -> tuple[Held, Memory]:

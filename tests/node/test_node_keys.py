@@ -63,6 +63,13 @@ def test_concurrent_puts_converge_and_an_expiry_erases_every_version_everywhere(
                 assert await texts(node, "list", **acme) == ["second secret"]
                 history = await texts(node, "history", key=key, **acme)
                 assert history == ["second secret", "first secret"]
+                every = {"include_superseded": True, **acme}
+                listed = (await node.call("list", **every))["memories"]
+                assert [each["state"] for each in listed] == ["current", "superseded"]
+                hits = (await node.call("search", text="first", **every))["hits"]
+                assert [each["state"] for each in hits] == ["superseded"]
+                then = await node.call("list", as_of=listed[1]["hlc_ms"], **every)
+                assert then["memories"][0]["state"] == "current"
             assert (await nodes[2].call("get", key=key, namespace=SPACE))["id"] == ids.pop()
             await nodes[2].call("forget", key=key, namespace=SPACE)
             ids.append(await put(nodes[0], "third secret", key, ttl_s=1))
