@@ -34,6 +34,7 @@ _HINT: Final = (
 
 
 def read(document: Document, text: str) -> None:
+    text = _without_partial_line(document, text)
     found = _records(document, text)
     first = list(islice(found, _PREAMBLE_COUNT_MAX))
     is_transcript = any(isinstance(each, dict) and claude_code.matches(each) for _, each in first)
@@ -49,6 +50,18 @@ def read(document: Document, text: str) -> None:
             document.edits = Edits.DOCUMENT
         with located(place):
             reader.read(document, record, place)
+
+
+def _without_partial_line(document: Document, text: str) -> str:
+    """A transcript that is still being written can end within a line."""
+    complete, _, last = text.rpartition("\n")
+    if last.startswith("{") and '"sessionId"' in complete:
+        try:
+            json.loads(last)
+        except (ValueError, RecursionError):
+            document.skip(document.name, "the last line is incomplete")
+            return complete
+    return text
 
 
 def _is_empty(document: Document, record: object) -> bool:

@@ -126,6 +126,8 @@ class Guarantees:
         self.truth.learn(self._world.nodes[number])
         self.truth.lost(number)
         self._foreign[number] = None
+        if self._rollbacks.rolled_back:  # it may have had the last copy of a rolled back write
+            self._rollbacks.excuse_lost()
         for at in [at for at in self._acknowledged if at[0] == number]:
             del self._acknowledged[at]
 

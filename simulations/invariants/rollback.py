@@ -44,8 +44,12 @@ class RolledBackWrites:
         return [self._originals.get(id, id) for id in targets]
 
     def roll_back(self, node: Node) -> None:
-        """Excuses the writes that no disk has any more. No durability class covers them."""
+        """The node's disk has returned to a snapshot."""
         self.rolled_back[node.number] = None
+        self.excuse_lost()
+
+    def excuse_lost(self) -> None:
+        """Excuses the writes that no disk has any more. No durability class covers them."""
         lost = [id for id in self._written if not any(self._has(each, id) for each in self._nodes)]
         for id in lost:
             del self._written[id]

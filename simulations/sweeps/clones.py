@@ -106,6 +106,8 @@ class Clones:
         ):
             self._checks.truth.ended_writers[record.inception] = None
         self._revoked.append(fault)
+        for copy in self._copies[fault]:  # nobody will fetch what only a revoked copy has
+            self._checks.truth.lost(copy.number)
         if node.is_up:
             world.stop(node)
         node.disk.put([])

@@ -66,7 +66,8 @@ def test_a_transcript_keeps_only_displayed_text(parsed):
             entry("assistant", [{"type": "tool_use"}, {"type": "text", "text": "Frost."}]),
             entry("user", [{"type": "tool_result", "content": "secret"}]),
             {"type": "system", "sessionId": "s", "content": "Compacted"},
-        ),
+        )
+        + '\n{"type": "user", "sess',
     )
     assert texts(document) == ["Why?", "Frost."]
     assert document.items[0].created_at_ms == MAY
