@@ -57,14 +57,16 @@ def merge(
 def _voted(found: Sequence[Candidate], lists: Sequence[Sequence[Entry]]) -> list[Candidate]:
     # A holder may have listed another copy than the one that stands for a statement here.
     unplaced = {each.delta_id: each for each in found}
-    standing = {
-        copy.delta_id: each.delta_id
-        for each in found
-        for copy in each.copies
-        if copy.org == each.org
-    }
+    copies = [(copy, each) for each in found for copy in each.copies]
     merged = []
     for each in lists:
+        listed = {entry.delta_id for entry in each}
+        # Listing a copy alone gives a holder no vote on another organisation's memory.
+        standing = {
+            copy.delta_id: hit.delta_id
+            for copy, hit in copies
+            if copy.org == hit.org or hit.delta_id in listed
+        }
         ids = dict.fromkeys(standing.get(entry.delta_id, entry.delta_id) for entry in each)
         hits = [unplaced.pop(id) for id in ids if id in unplaced]
         for hit, vote in zip(hits, sorted((hit.score for hit in hits), reverse=True), strict=True):

@@ -9,6 +9,7 @@ import pytest
 from hive.memory.filters import RecallFilter
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.index import SearchIndex
+from hive.search.merging import merge
 from hive.search.page import rank_page
 from tests.search.test_search_queries import EMBEDDER, FILLER, Memories, backend  # noqa: F401
 
@@ -97,6 +98,16 @@ def test_only_visible_and_current_copies_corroborate(store):
     assert store.hits(fact, as_of_ms=before_ms)[0].copy_count == 0
     store.index.forget([len(store.texts)])
     assert store.hits(fact)[0].copy_count == 0
+
+
+def test_merging_keeps_the_place_of_a_hit_that_another_organisation_copied(store):
+    store.add("The pump isn't running.", "Pump 7 was replaced in May", "The pump failed on Monday")
+    store.add("pump is not running", org=b"bell")
+    sent = store.entries[-4:]  # a holder lists its hits, then their copies
+    query = Query("pump is not running", ("n",), 3, False, RecallFilter(), False, True, NOW_MS)
+    hits = merge(SearchIndex(None, EMBEDDER), [sent], query)
+    assert (hits[0].delta_id, hits[0].copy_count) == (sent[0].delta_id, 1)
+    assert hits[0].score > 1.5 * hits[1].score
 
 
 def test_ended_memories_come_last_but_stay_on_the_page(store):
