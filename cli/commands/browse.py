@@ -59,6 +59,7 @@ def list_(session: Session, **options: Any) -> None:
 def _labels(memory: Mapping[str, Any]) -> str:
     labels = {
         "invalidated": "invalidated_from_ms" in memory,
+        "upcoming": memory.get("state") == "upcoming",
         "ended": memory.get("state") == "ended",
         "superseded": memory.get("state") == "superseded",
         "disputed": memory.get("disputed_by"),

@@ -127,7 +127,7 @@ class FlawedSource(TypedDict):
 class Evidence(TypedDict, total=False):
     """What readable deltas say about a memory. Reads always set the first three keys."""
 
-    state: Annotated[str, "current, ended, invalidated, removed or superseded."]
+    state: Annotated[str, "current, upcoming, ended, invalidated, removed or superseded."]
     disputed_by: list[Stance]
     confirmed_by: list[Stance]
     state_reason: str

@@ -86,6 +86,8 @@ class Candidate(NamedTuple):
     """From a backend, these include the candidate itself if it has copies; on a page, never."""
     copy_count: int = 0
     hlc: int = 0
+    is_upcoming: bool = False
+    """It is valid only from a later time, which the question does not name."""
 
     @property
     def ids(self) -> list[bytes]:

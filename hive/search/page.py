@@ -200,7 +200,9 @@ class _Page:
 
         One that reports a change may lack the question's verb: "moved to" replaces "lives in".
         """
-        if rival.is_ended or (rival.stated - leader.stated) * self._prefers <= 0:
+        if rival.is_ended or rival.is_upcoming:
+            return False
+        if (rival.stated - leader.stated) * self._prefers <= 0 and not leader.is_upcoming:
             return False
         if (lacking := leader.matched & ~rival.matched) and lacking != self._verb:
             return False

@@ -271,6 +271,7 @@ class Retrieval:
         columns = (corpus.orgs, corpus.stamps, corpus.stated, self._words.masks, self._is_ended)
         flags = (self._is_subject, self._is_dated)
         rows = zip(*(each[positions].tolist() for each in (*columns, *flags)), strict=True)
+        is_upcoming = (corpus.valid_from[positions] > question.at_ms).tolist()
         found = []
         for n, (org, hlc, stated, mask, is_ended, is_subject, is_dated) in enumerate(rows):
             closeness = question.closeness(mask, similarities[n], is_subject, is_dated)
@@ -294,6 +295,7 @@ class Retrieval:
                     group,
                     count,
                     hlc,
+                    is_upcoming[n] and not is_dated,
                 )
             )
         return found

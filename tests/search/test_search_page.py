@@ -159,6 +159,13 @@ def test_the_newer_of_two_close_matches_wins_unless_the_past_is_asked(store, que
     assert store.find(f"{question} originally?")[:2] == [old, new]
 
 
+def test_a_memory_that_is_not_valid_yet_follows_the_current_one(store):
+    store.add(current := "The code of the yard gate is 4711")
+    store.add(upcoming := "The gate code is 9022", valid_from_ms=ms("2030-01-01"))
+    assert store.find("What is the gate code?")[:2] == [current, upcoming]
+    assert store.find("What is the gate code in 2030?")[0] == upcoming
+
+
 def test_a_newer_memory_about_something_else_does_not_win(store):
     store.add(wanted := "The code of gate 7 is 4711", "The code of gate 8 is 9022")
     assert store.find("What is the code of gate 7?")[0] == wanted

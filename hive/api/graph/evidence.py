@@ -238,6 +238,9 @@ def describe(call: Call, memory: Memory, held: Held, evidence: Evidence, now_ms:
     """Adds the keys of `results.Evidence` to a memory."""
     standing, ending = evidence.standing, evidence.standing.invalidation
     memory["state"] = "current"
+    if memory["valid_from_ms"] > now_ms:
+        start = format_time(memory["valid_from_ms"])
+        memory["state"], memory["state_reason"] = "upcoming", f"true from {start}"
     if 0 < memory["valid_until_ms"] <= now_ms:
         until = format_time(memory["valid_until_ms"])
         memory["state"], memory["state_reason"] = "ended", f"true until {until}"
