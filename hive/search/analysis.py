@@ -21,7 +21,7 @@ import numpy as np
 import tantivy
 from numpy.typing import NDArray
 
-ANALYSER_VERSION: Final = f"terms 3, {vars(tantivy)['__version__'].partition(',')[0]}"
+ANALYSER_VERSION: Final = f"terms 4, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""

@@ -48,12 +48,18 @@ _SIGNIFICANT: Final = re.compile(
     r"|could|would|should|allegedly|formerly|previously|false\w*|wrong\w*|fail\w*|stop\w*|den[iy]\w*"
     r"|refus\w*|reject\w*|cancel\w*|lack\w*|avoid\w*|retract\w*|(?:un|non|dis|in|im|anti|ex)\w{3,}"
     r"|non|ex|anti|off|less|more|over|under|above|below|before|after|minus|negative"
-    r"|nicht|kein\w*|nie|ne|pas|jamais|nunca|não|niet|geen|inte|ikke"
+    r"|against|instead|rather|until|done|quit\w*|ceas\w*|former|fake\w*|few|little|likely|will"
+    r"|supposedly|reportedly|apparently|partly|partially|sometimes"
+    r"|(?:do|does|did|is|are|was|were|has|have|had|ca|wo|could|would|should|must|ai)nt"
+    r"|nicht|kein\w*|nie|niemals|ohne|ne|pas|jamais|sans|aucun\w*|nunca|sin|sem|não|nao|mai|senza"
+    r"|niet|nooit|geen|inte|ikke|ei|nem|nu|tidak|bukan"
     # Numbers.
     r"|zero|one|two|three|four|five|six|seven|eight|nine|ten|eleven|twelve|\w+teen|half|twice"
     r"|(?:twen|thir|for|fif|six|seven|eigh|nine)ty|hundreds?|thousands?|\w+illions?|dozens?"
     r"|first|second|third|\w{3,}th"
 )
+_CASED_UNIT: Final = re.compile(r"m[A-Z][a-z]?|[kKMGT]b(?:ps)?")
+"""Units that differ from another only in case: mW is not MW, and Mb is not MB."""
 _PREPOSITIONS: Final = frozenset({"at", "in", "on", "during", "since", "from", "by", "for"})
 
 
@@ -102,11 +108,13 @@ def _essence(text: str) -> str:
     chunks = text[lead_in.end() if lead_in else 0 :].split()
     del chunks[: chunks[:1] == ["A"]]  # elsewhere it is a name, as in "vitamin A"
     cut = _cached_chunk if max(map(len, chunks), default=0) <= CACHED_CHARACTERS_MAX else _chunk
-    return " ".join(filter(None, map(cut, chunks)))
+    return " ".join(filter(None, map(cut, chunks))).removesuffix(",")
 
 
 def _chunk(chunk: str) -> str:
     """The words that count in a piece of text without spaces."""
+    if chunk[:-1].lower() == "no" and chunk[-1] in ",.:;!":
+        return "no,"  # "No, the valve is safe" is the opposite of "No valve is safe"
     words: list[str] = []
     for word in (chunk,) if chunk.isalpha() else _TOKEN.findall(chunk):
         lower = word.lower()
@@ -114,6 +122,8 @@ def _chunk(chunk: str) -> str:
             words += _SPELLINGS[lower]
         elif lower.endswith("n't"):
             words += [word[:-3], "not"]
+        elif lower != word and _CASED_UNIT.fullmatch(word):
+            words.append(f"{word}^")
         elif lower not in _FILLER or word == "A":
             words.append(word)
     return " ".join(words)

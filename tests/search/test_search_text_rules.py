@@ -38,16 +38,18 @@ def test_a_long_text_may_gain_a_plain_word():
     ("one", "other"),
     [
         *[(LONG.format(4, "checked"), LONG.format(4, each)) for each in
-          ("never checked", "hardly checked", "Bob checked", "twice checked", "ignored")],
+          ("never checked", "hardly checked", "Bob checked", "twice checked", "ignored",
+           "supposedly checked", "hasnt checked")],
         *[(LONG.format(one, "checked"), LONG.format(other, "checked")) for one, other in
           [(4, 5), ("nine", "ten"), (1.5, 15), (-5, 5), ("$5", "\u20ac5"), ("A", "B"), ("A", ""),
            ("C", "C++"), ("1,5", "1.5"), ("2-1", "2 1"), (".5", 5), ("4", "4 7"),
-           ("alice", "bob")]],
+           ("alice", "bob"), ("5 mW", "5 MW"), ("9Mb", "9MB")]],
         ("Alice pays Bob", "Bob pays Alice"),
         ("From Oslo to Rome", "From Rome to Oslo"),
         ("The valve is safe", "The valve is unsafe"),
         ("The valve is safe", "The valve isn't safe"),
         ("The valve is safe", "The valve is safe?"),
+        ("No, the valve is safe", "No valve is safe"),
         ("No, ship it", "Ship it"),
         ("Re-enable the alarm", "Enable the alarm"),
         ("x != 1", "x = 1"),
