@@ -26,6 +26,11 @@ _YEAR: Final = r"(?P<year>(?:19|20)\d\d)"
 _AND_YEAR: Final = rf"\.?(?:, ?| of | ){_YEAR}"
 _UNIT: Final = "(?P<unit>day|weekend|week|month|year)"
 _COUNT: Final = rf"(?P<count>\d{{1,3}}|a|{'|'.join(_COUNTS)})"
+_MEASURE: Final = (
+    r" ?%| (?:ms|s|[kmgt]b|[kc]?m|kg|rpm|(?:milli)?seconds|minutes|hours|days|years|bytes|tokens"
+    r"|requests|rows|lines|steps|times|iterations|epochs|cycles|retries|attempts|miles)\b"
+)
+"""What shows that the number before it is a quantity and not a year."""
 _AFTER_PREPOSITION: Final = "(?:{})".format(
     "|".join(
         rf"(?<=\b{each} )"
@@ -157,7 +162,11 @@ def _calendar(parts: dict[str, str], today: date) -> _Days:
         return date(year, 1, 1), date(year, 12, 31)
     month = int(name) if name.isdigit() else _MONTHS.index(name[:3]) + 1
     latest = (today.month, 0 if "last" in parts else today.day)
-    first = date(year if "year" in parts else today.year - ((month, day) > latest), month, day)
+    if "year" not in parts:
+        year = today.year - ((month, day) > latest)
+        while (month, day) == (2, 29) and not calendar.isleap(year):
+            year -= 1
+    first = date(year, month, day)
     return (first, first) if "day" in parts else _unit_around(first, "month", 0)
 
 
@@ -210,7 +219,7 @@ _READERS: Final = [
         (rf"{_DAY} (?:of )?{_MONTH}(?:{_AND_YEAR})?", _calendar),
         (rf"{_MONTH}\.? {_DAY}(?:{_AND_YEAR})?", _calendar),
         (rf"{_MONTH}{_AND_YEAR}", _calendar),
-        (rf"{_AFTER_PREPOSITION}{_YEAR}", _calendar),
+        (rf"{_AFTER_PREPOSITION}{_YEAR}(?!{_MEASURE})", _calendar),
         (rf"(?:{_AFTER_PREPOSITION}|(?P<last>last) ){_MONTH}", _calendar),
         (rf"{_COUNT} {_UNIT}s? ago", _ago),
         (rf"(?:past|last(?= \w+ \w+s\b)) (?:{_COUNT} )?{_UNIT}s?", _recent),

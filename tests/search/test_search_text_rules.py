@@ -76,6 +76,7 @@ def days(first_ms, last_ms):
         ("on 8 May, 2023", "2023-05-08 2023-05-08"),
         ("on May 8th 2023", "2023-05-08 2023-05-08"),
         ("on 2023-05-08", "2023-05-08 2023-05-08"),
+        ("on Feb 29", "2024-02-29 2024-02-29"),
         ("in 2023", "2023-01-01 2023-12-31"),
         ("in May", "2025-05-01 2025-05-31"),
         ("in March", "2026-03-01 2026-03-31"),
@@ -106,7 +107,7 @@ def test_a_date_in_a_question_is_read(words, period):
 @pytest.mark.parametrize(
     "text",
     ["May I march?", "port 2023", "OPS-2023-05", "on 31 February 2023", "in 2023.4", "USA Today",
-     "who owns 2 may be asked", "the last week of term"],
+     "who owns 2 may be asked", "the last week of term", "in 2000 ms", "after 2048 requests"],
 )  # fmt: skip
 def test_other_words_are_not_dates(text):
     assert read_dates(text, NOW_MS) == []
