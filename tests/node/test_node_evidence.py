@@ -106,6 +106,8 @@ async def ended_and_invalidated_memories_say_so(acme, bell, corp):
     assert "invalidated_from_ms" not in then
     old = await bell.hit("gate code", code)
     assert (old["state"], old["state_reason"]) == ("ended", "true until 2024-07-03T09:46:40Z")
+    new = await bell.get(id=await acme.say("The lift reopens", valid_from_ms=4_102_444_800_000))
+    assert (new["state"], new["state_reason"]) == ("upcoming", "true from 2100-01-01T00:00:00Z")
 
 
 async def a_dispute_is_visible_and_demotes_nothing(acme, bell, corp):
