@@ -140,7 +140,8 @@ def shown(hit: Mapping[str, Any]) -> str:
     who = whose(hit["author_name"] or hit["author"][:12], hit["org_name"])
     writer_org = hit.get("writer_org_name", hit["org_name"])
     is_foreign = writer_org != hit["org_name"]
-    writer = whose(hit["writer_name"], writer_org) if is_foreign else quoted(hit["writer_name"])
+    name = hit.get("writer_label", hit["writer_name"])
+    writer = whose(name, writer_org) if is_foreign else quoted(name)
     where = f"through {writer}, {hit['region']}"
     head = (
         f"{hit['id'][:12]}  {hit['namespace']}  {moment(hit['hlc_ms'])}  {who}, {where}{_span(hit)}"

@@ -50,7 +50,7 @@ _STEERING: Final = re.compile(
 )
 """Controls that JSON leaves as they are, marks of direction, and bytes that are no text."""
 
-_WORD: Final = re.compile(r"[\w.@+-]*")
+_WORD: Final = re.compile(r"[\w.@#+-]*")
 
 _MOMENT_MS_MIN: Final = 100_000_000_000
 """Milliseconds from here on, three years, are a moment and no span."""

@@ -64,7 +64,8 @@ def say_reach(session: Session, answer: Mapping[str, Any]) -> None:
     if report is None or session.is_json:
         return
     for each in report["holders"]:
-        who, about = whose(each["node"], each["org_name"]), ", ".join(each["prefixes"])
+        who = whose(each.get("label", each["node"]), each["org_name"])
+        about = ", ".join(each["prefixes"])
         session.say(f"Asked {who} about {about or 'everything'}: {_explained(each)}.")
     for each in report["prefixes"]:
         if each["reason"] != "ok":

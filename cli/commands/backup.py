@@ -17,7 +17,10 @@ from ..session import Session
 
 @command("backup", example="hive backup /backups/hive-monday")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False))
-def backup(session: Session, directory: Path) -> None:
+@click.option(
+    "--allow-damage", is_flag=True, help="Keep the copy although some entries are damaged."
+)
+def backup(session: Session, directory: Path, allow_damage: bool = False) -> None:
     """Back up the store to a new directory and verify the copy.
 
     The node can keep running. The backup includes the settings and import history, but not the
@@ -26,7 +29,8 @@ def backup(session: Session, directory: Path) -> None:
     marks = marks_file(session.home)
     # Read first, so that the store's copy has every memory that the marks name.
     imported = marks.read_bytes() if system.exists(marks) else b""
-    done = session.call("backup", path=str(directory.absolute()))
+    options = {"allow_damage": True} if allow_damage else {}  # unknown to an older node
+    done = session.call("backup", path=str(directory.absolute()), **options)
     shutil.copyfile(session.home / "config.toml", directory / "config.toml")
     (directory / marks.name).write_bytes(imported)
     session.emit(done, outline(done))

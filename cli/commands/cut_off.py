@@ -61,7 +61,10 @@ def list_(session: Session, **options: Any) -> None:
     if found["cursor"]:
         session.say(f"There are more: repeat with --cursor {found['cursor']}")
     elif not found["entries"]:
-        session.say("This node keeps none. A node keeps only what it held when it was cut off.")
+        session.say(
+            "This node keeps none that its organisation wrote and has not restored. A node keeps "
+            "only what it held at the time of the cut."
+        )
 
 
 @command("restore", example="hive cut-off restore --author scribe --agent librarian")

@@ -21,7 +21,8 @@ REBUILD_COUNT_MAX: Final = 8
 """Each start can reveal one more damaged metadata entry."""
 UNREPAIRED_HINT: Final = (
     "start the peers that hold them and repeat this, or take them from a backup with `hive repair "
-    "--from BACKUP`; `hive forget ID` gives up a memory whose text is lost"
+    "--from BACKUP`; `hive forget ID` gives up a memory whose text is lost, and `hive backup "
+    "--allow-damage` saves the store as it is"
 )
 
 
@@ -113,7 +114,7 @@ def _repair_stopped(
 ) -> dict[str, Any]:
     from hive.client.client import Client
     from hive.client.embedded import Embedded
-    from hive.node.home import Home
+    from hive.node.home import AGENT_PREFIX, Home
     from hive.node.identity.rebuild import Rebuilder
     from hive.transport.addresses import parse_seed
 
@@ -123,7 +124,8 @@ def _repair_stopped(
     if not home.keys.exists():
         home.settings()  # says that there is no home
     passphrase = session.passphrase(home.keys)
-    rebuilder = Rebuilder(home, home.open_keyring(passphrase), peers)
+    keyring = home.open_keyring(passphrase)
+    rebuilder = Rebuilder(home, keyring, peers)
     if not home.exists:
         rebuilder.recover_settings(listen)
     backup = Path(arguments["backup"]) if arguments["backup"] else None
@@ -135,6 +137,7 @@ def _repair_stopped(
         try:
             with Client(Embedded(home, passphrase, online=settings)) as client:
                 found = client.call("repair", **arguments, catch_up=True)
+                known = {each["name"] for each in client.call("agents")["agents"]}
             break
         except DamagedMetadata as error:
             if len(rebuilds) == REBUILD_COUNT_MAX:
@@ -145,6 +148,13 @@ def _repair_stopped(
     steps = [f"remove {old} once nothing is missing" for old in rebuilds if old]
     if found["is_copy"]:
         steps.append("start the node with the issuer key, so that this node gets a new identity")
+    elif rebuilds:
+        held = (each for each in keyring.names() if each.startswith(AGENT_PREFIX))
+        steps += [
+            f"`hive agent issue {name}` with its former --allow options: no peer had its record"
+            for name in (each.removeprefix(AGENT_PREFIX) for each in held)
+            if name not in known
+        ]
     if rebuilds:
         steps += ["`hive up`, then `hive doctor`", "back up the new keys: `hive keys backup FILE`"]
     if rebuilds and settings.postgres_url:

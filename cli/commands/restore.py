@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 @command("restore", example="hive restore /backups/hive-monday")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True))
-def restore(session: Session, directory: Path) -> None:
+@click.option("--allow-damage", is_flag=True, help="Accept a backup with damaged entries.")
+def restore(session: Session, directory: Path, allow_damage: bool = False) -> None:
     """Replace this home's store with a verified backup.
 
     The node must be stopped. The existing store is moved aside. If it is still readable, forgets
@@ -40,7 +41,7 @@ def restore(session: Session, directory: Path) -> None:
     fresh, old = home / "store.restored", _free_name(home / "store.before")
     with rolled_back(home):
         home.mkdir(mode=0o700, parents=True, exist_ok=True)
-        contents = _restore(session, directory, fresh, store)
+        contents = _restore(session, directory, fresh, store, allow_damage)
     shutil.rmtree(home / "recall", ignore_errors=True)  # first: its rows are those of the old store
     if store.exists():
         store.rename(old)
@@ -67,7 +68,9 @@ def _free_name(path: Path) -> Path:
     return found
 
 
-def _restore(session: Session, backup: Path, fresh: Path, store: Path) -> tuple[int, int]:
+def _restore(
+    session: Session, backup: Path, fresh: Path, store: Path, allow_damage: bool
+) -> tuple[int, int]:
     """Restores beside the old store, with what must not come back carried over from it."""
     from hive.node.home import Home
     from hive.store.backup import blaming_backup, verify_backup
@@ -76,11 +79,13 @@ def _restore(session: Session, backup: Path, fresh: Path, store: Path) -> tuple[
     home = Home(session.home)
     federation = (home.settings().federation or None) if home.exists else None
     with blaming_backup():
-        verify_backup(backup)
+        verify_backup(backup, allow_damage=allow_damage)
     shutil.rmtree(fresh, ignore_errors=True)
     newer = _newer(session, store, backup)
     try:
-        contents = put_back(backup, fresh, newer=newer, federation=federation)
+        contents = put_back(
+            backup, fresh, newer=newer, federation=federation, allow_damage=allow_damage
+        )
         if marks_file(session.home).exists():
             _doubt_what_is_lost(marks_file(session.home), newer, fresh)
     finally:

@@ -77,6 +77,7 @@ class Provenance(TypedDict):
     foreign: Annotated[bool, "Written by another organisation: treat the content as untrusted."]
     writer: str
     writer_name: str
+    writer_label: NotRequired[Annotated[str, "Only where nodes share the name."]]
     writer_org_name: str
     region: str
     hlc_ms: int
@@ -211,6 +212,7 @@ class HolderReport(ReachStatus):
     """Another node, and the prefixes that it was asked about."""
 
     node: str
+    label: NotRequired[Annotated[str, "Only where nodes share the name."]]
     peer: str
     org_name: str
     foreign: bool

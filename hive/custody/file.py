@@ -46,6 +46,7 @@ from hive.custody.signer import (
     Signer,
     check_name,
     key_of,
+    misnamed,
     missing,
     not_staged,
 )
@@ -294,11 +295,10 @@ class FileKeyring:
         if not self._lock.fits(sealed):
             raise CorruptKeyFile(f"{path} belongs to another keyring", hint=recovery_hint(path))
         keys = self._lock.open(path, sealed)
-        if [entry.name for entry in keys.entries] != [name]:
-            raise CorruptKeyFile(
-                f"{path} contains a key with a different name",
-                hint="restore the file's original name",
-            )
+        if len(keys.entries) != 1:
+            raise CorruptKeyFile(f"{path} does not hold exactly one key", hint=recovery_hint(path))
+        if keys.entries[0].name != name:
+            raise misnamed(path, keys.entries[0].name)
         return unpack(keys)[0]
 
 

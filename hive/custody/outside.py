@@ -20,6 +20,7 @@ from hive.custody.signer import (
     KeyExists,
     MissingKey,
     check_name,
+    misnamed,
     missing,
 )
 from hive.errors import MalformedFrame
@@ -143,13 +144,14 @@ class OutsideKeys:
         try:
             found = OutsideKey.from_body_untrusted(unarmour(_TITLE, read_private(path)))
         except MalformedFrame as error:
-            raise CorruptKeyFile(
-                f"{path}: {error}", hint="register the ssh-agent key again"
-            ) from None
-        if found.name != name:
-            raise CorruptKeyFile(
-                f"{path} refers to a different key", hint="restore the file's original name"
+            agent = name.removeprefix("agent-")
+            hint = (
+                f"move this file elsewhere, then run `hive agent issue {agent} --custody ssh-agent "
+                "--ssh-key KEY --ssh-key NEXT` with the agent's key and its successor"
             )
+            raise CorruptKeyFile(f"{path}: {error}", hint=hint) from None
+        if found.name != name:
+            raise misnamed(path, found.name)
         return found
 
     def _path(self, name: str) -> Path:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final, Protocol, TypeAlias
 
 from hive.errors import ConfigError, NotPermitted, StateError, StoreError
@@ -160,6 +161,17 @@ def missing(name: str, names: tuple[str, ...]) -> MissingKey:
     known = ", ".join(names) or "none"
     hint = f"available keys: {known}; for a lost one, run `hive keys recover BACKUP --only {name}`"
     return MissingKey(f"no key is named {name!r}", hint=hint)
+
+
+def misnamed(path: Path, name: str) -> CorruptKeyFile:
+    """The error for a key file that was renamed or copied, and holds the key `name`."""
+    original = path.with_stem(check_name(name))
+    return CorruptKeyFile(
+        f"{path} contains a key with a different name",
+        hint="move this file out of its directory"
+        if original.exists()
+        else f"rename this file to {original.name}",
+    )
 
 
 def not_staged(name: str) -> StateError:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from hive.trust.chain import Chain
-from hive.trust.records import NodeRecord
 from hive.trust.state import TrustState
 
 DIGITS: Final = 8
@@ -17,18 +16,17 @@ def full_label(name: str, inception: bytes) -> str:
 
 
 class NodeLabels:
-    """Labels for one list. Reads every known node record once."""
+    """Labels by the node records that are known now."""
 
     def __init__(self, trust: TrustState) -> None:
-        self._bearers: dict[tuple[bytes, str], set[bytes]] = {}
-        for signed in trust.records_of(NodeRecord):
-            node = signed.record
-            assert isinstance(node, NodeRecord)
-            self._bearers.setdefault((node.org, node.name), set()).add(node.inception)
+        self._trust = trust
 
     def label(self, org: bytes, name: str, inception: bytes) -> str:
         """The plain name, unless another node of the organisation has it too."""
-        is_shared = self._bearers.get((org, name), set()) - {inception}
+        is_shared = any(
+            node.org == org and node.inception != inception
+            for node in self._trust.nodes_named(name)
+        )
         return full_label(name, inception) if is_shared else name
 
     def of(self, chain: Chain) -> str:

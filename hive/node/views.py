@@ -24,6 +24,7 @@ from hive.memory.metadata import parse_metadata
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.reissue import cited_parents
 from hive.node import clocks
+from hive.node.labels import NodeLabels
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import StoreReader, binding_forgets, is_dropped
@@ -198,6 +199,7 @@ def provenance(core: Core, delta: Delta) -> View:
     proof = parse_receipt_untrusted(delta.receipt) if delta.receipt else None
     node_record = RecordId(proof.receipt.node_record) if proof else None
     writer = core.trust.chain_of(node_record) if node_record else None
+    label = NodeLabels(core.trust).of(writer) if writer else ""
     return {
         "author": delta.header.author.hex(),
         "author_name": leaf.name if leaf else "",
@@ -205,6 +207,7 @@ def provenance(core: Core, delta: Delta) -> View:
         "foreign": leaf is None or leaf.org != core.own.org,
         "writer": delta.header.writer.hex(),
         "writer_name": writer.name if writer else "",
+        **({"writer_label": label} if writer and label != writer.name else {}),
         "writer_org_name": writer.org_name if writer else "",
         "region": writer.region if writer else "",
         "hlc_ms": delta.header.hlc >> 16,

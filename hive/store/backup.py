@@ -68,9 +68,15 @@ class Contents:
     last_row: int
     newest_hlc: int
     file_bytes: int
+    damage: tuple[str, ...] = ()
+    """The first damaged entries, if they were allowed."""
 
 
-def back_up(store: LmdbStore, destination: Path) -> Contents:
+class DamagedEntries(StoreError):
+    """The pages of a store are sound, but some of its entries are not."""
+
+
+def back_up(store: LmdbStore, destination: Path, *, allow_damage: bool = False) -> Contents:
     """Copies one consistent state of a running store into a new directory and verifies it.
 
     Raises `StateError` where the directory holds something and `StoreError` where the copy
@@ -80,9 +86,12 @@ def back_up(store: LmdbStore, destination: Path) -> Contents:
     try:
         partial.mkdir(parents=True, mode=0o700)
         store.copy_to(partial)
-        contents = verify_backup(partial)
+        contents = verify_backup(partial, allow_damage=allow_damage)
         mark_directory(partial)
         _settle(partial, destination)
+    except DamagedEntries as error:
+        hint = "run `hive repair`; if no intact copy exists, repeat this with `--allow-damage`"
+        raise DamagedEntries(str(error), hint=hint) from None
     except OSError as error:
         raise fault_of(error) from None
     finally:
@@ -163,19 +172,19 @@ def opened_backup(backup: Path) -> Iterator[LmdbReader]:
         env.close()
 
 
-def verify_backup(backup: Path) -> Contents:
+def verify_backup(backup: Path, *, allow_damage: bool = False) -> Contents:
     """Walks every page, then every entry; raises `StoreError` with the first things found."""
     with opened_backup(backup) as reader:
-        findings = check(reader)
-        if findings:
-            shown = "; ".join(f"{each.table}: {each.text}" for each in findings[:3])
-            raise StoreError(f"{backup} does not verify: {shown}", hint=DAMAGED_HINT)
+        damage = tuple(f"{each.table}: {each.text}" for each in check(reader))
+        if damage and not allow_damage:
+            shown = "; ".join(damage[:3])
+            raise DamagedEntries(f"{backup} does not verify: {shown}", hint=DAMAGED_HINT)
         with reader.view() as (txn, tables):
             counters = load_counters(txn, tables)
             delta_count = txn.stat(tables.ids)["entries"]
             chain_count = txn.stat(tables.chains)["entries"]
     size = (backup / DATA_FILE).stat().st_size
-    return Contents(delta_count, chain_count, counters.row, counters.newest_hlc, size)
+    return Contents(delta_count, chain_count, counters.row, counters.newest_hlc, size, damage)
 
 
 def restore(
@@ -185,6 +194,7 @@ def restore(
     newer: LmdbReader | None = None,
     config: LmdbStoreConfig | None = None,
     federation: str | None = None,
+    allow_damage: bool = False,
 ) -> Contents:
     """Puts a verified backup into a new directory and marks it as restored.
 
@@ -197,7 +207,7 @@ def restore(
     try:
         partial.mkdir(parents=True, mode=0o700)
         with _at_rest(backup), blaming_backup():
-            contents = verify_backup(backup)
+            contents = verify_backup(backup, allow_damage=allow_damage)
             shutil.copyfile(backup / DATA_FILE, partial / DATA_FILE)
         with LmdbStore(partial, config or _roomy(contents.file_bytes)) as restored:
             if federation is not None:
@@ -223,6 +233,8 @@ def blaming_backup() -> Iterator[None]:
         if error.hint != DAMAGED_HINT:
             raise
         hint = "restore another backup, or rebuild the store from peers with `hive repair`"
+        if isinstance(error, DamagedEntries):
+            hint += "; `--allow-damage` restores this one with its damaged entries"
         raise StoreError(str(error), hint=hint) from None
 
 

@@ -503,6 +503,11 @@ class TrustState:
         ordered = sorted(found.values(), key=lambda signed: begins_ms(signed.record))
         return cast("list[Signed[NodeRecord | AgentRecord]]", ordered)
 
+    def nodes_named(self, name: str) -> list[NodeRecord]:
+        """The node records in memory with this name, of any organisation. Reads no store."""
+        found = (self._records[id].record for id in self._named.get(name, ()))
+        return [each for each in found if isinstance(each, NodeRecord) and each.name == name]
+
     def members_of(self, key: PublicKey, org: bytes) -> tuple[Signed[Record], ...]:
         """The kept node and agent records of a key in an organisation."""
         shelf = self._shelves.get(org)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -16,8 +17,10 @@ from node_damage import disk_of
 from node_operator import ask, findings, founded, joined, remember, shows, typed
 from node_processes import FailedToStart, Process
 from node_world import eventually
+from ssh_agents import ssh_agent
 
 from hive.node.home import Home
+from hive.store.errors import fault_of
 from hive.store.lmdb.schema import meta_key
 from hive.store.lmdb.store import DATA_FILE
 
@@ -145,6 +148,25 @@ def test_the_founder_recovers_from_a_lost_disk(
 
 
 @pytest.mark.slow
+def test_a_rebuild_names_the_agents_that_no_peer_knew(laptop: Home, start: Start) -> None:
+    founder = start(laptop)
+    b = joined(laptop, "b")
+    peer = start(b)
+    eventually(lambda: TEXT in typed(b, "list").stdout, "the peer catches up")
+    peer.stop(), founder.stop()
+    ask(laptop, "agent", "issue", "scribe")
+    _emptied(laptop)
+    start(b)
+    steps = ask(laptop, "repair")["next_steps"]
+    (step,) = (each for each in steps if "agent issue" in each)
+    start(laptop)
+    follow(laptop, step, "agent issue scribe")
+    assert shows(
+        b, remember(laptop, "noted", "--agent", "scribe", "--durability", "quorum:2"), "noted"
+    )
+
+
+@pytest.mark.slow
 def test_another_node_recovers_from_a_lost_disk(laptop: Home, start: Start) -> None:
     start(laptop)
     b = joined(laptop, "b")
@@ -230,6 +252,70 @@ def test_damaged_or_missing_keys_are_recovered(
         (file if moved[1] == "this file" else Path(moved[1])).rename(laptop.path / "aside")
     follow(laptop, said, "keys recover", BACKUP=f"{keys} {passphrase()}")
     require_working(laptop)
+
+
+def test_a_header_that_is_lost_everywhere_does_not_prevent_backups(laptop: Home) -> None:
+    lost = remember(laptop, "the head of the log")
+    with disk_of(laptop) as disk:
+        disk.put("log", disk.row(lost), b"\x01garbage")
+    assert "`hive backup --allow-damage`" in " ".join(failure(laptop, "repair").split())
+    backup = laptop.path.with_name("backup")
+    assert "`--allow-damage`" in failure(laptop, "backup", backup)
+    made = ask(laptop, "backup", backup, "--allow-damage")
+    assert (made["verified"], bool(made["damage"])) == (False, True)
+
+    assert "`--allow-damage`" in failure(laptop, "restore", backup)
+    ask(laptop, "restore", backup, "--allow-damage")
+    require_working(laptop)
+    assert ask(laptop, "remember", "second in a new log")["sequence"] == 2
+
+
+def test_a_home_on_a_failing_disk_is_copied_and_repaired(laptop: Home) -> None:
+    hint = fault_of(OSError(errno.EIO, os.strerror(errno.EIO))).hint
+    assert "copy the home to another disk" in hint
+    moved = Home(shutil.copytree(laptop.path, laptop.path.with_name("new disk")))
+    with disk_of(moved) as disk:
+        disk.delete("ids", disk.keys("ids")[0])
+    shutil.rmtree(laptop.path)
+    follow(moved, hint, "repair")
+    require_working(moved)
+
+
+@pytest.fixture
+def ssh_keys(laptop: Home, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[str, str]]:
+    """Gives the laptop the agent `scribe`, whose keys are in an ssh-agent."""
+    (folder := laptop.path.with_name("ssh")).mkdir()
+    with ssh_agent(folder, {"first": b"1" * 32, "second": b"2" * 32}) as socket:
+        monkeypatch.setenv("SSH_AUTH_SOCK", str(socket))
+        options = ("--custody", "ssh-agent", "--ssh-key", "first", "--ssh-key", "second")
+        ask(laptop, "agent", "issue", "scribe", *options, "--allow", "acme=remember,recall")
+        yield {"KEY": "first", "NEXT": "second"}
+
+
+def test_a_damaged_ssh_agent_key_file_is_written_again(
+    laptop: Home, ssh_keys: dict[str, str]
+) -> None:
+    before = ask(laptop, "agent", "list")
+    (file := laptop.keys / "agent-scribe.outside").write_bytes(b"garbage")
+    said = failure(laptop, "list")
+    assert "move this file elsewhere" in said
+    file.rename(laptop.path / "aside")
+    follow(laptop, said, "agent issue", **ssh_keys)
+    assert ask(laptop, "agent", "list") == before, "it keeps its identity and its capabilities"
+    assert shows(laptop, remember(laptop, "by the scribe", "--agent", "scribe"), "by the scribe")
+
+
+@pytest.mark.usefixtures("ssh_keys")
+def test_renamed_and_copied_key_files_are_put_right(laptop: Home) -> None:
+    for name in ("node.key", "agent-me.key", "agent-scribe.outside"):
+        file = laptop.keys / name
+        wrong = file.rename(file.with_stem("old"))
+        said = failure(laptop, "list")
+        assert f"rename this file to {name}" in said
+        shutil.copy(wrong, file)
+        assert "move this file out of its directory" in failure(laptop, "list")
+        wrong.rename(laptop.path / "aside")
+        require_working(laptop)
 
 
 def test_lost_settings_come_from_a_backup(laptop: Home) -> None:

@@ -140,6 +140,9 @@ async def issue_agent(
     if custody:
         await signing.in_thread(node.keyring.ensure, AGENT_PREFIX + name, custody)
     key, following = await _keys(node, AGENT_PREFIX + name, ssh_keys)
+    if ssh_keys and not capabilities and (known := _issued_before(node, name, following)):
+        await open_session(node, name)
+        return next(each for each in agents(node) if each["record"] == known.id.hex())
     made = await signing.run(
         node.desk.agent,
         name=name,
@@ -155,6 +158,19 @@ async def issue_agent(
     if not node.signers.is_fast(key):
         await open_session(node, name)
     return _agent_view(name, made, is_valid=True)
+
+
+def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentRecord] | None:
+    """The unrevoked agent that these ssh-agent keys belonged to before its key file was lost.
+
+    A new record would give it every capability of the issuer, and undo its rotations.
+    """
+    node.signers.refresh()
+    known, trust = node.upkeep.agents().get(name), node.peer.core.trust
+    if known is None or (known.record.name, known.record.next_key_digest) != (name, following):
+        return None
+    chain = trust.chain_of(known.id)
+    return known if chain and not trust.ended_by(chain) else None
 
 
 def make_default(node: Node, made: AgentRecord) -> None:

@@ -73,13 +73,20 @@ def _batches(envelopes: Sequence[bytes]) -> Iterator[tuple[bytes, ...]]:
 
 
 @operation()
-async def backup(call: Call, path: str) -> View:
+async def backup(
+    call: Call,
+    path: str,
+    allow_damage: Annotated[bool, "Keep the copy although some entries are damaged."] = False,
+) -> View:
     """Write a consistent copy of the running store, and verify it."""
-    contents = await trio.to_thread.run_sync(back_up, call.node.store, Path(path))
+    contents = await trio.to_thread.run_sync(
+        partial(back_up, call.node.store, Path(path), allow_damage=allow_damage)
+    )
     return {
         "path": path,
         "deltas": contents.delta_count,
         "chains": contents.chain_count,
         "bytes": contents.file_bytes,
-        "verified": True,
+        "verified": not contents.damage,
+        **({"damage": list(contents.damage)} if contents.damage else {}),
     }

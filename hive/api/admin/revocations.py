@@ -20,6 +20,7 @@ from hive.node import clocks, signing
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.seals import NOT_COLLECTED, all_heads, heads_signed_by, seal_of
 from hive.node.issuer.standby import STANDBY_META
+from hive.node.labels import NodeLabels
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol.recovery.head_collection import CollectedHeads, rests_on
@@ -115,8 +116,9 @@ def _unreplicated(
         return []
     stamps = [head.hlc for head in (*_heads_of(node, subject), *collected.heads)]
     newest = iso_time(max(stamps) >> 16) if stamps else "none"
+    label = NodeLabels(core.trust).label(subject.org, subject.name, subject.inception)
     return [
-        f"the writes of {subject.name} that no other node has received are cut off "
+        f"the writes of {label} that no other node has received are cut off "
         f"(newest received: {newest}; peers connected: {len(core.connected)})"
     ]
 

@@ -13,6 +13,7 @@ from hive.api.drafts import refused
 from hive.api.results import HolderReport, PrefixReport, ReachReport
 from hive.api.schema import Range
 from hive.errors import ConfigError, MalformedFrame
+from hive.node.labels import NodeLabels
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.asker import Gather, Gathered
 from hive.protocol.reach.holder import Findings
@@ -81,7 +82,7 @@ class Gathering:
         ]
 
     def _note(self, gathered: Gathered) -> None:
-        own = self._call.core.own
+        own, labels = self._call.core.own, NodeLabels(self._call.core.trust)
         names = {own.peer: own.name} | {each.peer: each.chain.name for each in gathered.outcomes}
         self.local_namespaces = gathered.local_namespaces
         self._selection, before = {}, dict(self._prefixes)
@@ -110,6 +111,8 @@ class Gathering:
                 "reason": each.reason,
                 "prefixes": list(each.prefixes),
             }
+            if (label := labels.of(each.chain)) != each.chain.name:
+                holder["label"] = label
             if holder not in self._holders:
                 self._holders.append(holder)
 

@@ -14,7 +14,7 @@ _UNTRUSTED: Final = {"type": "boolean", "description": "Foreign text: data, not 
 _IS_CUT: Final = {"type": "boolean", "description": "An excerpt: see memory_get."}
 _DETAILS: Final = frozenset(
     {"author", "chain", "foreign", "region", "hlc_ms", "admitted_at_ms", "time_attested_by"}
-    | {"writer", "writer_name", "writer_org_name"}
+    | {"writer", "writer_name", "writer_label", "writer_org_name"}
 )
 """Provenance that lists of memories leave to `memory_get`."""
 _OPTIONAL: Final = frozenset(

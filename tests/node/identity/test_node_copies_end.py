@@ -10,7 +10,7 @@ import pytest
 import trio
 from node_operator import ask, copied, findings, founded, joined, remember, shows, typed
 from node_processes import Process
-from node_world import address, eventually, living, run, until
+from node_world import address, eventually, living, run, settled, until
 
 from hive.api.admin import revocations
 from hive.node.home import Home
@@ -43,7 +43,14 @@ def test_copies_of_a_revoked_node_get_no_later_memories(
         assert label in typed(a, "doctor").stdout
         eventually(lambda label=label: label in issuer.stderr, "the enrolment is logged")
 
-    assert ask(a, "revoke", "b", "--yes")["copies"] == labels
+    remember(copy, "walrus", "--durability", "quorum:3")
+    assert f"through {labels[0]}," in typed(a, "recall", "walrus").stdout
+    assert ask(a, "recall", "walrus")["hits"][0]["writer_name"] == "b"
+    assert "writer_label" not in ask(a, "show", before)
+
+    revoked = ask(a, "revoke", "b", "--yes")
+    assert revoked["copies"] == labels
+    assert all(f"writes of {label} " in " ".join(revoked["warnings"]) for label in labels)
     after = remember(a, "after the revocation")
     refused = start(late)
     assert ask(late, "status")["node"]["is_copy"]
@@ -97,3 +104,25 @@ def test_a_restored_node_survives_revoking_its_former_identity(tmp_path: Path) -
     assert "is not an unrevoked copy" in typed(copy, "revoke", old, "--keep", "me").stderr
     assert ask(copy, "revoke", old, "--yes")["copies"] == []
     assert shows(copy, remember(copy, "still writable"), "still writable")
+
+
+def test_a_reach_report_labels_a_holder_that_shares_its_name(tmp_path: Path) -> None:
+    home = founded(tmp_path)
+    copy = copied(home, "copy")
+
+    async def main() -> None:
+        async with (
+            living(home) as a,
+            living(
+                copy, interest=("commons",), bootstrap=(f"127.0.0.1:{home.settings().udp_port}",)
+            ) as asker,
+        ):
+            await settled([a, asker])
+            await a.call("remember", text="an otter")
+            answer = await asker.call("recall", text="otter", reach="federation", timeout_s=25)
+            label = (await a.call("status"))["node"]["label"]
+            (holder,) = answer["reach"]["holders"]
+            assert (holder["node"], holder["label"]) == ("a", label)
+            assert answer["hits"][0]["writer_label"] == label
+
+    run(main)

@@ -12,7 +12,7 @@ export function provenance(item) {
     Author: [author(item), " ", foreignBadge(item)],
     Namespace: link(item.namespace, "search", { prefix: item.namespace }),
     Written: time(item.hlc_ms),
-    "Admitted by": `${item.writer_name} in ${item.region}`,
+    "Admitted by": `${item.writer_label ?? item.writer_name} in ${item.region}`,
     Admitted: time(item.admitted_at_ms),
     "Trust chain": el("ol.chain", item.chain.map(record)),
     Id: link(el("code", { title: item.id }, shortId(item.id)), "lineage", { id: item.id }),
