@@ -14,10 +14,12 @@ from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from hive.errors import MalformedFrame
 from hive.memory.authority import has_authority
+from hive.memory.bodies import content_of, parse_body_untrusted
 from hive.memory.delta import Header, Kind
 from hive.memory.log import Held, State
-from hive.memory.reissue import drop_target, has_copies, origins_of
+from hive.memory.reissue import drop_target, first_signed_ms, has_copies, origins_of
 from hive.policy.regions import admits
 from hive.protocol.core import Core
 from hive.protocol.persistence.expiry import Expiry, ExpiryConfig
@@ -150,8 +152,24 @@ class CutOffKeeper:
         if self._inherited_forget(id, header) is not None:
             return True
         return header.kind == Kind.SUPERSEDE and any(
-            self._is_forgotten_version(DeltaId(each), header, erased) for each in header.parents[:1]
+            self._is_forgotten_version(each, header, erased) and not self._reuses_key(kept, each)
+            for each in map(DeltaId, header.parents[:1])
         )
+
+    def _reuses_key(self, kept: CutOff, replaced: DeltaId) -> bool:
+        """Whether it is a put that was signed after every forget of the version it replaces.
+
+        Had its author known of the forget, the put would have started a new memory under the key.
+        """
+        core, signed_ms = self._core, first_signed_ms(kept.delta.header)
+        forgets = [header_of(core, each.forgetting) for each in core.reader.forgets_of(replaced)]
+        if not forgets or not all(each and first_signed_ms(each) < signed_ms for each in forgets):
+            return False
+        try:
+            content = content_of(parse_body_untrusted(kept.delta.header.kind, kept.delta.body))
+        except MalformedFrame:
+            return False
+        return content is not None and content.key is not None
 
     def _is_named_by_forget(self, id: DeltaId, header: Header) -> bool:
         core = self._core

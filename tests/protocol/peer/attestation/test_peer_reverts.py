@@ -8,7 +8,14 @@ from dataclasses import replace
 import pytest
 
 from hive.memory.authoring import Draft
-from hive.memory.bodies import LinkBody, SupersedeBody, parse_body_untrusted, searchable_text
+from hive.memory.bodies import (
+    Content,
+    LinkBody,
+    SupersedeBody,
+    body_for,
+    parse_body_untrusted,
+    searchable_text,
+)
 from hive.memory.delta import Kind
 from hive.memory.fork import fork_proof
 from hive.memory.withdrawal import SignedWithdrawal, Withdrawal
@@ -123,6 +130,24 @@ def test_both_branches_of_several_logs_return_with_their_updates_links_and_forge
     assert held["trade"].id == kept
     assert held["new, amended"].header.parents[0] == held["new"].id != new
     assert held["a knows b"].header.parents[0] == held["new"].id
+
+
+def test_a_key_that_is_put_again_after_a_forget_that_the_revert_hid_keeps_its_new_value(cluster):
+    def put(text, key, replaced=None):
+        body = body_for(Content(text, key=key, supersedes=replaced), SALT)
+        cluster.world.run(0.1)
+        if replaced:
+            return cluster.write(Kind.SUPERSEDE, body, replaced)
+        return cluster.write(Kind.MEMORY, body)
+
+    session, (plain,) = put("old session", "session"), cluster.remember("plain")
+    snapshot = cluster.snapshot()
+    cluster.forget(session), cluster.forget(plain)
+    cluster.revert(snapshot)
+    put("new session", "session", session)
+    cluster.update(plain, "plain, amended")
+    cluster.connect()
+    cluster.assert_everywhere("new session")
 
 
 def test_restarts_during_the_repair_and_further_reverts_duplicate_nothing(cluster):
