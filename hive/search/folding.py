@@ -58,8 +58,8 @@ _SIGNIFICANT: Final = re.compile(
     r"|(?:twen|thir|for|fif|six|seven|eigh|nine)ty|hundreds?|thousands?|\w+illions?|dozens?"
     r"|first|second|third|\w{3,}th"
 )
-_CASED_UNIT: Final = re.compile(r"m[A-Z][a-z]?|[kKMGT]b(?:ps)?")
-"""Units that differ from another only in case: mW is not MW, and Mb is not MB."""
+_CASED_WORD: Final = re.compile(r"m[A-Z][a-z]?|[kKMGT]b(?:ps)?|US|WHO")
+"""Units and names that differ from another word only in case: mW is not MW, and US is not us."""
 _PREPOSITIONS: Final = frozenset({"at", "in", "on", "during", "since", "from", "by", "for"})
 
 
@@ -122,7 +122,7 @@ def _chunk(chunk: str) -> str:
             words += _SPELLINGS[lower]
         elif lower.endswith("n't"):
             words += [word[:-3], "not"]
-        elif lower != word and _CASED_UNIT.fullmatch(word):
+        elif lower != word and _CASED_WORD.fullmatch(word):
             words.append(f"{word}^")
         elif lower not in _FILLER or word == "A":
             words.append(word)

@@ -43,7 +43,7 @@ def test_a_long_text_may_gain_a_plain_word():
         *[(LONG.format(one, "checked"), LONG.format(other, "checked")) for one, other in
           [(4, 5), ("nine", "ten"), (1.5, 15), (-5, 5), ("$5", "\u20ac5"), ("A", "B"), ("A", ""),
            ("C", "C++"), ("1,5", "1.5"), ("2-1", "2 1"), (".5", 5), ("4", "4 7"),
-           ("alice", "bob"), ("5 mW", "5 MW"), ("9Mb", "9MB")]],
+           ("alice", "bob"), ("5 mW", "5 MW"), ("9Mb", "9MB"), ("US", "us")]],
         ("Alice pays Bob", "Bob pays Alice"),
         ("From Oslo to Rome", "From Rome to Oslo"),
         ("The valve is safe", "The valve is unsafe"),

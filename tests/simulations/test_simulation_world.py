@@ -17,7 +17,7 @@ from simulations.faults.catalogue import parse as parse_fault
 from simulations.faults.catalogue import plain, reborn
 from simulations.faults.swarm import DRAWS
 from simulations.invariants.guarantees import NOT_BUILT, PROMISES
-from simulations.sweeps.scenario import load, names, parse, to_plain, with_settings
+from simulations.sweeps.scenario import UNDRAWN, load, names, parse, to_plain, with_settings
 from simulations.sweeps.trial import Case, Outcome, Trial, case_of, parse_case, run, standing
 
 SMALL = """
@@ -70,7 +70,8 @@ def test_leaving_one_fault_out_leaves_the_draws_of_the_others() -> None:
 
 
 def test_every_fault_survives_its_file() -> None:
-    scenario = parse(SMALL.replace("0.2", '1\n"lying disk" = 1'), "small")
+    undrawn = "".join(f'\n"{name}" = 1' for name in UNDRAWN)
+    scenario = parse(SMALL.replace("0.2", f"1{undrawn}"), "small")
     faults = case_of(scenario, 5).faults
     again = [parse_fault(json.loads(json.dumps(plain(fault)))) for fault in faults]
     assert again == list(faults)
