@@ -71,7 +71,11 @@ def test_calls_that_differ_between_systems_are_made_in_one_place():
         for path in (ROOT / package).rglob("*.py")
         if not path.is_relative_to(ROOT / "cli/bench") and pattern.search(path.read_text())
     }
-    with_fallback = {"hive/transport/contexts.py", "simulations/runs/provenance.py"}
+    with_fallback = {
+        "hive/node/log_files.py",
+        "hive/transport/contexts.py",
+        "simulations/runs/provenance.py",
+    }
     assert users - with_fallback - {"cli/calibration.py"} == {"hive/system.py"}
 
 
