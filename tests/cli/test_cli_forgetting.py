@@ -42,13 +42,16 @@ def test_who_compacts_is_told_where_a_replaced_store_still_has_the_forgotten(
     holding = [path.parent for path in files if secret.encode() in path.read_bytes()]
     assert holding == [Path(named)]
     assert named in laptop.type("compact").stderr
-    (finding,) = laptop.ask("doctor")["findings"]
-    assert (finding["code"], finding["detail"]) == ("replaced_stores", named)
-    Path(named).rename(laptop.home / "store.restored.partial")  # as a killed restore leaves it
-    (finding,) = laptop.ask("doctor")["findings"]
-    assert finding["detail"].endswith("partial")
-    shutil.rmtree(finding["detail"])
-    assert laptop.ask("doctor")["findings"] == []
+
+    def findings() -> dict[str, str]:
+        return {each["code"]: each["detail"] for each in laptop.ask("doctor")["findings"]}
+
+    assert findings()["replaced_stores"] == named
+    partial = laptop.home / "store.restored.partial"  # as a killed restore leaves it
+    Path(named).rename(partial)
+    assert findings()["replaced_stores"] == str(partial)
+    shutil.rmtree(partial)
+    assert list(findings()) == ["enrolled_from_copy"]
 
 
 def test_evidence_says_to_which_regions_it_is_bound(
