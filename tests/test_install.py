@@ -87,5 +87,8 @@ def test_demo_passes_from_a_wheel_and_keeps_a_working_federation(install, wheel,
         assert "temporary" in hits.lower()
 
 
-def test_demo_passes_from_a_git_url(install, repository, tmp_path):
-    assert run(install(f"git+{repository.as_uri()}"), "demo", cwd=tmp_path)
+def test_hive_works_from_a_git_url(install, repository, tmp_path):
+    hive, home = install(f"git+{repository.as_uri()}"), ("--home", tmp_path / "home")
+    run(hive, "init", *home, cwd=tmp_path)
+    run(hive, "remember", "Pump seven is new", *home, cwd=tmp_path)
+    assert "Pump seven" in run(hive, "recall", "pump", *home, cwd=tmp_path)
