@@ -69,7 +69,7 @@ def test_wheel_holds_every_source_and_data_file(repository, wheel):
         f"{installed}/{name}"
         for folder, installed in PACKAGES.items()
         for name in run("git", "ls-files", cwd=repository / folder).splitlines()
-        if not f"{folder}/{name}".startswith("simulations/results/")
+        if not f"{folder}/{name}".startswith(("simulations/results/", "hive/client/pyproject"))
     }
     with zipfile.ZipFile(wheel) as archive:
         assert {name for name in archive.namelist() if ".dist-info/" not in name} == expected

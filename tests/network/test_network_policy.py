@@ -53,7 +53,8 @@ def write(host, namespace):
 
 def recalled(host, prefix, **options):
     return [
-        hit["id"] for hit in host.call("recall", text="otter", prefix=prefix, **options)["hits"]
+        hit["id"]
+        for hit in host.call("recall", text="otter", fold=False, prefix=prefix, **options)["hits"]
     ]
 
 
