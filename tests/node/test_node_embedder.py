@@ -52,7 +52,7 @@ def test_another_embedder_finds_what_was_remembered_before_and_says_it_is_not_ex
         assert (found["hits"][0]["text"], found["exact"]) == (TEXTS[1], True)
     monkeypatch.setenv("HIVE_RERANK_COUNT", "10")
     with connect(tmp_path / "home") as hive:
-        answer = hive.remember("Oslo has a population of about 700,000.")["id"]
+        answer = hive.remember("The population of Oslo is about 700,000.")["id"]
         hive.remember("Many people enjoy live music.")
         question = "How many people live in Oslo?"
         assert hive.recall(question, exact=True)["hits"][0]["id"] != answer
