@@ -121,7 +121,8 @@ class EvidenceReader:
             for each in (held, *copies.get(held.delta.id, ())):
                 self.asked.update(dict.fromkeys(_ids(each), each.delta.header.namespace))
             standing = self.standing(held, copies.get(held.delta.id, ()))
-            ancestors, is_cut = self.ancestors(held, share)
+            has_parents = bool(held.delta.header.parents)
+            ancestors, is_cut = self.ancestors(held, share) if has_parents else ([], False)
             is_cut |= standing.is_cut or len(standing.citations) > CITATION_COUNT_MAX
             found.append(Evidence(standing, self._citations(held, standing), ancestors, is_cut))
         return found
@@ -163,7 +164,8 @@ class EvidenceReader:
 
     def marks(self, ids: Sequence[str]) -> list[Mark]:
         """The marks on these ids, newest first."""
-        self._load(ids)
+        if not all(map(self._marks.__contains__, ids)):
+            self._load(ids)
         return sorted([mark for id in ids for mark in self._marks[id]], reverse=True)
 
     def prefetch(self, deltas: Iterable[Held]) -> None:

@@ -69,11 +69,16 @@ def fingerprint(text: str) -> bytes:
     return hashlib.blake2b(words.encode("utf-8", "replace"), digest_size=8).digest()
 
 
-def are_copies(one: str, other: str) -> bool:
-    """Whether two texts state the same. Never if they differ in a number, name or negation."""
+def are_copies(one: str, other: str, essences: dict[str, str] | None = None) -> bool:
+    """Whether two texts state the same. Never if they differ in a number, name or negation.
+
+    A caller that compares many pairs passes one `essences`, so that each text is analysed once.
+    """
     if max(len(one), len(other)) > COMPARED_CHARACTERS_MAX:
         return fingerprint(one) == fingerprint(other)
-    short, long = sorted((_essence(one).split(), _essence(other).split()), key=len)
+    known = {} if essences is None else essences
+    known.update((text, _essence(text)) for text in (one, other) if text not in known)
+    short, long = sorted((known[one].split(), known[other].split()), key=len)
     if not short:
         return one == other
     first, second = ([word.casefold() for word in each] for each in (short, long))

@@ -71,6 +71,7 @@ class _Page:
         self._depth = max(query.count, FIRST_PAGE_COUNT) + SPARE_COUNT
         self._topics: dict[bytes, frozenset[int]] = {}
         self._texts: dict[bytes, str] = {}
+        self._essences: dict[str, str] = {}
         self._statements: dict[tuple[int, bool], tuple[int, bool]] = {}
         """For a fingerprint and whether it ended: the same of the hit into which it folds."""
         self._alike: dict[tuple[int, bool], list[Candidate]] = {}
@@ -141,7 +142,7 @@ class _Page:
             if id not in self._texts:
                 self._texts[id] = self._text_of(id)
         texts = self._texts[one.delta_id], self._texts[other.delta_id]
-        return all(texts) and are_copies(*texts)
+        return all(texts) and are_copies(*texts, self._essences)
 
     def _credited(self, hit: Candidate, score: int) -> Candidate:
         """The hit with its copies, under the name of the organisation that stated it first.
