@@ -8,7 +8,7 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
-from hive._moved import MovedFinder
+from hive.compat.finder import MovedFinder
 from hive.errors import (
     BudgetSpent,
     ConfigError,

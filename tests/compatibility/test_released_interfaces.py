@@ -71,7 +71,7 @@ def test_public_names_import_from_their_released_modules():
         for module, members in recorded(commit, "names").items():
             names[module] = sorted({*names.get(module, ()), *members})
     missing = json.loads(CURRENT.python(surface.__file__, "missing", stdin=json.dumps(names)))
-    assert not missing, "add these to hive/_moved.py:\n" + "\n".join(missing)
+    assert not missing, "add these to hive/compat/modules.txt:\n" + "\n".join(missing)
 
 
 @pytest.mark.parametrize(

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from hive import connect, system
+from hive.compat.fulltext import FullTextIndex
 from hive.node.home import Home, initialise
 from hive.search.index import FullTextConfig
-from hive.search.legacy.fulltext import FullTextIndex
 from hive.store.errors import fault_of
 from hive.store.lmdb import store
 from tests.cli.shell import Laptop, typed

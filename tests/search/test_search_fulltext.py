@@ -13,9 +13,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hive.errors import StoreError
-from hive.search.columns import Columns
-from hive.search.legacy.fulltext import (
+from hive.compat.fulltext import (
     Candidates,
     FullTextConfig,
     FullTextIndex,
@@ -24,6 +22,8 @@ from hive.search.legacy.fulltext import (
     score_terms,
     terms,
 )
+from hive.errors import StoreError
+from hive.search.columns import Columns
 
 CONFIG = FullTextConfig()
 TEXTS = {

@@ -1,4 +1,4 @@
-"""Helpers that version 0.1 exported and hive no longer uses; `hive._moved` serves them."""
+"""Helpers of the API that release 0.1 exported and hive no longer uses."""
 
 from __future__ import annotations
 

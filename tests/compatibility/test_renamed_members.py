@@ -1,0 +1,71 @@
+"""The rows of `hive/compat/members.txt`, and the mechanism that applies them."""
+
+import inspect
+import pkgutil
+from dataclasses import dataclass
+from importlib import import_module
+from types import SimpleNamespace
+
+import pytest
+
+from hive.compat import members
+from hive.compat.finder import rows
+
+doubled = property(lambda self: 2 * self.size)
+
+
+@pytest.fixture
+def module():
+    @dataclass(slots=True)
+    class Box:
+        size: int
+        inner: object = None
+
+        def grow(self, by):
+            return self.size + by
+
+        @classmethod
+        def of(cls, size):
+            return cls(size)
+
+    return SimpleNamespace(Box=Box)
+
+
+def test_old_attribute_reads_and_writes_a_dotted_path(module):
+    members.apply(module, "Box.depth", "inner.size")
+    box = module.Box(1, module.Box(2))
+    box.depth += 1
+    assert (box.depth, box.inner.size, box.size) == (3, 3, 1)
+
+
+def test_old_method_works_on_the_instance_and_on_the_class(module):
+    members.apply(module, "Box.swell", "grow")
+    box = module.Box(1)
+    assert box.swell(2) == module.Box.swell(box, 2) == 3
+
+
+def test_removed_member_is_served_from_another_module(module):
+    members.apply(module, "Box.twice", f"{__name__}:doubled")
+    assert module.Box(4).twice == 8
+
+
+def test_old_keywords_are_accepted_beside_the_new_ones(module):
+    members.apply(module, "Box.__init__(bulk)", "size")
+    members.apply(module, "Box.of(bulk)", "size")
+    assert module.Box(bulk=2) == module.Box(size=2) == module.Box.of(bulk=2)
+
+
+def test_every_row_names_the_defining_module_and_a_target_that_exists():
+    for module, member, target in rows("members.txt"):
+        path, _, keyword = member.partition("(")
+        owner = getattr(import_module(module), path.partition(".")[0])
+        assert owner.__module__ == module, member
+        if keyword:
+            assert target in inspect.signature(pkgutil.resolve_name(f"{module}:{path}")).parameters
+        elif ":" in target:
+            assert pkgutil.resolve_name(target), member
+        else:
+            first = target.partition(".")[0]
+            ours = [each for each in owner.__mro__ if each.__module__.startswith("hive.")]
+            source = "".join(map(inspect.getsource, ours))
+            assert hasattr(owner, first) or f"{first}:" in source or f".{first}" in source, member
