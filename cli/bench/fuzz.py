@@ -66,7 +66,7 @@ home = Home(pathlib.Path(sys.argv[1]))
 def ready(node):
     rates = {"requests_per_second": 10**6, "verifications_per_second": 10**8}
     patient = Budgets(BudgetConfig(health_permille_min=1_000, **rates))
-    patient.home_of = node.peer.introductions.home_of
+    patient.home_of = node.peer.handshakes.home_of
     node.peer.core.budgets = node.peer.view.budgets = patient
     print("ready", flush=True)
 async def main():
@@ -414,5 +414,5 @@ async def _throw_frames(node: Node, victim: _Victim, arsenal: _Arsenal, count: i
 
 
 def _victim_id(node: Node) -> PeerId:
-    known = [peer for peer, each in node.peer.introductions.known.items() if each.is_reached]
+    known = [peer for peer, each in node.peer.handshakes.known.items() if each.is_reached]
     return known[0]

@@ -202,7 +202,7 @@ def _arrive(
     arrivals = [Arrival(envelope, SENDER) for envelope in envelopes]
     together = TOGETHER * len(envelopes) // count or 1
     flights = [arrivals[at : at + together] for at in range(0, len(arrivals), together)]
-    intake = station.peer.intake
+    intake = station.peer.ingress
     outputs: list[list[Output]] = []
 
     def act() -> None:

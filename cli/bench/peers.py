@@ -233,7 +233,7 @@ async def _weigh(
             "watched_s": watched_s,
             "busy_share": (process_time() - cpu_s) / watched_s,
             "peer_bytes": (max(joined_bytes, held_bytes()) - before) // peer_count,
-            "contact_count": statistics.mean(len(each.peer.introductions.known) for each in peers),
+            "contact_count": statistics.mean(len(each.peer.handshakes.known) for each in peers),
             "lost_count": sum(not _knows_everybody(each) for each in peers),
             "death_count": sum(each.driver.metrics.counts["members_dead"] for each in peers),
             "paced_median": said["ordinary"]["membership"] * pace,

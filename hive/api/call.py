@@ -101,7 +101,7 @@ class SharedState:
 
 def agent_name(node: Node, agent: Inception) -> str:
     """The name of one of this node's agents; "" if it has no record here."""
-    record = node.peer.recordkeeping.agents.get(agent)
+    record = node.peer.record_sync.agents.get(agent)
     signed = node.peer.core.trust.signed(record) if record else None
     return signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
 
@@ -109,7 +109,7 @@ def agent_name(node: Node, agent: Inception) -> str:
 def find_agent(node: Node, name: str | None) -> Inception:
     """An agent of this node by name or hex inception; without a name, the default agent."""
     wanted = name or node.settings.agent
-    for agent in node.peer.recordkeeping.agents if wanted else ():
+    for agent in node.peer.record_sync.agents if wanted else ():
         if wanted in (agent_name(node, agent), agent.hex()):
             return agent
     raise NotFound(
@@ -168,7 +168,7 @@ class Call:
     def chain(self) -> Chain:
         """The acting agent's verified chain; raises `Refused` if it is revoked or expired."""
         if self._chain is None:
-            record = self.node.peer.recordkeeping.agents.get(self.agent)
+            record = self.node.peer.record_sync.agents.get(self.agent)
             if record and self._read_only:
                 self._chain = reading_chain(self.core, record, self._now)
             elif record:

@@ -90,7 +90,7 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
     if len(found) > 1:
         ids = ", ".join(f"{each.peer.hex()[:12]} ({orgs.get(each.org)})" for each in found)
         raise ConfigError(f"several nodes are named {name!r}", hint=f"use one of the ids: {ids}")
-    contact = node.peer.introductions.known.get(found[0].peer)
+    contact = node.peer.handshakes.known.get(found[0].peer)
     if contact is not None and 0 < contact.version < node.peer.governance.log.ledger.protocol:
         raise ConfigError(
             f"{name!r} runs a release too old for the governance log", hint="upgrade it first"

@@ -109,7 +109,7 @@ async def export(node: Node, named: Sequence[Held], namespace: str | None, place
         raise StateError(
             "nothing to export", hint=f"specify ids, or a namespace that contains memories{holding}"
         )
-    expiry = node.peer.stores.expiry
+    expiry = node.peer.write_queue.expiry
     forgets = await trio.to_thread.run_sync(forgets_of, node.store, named)
     whole = (*once.values(), *part.forgets, *forgets)
     made = await _bundle(node, await paced_map(lambda each: as_of_now(expiry, each).delta, whole))

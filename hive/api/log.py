@@ -76,7 +76,7 @@ class Log(Warned):
 
 def entry(call: Call, held: Held) -> Entry:
     """A delta as a line of the log."""
-    now = views.as_of_now(call.node.peer.stores.expiry, held)
+    now = views.as_of_now(call.node.peer.write_queue.expiry, held)
     return cast("Entry", views.log_view(call.core, now) | _expired(now is not held))
 
 
@@ -88,7 +88,7 @@ def _expired(is_expired: bool) -> dict[str, str]:
 async def show(call: Call, id: Id) -> Shown:
     """Show one delta of any kind with its header, receipt and trust chain."""
     held = call.find(id)
-    now = views.as_of_now(call.node.peer.stores.expiry, held)
+    now = views.as_of_now(call.node.peer.write_queue.expiry, held)
     return cast("Shown", views.held_view(call.core, now) | _expired(now is not held))
 
 

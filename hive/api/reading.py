@@ -267,7 +267,7 @@ async def _unexpired(
 ) -> list[DeltaId]:
     """Selects a full page even while the index still has memories that have just expired."""
     select, found = call.node.indexer.select, list[DeltaId]()
-    if not call.node.peer.stores.expiry.deadlines.may_hold_expired(call.now_ms):
+    if not call.node.peer.write_queue.expiry.deadlines.may_hold_expired(call.now_ms):
         return await select(namespaces, wanted, count, before)
     while len(found) < count:
         ids = await select(namespaces, wanted, count, before)

@@ -33,7 +33,7 @@ def live_memory(call: Call, held: Held | None) -> Memory | None:
     """The memory in a delta; None if it is of another kind, forgotten, expired or damaged."""
     if held is None or held.state is not State.LIVE:
         return None
-    content = views.content_in(views.as_of_now(call.node.peer.stores.expiry, held).delta)
+    content = views.content_in(views.as_of_now(call.node.peer.write_queue.expiry, held).delta)
     return cast("Memory", views.memory_view(call.core, held.delta, content)) if content else None
 
 

@@ -194,7 +194,7 @@ async def authored(call: Call, namespace: Namespace = None, cursor: Cursor = "")
 
 
 def _version(call: Call, held: Held) -> dict[str, Any] | None:
-    content = views.content_in(views.as_of_now(call.node.peer.stores.expiry, held).delta)
+    content = views.content_in(views.as_of_now(call.node.peer.write_queue.expiry, held).delta)
     if content is None or held.state is not State.LIVE:
         return None
     values = {

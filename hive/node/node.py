@@ -139,7 +139,7 @@ class Node:
         )
         self.upkeep = RecordRenewal(core, self.signers, keyring)
         self.upkeep.finish_rotations()
-        records = self.peer.recordkeeping
+        records = self.peer.record_sync
         self.sessions = Sessions(core, records, self.signers, keyring, self.admits, log)
         self.leaf = NodeCertificate(home.leaf, core, self.desk, log)
         self.acquaintances = PeerCache(home, settings.bootstrap, log)
@@ -311,7 +311,7 @@ class Node:
     def _overlooked(self) -> list[bytes]:
         """Own records that count now, where a clock that was ahead had others taken up."""
         trust, own = self.peer.core.trust, self.peer.core.own
-        used = {own.record, *self.peer.recordkeeping.agents.values()}
+        used = {own.record, *self.peer.record_sync.agents.values()}
         node = self.desk.newest_of(own.key, own.org)
         newest = (node or own.record, *(each.id for each in self.upkeep.agents().values()))
         found = (trust.signed(each) for each in newest if each not in used)
@@ -476,7 +476,7 @@ class Node:
         watch, is_alone = clocks.Watch(), True
         while True:
             await trio.sleep(WATCH_INTERVAL_S)
-            was_alone, is_alone = is_alone, self.peer.introductions.is_alone
+            was_alone, is_alone = is_alone, self.peer.handshakes.is_alone
             if watch.has_jumped() or (was_alone and not is_alone):
                 self._woken.set()
             try:
@@ -499,7 +499,7 @@ class Node:
                     hint = "run `hive doctor` for renewal instructions"
                     self.log.write("warning", f"{kind}_ending", days_left=days, hint=hint)
                 self.store.submit(self.kin.remembered(self.tls_address), lambda error: None)
-                await self._bootstrap(is_alone=self.peer.introductions.is_alone)
+                await self._bootstrap(is_alone=self.peer.handshakes.is_alone)
                 if self.driver.links is not None:
                     self.driver.links.close_ended(self.still_counts)
             except (HiveError, OSError) as error:
@@ -626,7 +626,7 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
 async def _say_goodbye(node: Node, is_online: bool) -> None:
     if is_online and not node.is_copy:
         node.store.submit(node.kin.remembered(node.tls_address), lambda error: None)
-    if is_online and len(node.peer.introductions.known):
+    if is_online and len(node.peer.handshakes.known):
         with trio.move_on_after(GOODBYE_S):
             if node.peer.governance.log.is_leader:
                 await node.driver.ask(TransferLeadership())

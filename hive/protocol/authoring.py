@@ -102,13 +102,13 @@ class Authoring:
         self,
         core: Core,
         config: AuthoringConfig,
-        intake: IngressPipeline,
+        ingress: IngressPipeline,
         agents: dict[Inception, RecordId],
         sessions: dict[Inception, RecordId],
     ) -> None:
         self._core = core
         self._config = config
-        self._intake = intake
+        self._ingress = ingress
         self._leaves = (sessions, agents)
         self._jobs: dict[tuple[Inception, str], _Job] = {}
         self._signing: dict[Token, _Job] = {}
@@ -196,7 +196,7 @@ class Authoring:
         if refusal := self._log_refusal(job, head := self._head(job), now):
             return refusal
         unsigned = compose(self._pen(job, leaf), (_SAMPLE,), head, *self._time(now, []))
-        return self._intake.dry_run(sign_off(unsigned, bytes(64))[0], now)
+        return self._ingress.dry_run(sign_off(unsigned, bytes(64))[0], now)
 
     def _command_refusal(self, command: Author, now: Now) -> Refusal | None:
         if not is_namespace(command.namespace):
@@ -367,7 +367,7 @@ class Authoring:
         job.unsigned, job.is_flying = None, True
         flight = self._core.tokens.fresh()
         self._flying[flight] = job
-        return self._intake.arrive_own(runs, flight, now)
+        return self._ingress.arrive_own(runs, flight, now)
 
     def concluded(self, outcome: OwnConcluded, now: Now) -> Effects:
         """A chain's runs were decided; answers wait for the disk, the next ones start.

@@ -119,7 +119,7 @@ class Core:
     freshness: Freshness
     quarantine: Quarantine
     budgets: Budgets
-    shares: StorageQuotas
+    quotas: StorageQuotas
     epochs: EpochPort
     custody: CustodyPort
     law: LawPort

@@ -52,20 +52,20 @@ class Directory:
         self,
         core: Core,
         config: PeerConfig,
-        introductions: Handshakes,
+        handshakes: Handshakes,
         regions: tuple[str, ...],
         seed: bytes,
     ) -> None:
         self._core = core
-        self._introductions = introductions
+        self._handshakes = handshakes
         self.scope = scope = Scope(regions, core.regions.get)
         self.name = "discovery" + scope.tag.hex()
         """The part by which verdicts on signatures find their way back."""
         own = core.own.peer
-        parts = own, config.discovery, introductions.keys, Stream(seed, self.name, own)
+        parts = own, config.discovery, handshakes.keys, Stream(seed, self.name, own)
         self.discovery = ScopedDiscovery(*parts, scope) if regions else Discovery(*parts)
         self.discovery.also_name(self._contact)
-        self.providers = Providers(core, config.providers, introductions, scope)
+        self.providers = Providers(core, config.providers, handshakes, scope)
         self._kind = SCOPED_DISCOVERY if regions else DISCOVERY
         self._is_joined = False
 
@@ -98,10 +98,10 @@ class Directory:
         """Contacts that answered too late leave discovery one by one; where nobody is left there,
         those that live enter anew, or this peer would find nobody any more. The longer nobody
         answers in time, the rarer: all of them may be too busy."""
-        searches, place = self._introductions.searches, self.scope.tag
+        searches, place = self._handshakes.searches, self.scope.tag
         if len(self.discovery.table) or not searches.is_over(place, now.monotonic_us):
             return []
-        known = [self._contact(peer) for peer, _ in self._introductions.known.items()]
+        known = [self._contact(peer) for peer, _ in self._handshakes.known.items()]
         live = [ContactVerified(contact) for contact in known if contact is not None]
         if not live:
             return []
@@ -112,7 +112,7 @@ class Directory:
         """Puts our peer record where those who seek us look for it."""
         if not self._is_joined:
             return []
-        return self.tell(PublishRequested(Token(0), self._introductions.own_record.to_bytes()), now)
+        return self.tell(PublishRequested(Token(0), self._handshakes.own_record.to_bytes()), now)
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         """A provider record of ours has its signature; one of another directory changes nothing."""
@@ -154,12 +154,12 @@ class Directory:
         return [effect for each in events for effect in self.tell(each, now)]
 
     def _contact(self, peer: PeerId) -> Contact | None:
-        return self._introductions.contact(peer) if self.scope.admits(peer) else None
+        return self._handshakes.contact(peer) if self.scope.admits(peer) else None
 
     def _introduce(self, wanted: Introduce, now: Now) -> Effects:
-        outcome = self._introductions.introduce(wanted.peer, wanted.untrusted_address, now)
+        outcome = self._handshakes.introduce(wanted.peer, wanted.untrusted_address, now)
         if isinstance(outcome, KnownPeer):
-            return self.tell(ContactVerified(self._introductions.contact_of(outcome)), now)
+            return self.tell(ContactVerified(self._handshakes.contact_of(outcome)), now)
         return outcome
 
     def _found(self, found: RecordFound, now: Now) -> Effects:

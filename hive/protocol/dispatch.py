@@ -46,12 +46,12 @@ class Dispatcher:
     """Turns outputs into effects, with the parts of a peer that deltas and records concern."""
 
     core: Core
-    intake: IngressPipeline
-    stores: WriteQueue
-    recordkeeping: RecordSync
-    statements: FreshnessGossip
-    authorship: Authoring
-    accusations: ForkProofs
+    ingress: IngressPipeline
+    write_queue: WriteQueue
+    record_sync: RecordSync
+    freshness_gossip: FreshnessGossip
+    authoring: Authoring
+    fork_proofs: ForkProofs
     replication: Replication
 
     # Of deltas.
@@ -82,7 +82,7 @@ class Dispatcher:
             case StoreWrites():
                 forgets = [each.forget for each in output.writes if isinstance(each, PutForget)]
                 self.replication.forgotten(forgets)
-                return [self.stores.store(output.token, output.writes)]
+                return [self.write_queue.store(output.token, output.writes)]
             case DeltasAdmitted():
                 pushed = self.replication.push(output, now)
                 return [*pushed, Admitted(output.runs, output.sender)]
@@ -98,13 +98,13 @@ class Dispatcher:
             case GapFound():
                 return self.replication.ask_for(output)
             case ForkFound():
-                return self.accusations.apply(
+                return self.fork_proofs.apply(
                     output.proof, output.generation, output.proof.sequence
                 )
             case RevocationsMissing():
                 return [] if output.sender is None else [self.core.want_revocations(output.sender)]
             case OwnConcluded():
-                return self.authorship.concluded(output, now)
+                return self.authoring.concluded(output, now)
             case _:
                 assert_never(output)
 
@@ -112,19 +112,22 @@ class Dispatcher:
 
     def of_records(self, envelopes: Sequence[bytes], sender: PeerId | None, now: Now) -> Effects:
         """What follows from records that a peer told, or that were signed here."""
-        taken = self.recordkeeping.take(envelopes, sender, now)
-        effects = [*self.kept(taken), *self.statements.heard(taken.statements, sender, now)]
+        taken = self.record_sync.take(envelopes, sender, now)
+        effects = [*self.kept(taken), *self.freshness_gossip.heard(taken.statements, sender, now)]
         return [*effects, *self.released(taken, now)]
 
     def kept(self, taken: Taken) -> Effects:
         """What recordkeeping wants done, its writes stored first."""
         if not taken.writes:
             return taken.effects
-        return [self.stores.store(self.core.tokens.fresh(), tuple(taken.writes)), *taken.effects]
+        return [
+            self.write_queue.store(self.core.tokens.fresh(), tuple(taken.writes)),
+            *taken.effects,
+        ]
 
     def released(self, taken: Taken, now: Now) -> Effects:
         """What waited for records that are known now."""
         if not taken.admitted:
             return []
-        effects = self.accusations.records_admitted(taken.admitted)
-        return [*effects, *self.of(self.intake.records_admitted(taken.admitted, now), now)]
+        effects = self.fork_proofs.records_admitted(taken.admitted)
+        return [*effects, *self.of(self.ingress.records_admitted(taken.admitted, now), now)]

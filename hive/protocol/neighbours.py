@@ -107,8 +107,8 @@ class Neighbours:
     ) -> None:
         own = core.own
         self._core = core
-        self.tolls = Metering(core)
-        self.introductions = Handshakes(core, config.introduction, own_record)
+        self.metering = Metering(core)
+        self.handshakes = Handshakes(core, config.introduction, own_record)
         self._member = introduction = own_member(own)
         life = own.boot << 20
         self.membership = Swim(
@@ -123,20 +123,20 @@ class Neighbours:
             config.hierarchy, self.membership, introduction, seed=seed, incarnation=life
         )
         sets = [regions for regions in core.law.admissible_sets("") if own.region in regions]
-        made = [Directory(core, config, self.introductions, each, seed) for each in [(), *sets]]
+        made = [Directory(core, config, self.handshakes, each, seed) for each in [(), *sets]]
         self.directories = {each.scope.tag: each for each in made}
         self.directory = made[0]
         """The global one."""
         drawn = Stream(seed, "neighbours", own.peer)
-        self.greetings = Bootstrap(self.introductions, config.introduction, drawn)
+        self.bootstrap = Bootstrap(self.handshakes, config.introduction, drawn)
 
     @property
     def deadline(self) -> MonotonicUs | None:
         """The earliest timer of the three, and the next greeting."""
         return earliest(
             self.hierarchy.deadline,
-            self.introductions.deadline,
-            self.greetings.deadline,
+            self.handshakes.deadline,
+            self.bootstrap.deadline,
             *[each.deadline for each in self.directories.values()],
         )
 
@@ -147,16 +147,16 @@ class Neighbours:
 
     def now_is(self, now: Now) -> None:
         """Which time the key book judges by, for the event at hand."""
-        self.introductions.keys.now = now
+        self.handshakes.keys.now = now
 
     def asked(self, command: Join | Announce | Leave, now: Now) -> Effects:
         """Greets bootstrap addresses, tells everybody a new address of ours, or says goodbye."""
         match command:
             case Join():
-                return self.greetings.begin((Endpoint(*each) for each in command.addresses), now)
+                return self.bootstrap.begin((Endpoint(*each) for each in command.addresses), now)
             case Announce():
                 record = SignedRecord(command.body, command.signature)
-                told = self.introductions.announce(record)
+                told = self.handshakes.announce(record)
                 return [*told, *self._everywhere(lambda each: each.publish(now))]
             case Leave():
                 return self.tell_membership(LeaveRequested(), now)
@@ -172,26 +172,26 @@ class Neighbours:
         if is_due(self.hierarchy.deadline, now):
             effects += self.tell_membership(Ticked(), now)
         effects += self._everywhere(lambda each: each.ticked(now))
-        upkeep, late, ended = self.introductions.ticked(now)
+        upkeep, late, ended = self.handshakes.ticked(now)
         effects += upkeep
         for peer in late:
             effects += self._tell_discovery(ContactUnreachable(peer), now)
         for known in ended:
             if not self._core.trust.is_revoked(known.chain):
-                self.greetings.parted(known)
+                self.bootstrap.parted(known)
             effects += self.retire(known.peer, now)
         effects += self._everywhere(lambda each: each.look(now))
-        if self.greetings.is_due(now):
-            sought = [*self.greetings.next(now), *self._seek_mute(now)]
+        if self.bootstrap.is_due(now):
+            sought = [*self.bootstrap.next(now), *self._seek_mute(now)]
             sought += self._everywhere(lambda each: each.enter_again(now))
-            if not sought and not self.introductions.incomplete:
-                self.greetings.rest(now)
+            if not sought and not self.handshakes.incomplete:
+                self.bootstrap.rest(now)
             effects += sought
         return effects
 
     def _seek_mute(self, now: Now) -> Effects:
         """Others may know where a contact is that does not say it itself."""
-        mute = self.introductions.mute(now)
+        mute = self.handshakes.mute(now)
         return self.directory.locate(mute, now) if mute else []
 
     # Contacts.
@@ -210,14 +210,14 @@ class Neighbours:
 
     def _reached(self, event: Reached, now: Now) -> Effects:
         """Datagrams flow: the peer joins membership; a complete contact enters discovery."""
-        known = self.introductions.known.get(event.peer)
-        effects = self.introductions.reached(event.peer, event.endpoint, now)
+        known = self.handshakes.known.get(event.peer)
+        effects = self.handshakes.reached(event.peer, event.endpoint, now)
         if known is None:
             return effects
         known.version = event.version
-        self.greetings.reached(event.peer)
+        self.bootstrap.reached(event.peer)
         effects += self._try_stream(event.peer)
-        effects += self.tell_membership(Joined(self.introductions.member_of(known)), now)
+        effects += self.tell_membership(Joined(self.handshakes.member_of(known)), now)
         if known.record is not None:
             effects += self.complete(known, now)
         return effects
@@ -230,19 +230,19 @@ class Neighbours:
 
     def complete(self, known: KnownPeer, now: Now) -> Effects:
         """A contact whose peer record is verified."""
-        contact = self.introductions.contact_of(known)
+        contact = self.handshakes.contact_of(known)
         effects = self._tell_discovery(ContactVerified(contact), now)
         effects += self._everywhere(lambda each: each.located(known.peer, now))
-        effects += self.introductions.stream_wanted(known, now)
+        effects += self.handshakes.stream_wanted(known, now)
         return effects + self._everywhere(lambda each: each.enter(known.peer, now))
 
     def disconnected(self, peer: PeerId) -> None:
         """The stream to a peer broke. Groups notice who of theirs died or restarted; of others
         nothing else tells. The end of a stream that is no longer wanted is no sign of a restart."""
-        known = self.introductions.known.get(peer)
-        is_wanted = known is not None and self.introductions.wants_stream(known)
+        known = self.handshakes.known.get(peer)
+        is_wanted = known is not None and self.handshakes.wants_stream(known)
         if is_wanted and self.hierarchy.standing(peer) is None:
-            self.introductions.may_have_restarted(peer)
+            self.handshakes.may_have_restarted(peer)
 
     def _try_stream(self, peer: PeerId) -> Effects:
         """It died, or restarted and knows nothing of us: no stream breaks where a link rests."""
@@ -250,27 +250,27 @@ class Neighbours:
 
     def _stream_missed(self, missed: StreamMissed, now: Now) -> Effects:
         """Who opened a link's last stream opens the next: the other may be unable to."""
-        known = self.introductions.known.get(missed.peer)
+        known = self.handshakes.known.get(missed.peer)
         if known is None or known.record is None:
             return [CloseStream(missed.peer)]
         if missed.is_ours:
-            return self.introductions.open_again(known, now)
+            return self.handshakes.open_again(known, now)
         return [SendDatagram(missed.peer, STREAM_WANTED, b"")]
 
     def _stream_asked(self, sender: PeerId, now: Now) -> Effects:
         """A neighbour has something to say; to others a stream is opened where we want one."""
-        known = self.introductions.known.get(sender)
+        known = self.handshakes.known.get(sender)
         if known is None or known.record is None:
             return []
         if sender in self._core.connected:
-            return self.introductions.open_again(known, now)
-        return self.introductions.stream_wanted(known, now)
+            return self.handshakes.open_again(known, now)
+        return self.handshakes.stream_wanted(known, now)
 
     def retire(self, peer: PeerId, now: Now) -> Effects:
         """The peer's record ended or was revoked: it leaves everything at once."""
-        self.introductions.retire(peer)
-        if not self.introductions.known:
-            self.greetings.hurry(now)
+        self.handshakes.retire(peer)
+        if not self.handshakes.known:
+            self.bootstrap.hurry(now)
         effects: Effects = [RetireContact(peer)]
         effects += self.tell_membership(Retired(peer), now)
         effects += self._tell_discovery(ContactDied(peer), now)
@@ -280,7 +280,7 @@ class Neighbours:
         """A sealed datagram goes to the machine of its kind; unknown kinds go nowhere."""
         before = self._malformed_count
         is_membership = event.kind in _LEVELS
-        effects = [] if is_membership else self.tolls.datagram(event, now)
+        effects = [] if is_membership else self.metering.datagram(event, now)
         if not effects:
             effects = self._heard(event, now)
         if self._malformed_count > before:
@@ -292,7 +292,7 @@ class Neighbours:
         paid: Effects = []
         for effect in effects:
             if isinstance(effect, Verify):
-                is_paid = self.tolls.pledge(sender, effect, now, is_spared=is_spared)
+                is_paid = self.metering.pledge(sender, effect, now, is_spared=is_spared)
                 paid += [effect] if is_paid else self._unseen(effect, now)
             else:
                 paid.append(effect)
@@ -313,11 +313,11 @@ class Neighbours:
             return self._of_membership(self._hear(level, event, now), now)
         if (directory := self._directory_of(event)) is not None:
             received = Received(event.sender, event.untrusted_payload)
-            return self.tolls.answered(event.sender, directory.tell(received, now), now)
+            return self.metering.answered(event.sender, directory.tell(received, now), now)
         if event.kind == INTRODUCTION:
-            return self.introductions.introduced(event.sender, event.untrusted_payload)
+            return self.handshakes.introduced(event.sender, event.untrusted_payload)
         if event.kind == INTRODUCTION_WANTED:
-            return self.tolls.answered(event.sender, self.introductions.wanted(event.sender), now)
+            return self.metering.answered(event.sender, self.handshakes.wanted(event.sender), now)
         if event.kind == STREAM_WANTED:
             return self._stream_asked(event.sender, now)
         return []
@@ -328,7 +328,7 @@ class Neighbours:
             case "membership":
                 return self.tell_membership(Verified(token, verdicts), now)
             case "introduction":
-                known = self.introductions.verified(token, is_valid=verdicts == (True,))
+                known = self.handshakes.verified(token, is_valid=verdicts == (True,))
                 return self.complete(known, now) if known else []
             case _:
                 asker = next(each for each in self.directories.values() if each.name == part)
@@ -365,7 +365,7 @@ class Neighbours:
                 case MemberDied():
                     effects += self._dead(effect.peer, "dead", effect.incarnation, now)
                 case MemberLeft() if level != Level.CELL:
-                    self.introductions.may_be_gone(effect.peer, now)
+                    self.handshakes.may_be_gone(effect.peer, now)
                 case MemberLeft():
                     effects += self._dead(effect.peer, "left", effect.incarnation, now)
                 case MemberReaped():
@@ -375,7 +375,7 @@ class Neighbours:
                 case PeerUnknown():
                     effects += self.named(effect.peer, effect.told_by, now)
                 case MemberAstray():
-                    if self.introductions.is_sought_anew(effect.peer, now):
+                    if self.handshakes.is_sought_anew(effect.peer, now):
                         effects += self.named(effect.peer, effect.told_by, now)
                 case _:
                     assert_never(effect)
@@ -384,22 +384,22 @@ class Neighbours:
     def _alive(self, news: MemberAlive, now: Now) -> Effects:
         effects: Effects = [MemberNews(news.peer, "alive", news.incarnation)]
         effects += self._tell_discovery(ContactAlive(news.peer), now)
-        known = self.introductions.lives(news.peer)
+        known = self.handshakes.lives(news.peer)
         if known is not None:
-            effects += self.introductions.stream_wanted(known, now)
+            effects += self.handshakes.stream_wanted(known, now)
         return effects
 
     def _dead(self, peer: PeerId, state: str, incarnation: int, now: Now) -> Effects:
-        self.introductions.died(peer)
+        self.handshakes.died(peer)
         gone = self._tell_discovery(ContactDied(peer), now)
         return [MemberNews(peer, state, incarnation), *gone, *self._try_stream(peer)]
 
     def named(self, peer: PeerId, told_by: PeerId, now: Now) -> Effects:
         """Somebody spoke of a peer unknown here: it is sought, unless it is one of too many, or was
         just sought in vain: gossip names it again and again, whether or not anybody can answer."""
-        searches = self.introductions.searches
+        searches = self.handshakes.searches
         is_due = searches.is_over(peer, now.monotonic_us)
-        if not is_due or not self.tolls.seek(told_by, now):
+        if not is_due or not self.metering.seek(told_by, now):
             return []
         searches.begin(peer, now.monotonic_us)
         return self.directory.tell(PeerSought(self._core.tokens.fresh(), peer, told_by), now)

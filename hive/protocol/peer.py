@@ -158,41 +158,41 @@ class Peer:
             freshness=Freshness(config.freshness, trust),
             quarantine=Quarantine(),
             budgets=Budgets(config.budget, own.peer),
-            shares=StorageQuotas(config.quota, trust.org_of),
+            quotas=StorageQuotas(config.quota, trust.org_of),
             epochs=ports.epochs,
             custody=ports.custody,
             law=ports.law,
             stream=Stream(seed, "peer", own.peer),
         )
         self.view = self._view(config, ports)
-        self.intake = IngressPipeline(
+        self.ingress = IngressPipeline(
             Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
         )
-        self.recordkeeping = RecordSync(self.core, config.recordkeeping, self._refused_record)
-        self.statements = FreshnessGossip(self.core)
-        agents, sessions = self.recordkeeping.agents, self.recordkeeping.sessions
-        self.authorship = Authoring(self.core, config.authorship, self.intake, agents, sessions)
-        self.stores = WriteQueue(self.core, config.expiry, self.recordkeeping.leaves)
-        self.recollection = RecallHandler(self.core, agents, self.stores.expiry)
+        self.record_sync = RecordSync(self.core, config.recordkeeping, self._refused_record)
+        self.freshness_gossip = FreshnessGossip(self.core)
+        agents, sessions = self.record_sync.agents, self.record_sync.sessions
+        self.authoring = Authoring(self.core, config.authorship, self.ingress, agents, sessions)
+        self.write_queue = WriteQueue(self.core, config.expiry, self.record_sync.leaves)
+        self.recall_handler = RecallHandler(self.core, agents, self.write_queue.expiry)
         self.neighbours = Neighbours(self.core, config, own_record, ports.members, seed)
-        near = (self.introductions, self.neighbours.hierarchy, self.neighbours.named)
+        near = (self.handshakes, self.neighbours.hierarchy, self.neighbours.named)
         self.replication = Replication(self.core, config, *near, seed)
-        self.replication.ended_of = self.stores.expiry.ended_of
+        self.replication.ended_of = self.write_queue.expiry.ended_of
         for providers in self.neighbours.providers:
             providers.wanted = self.replication.disseminator
             providers.orgs_sought = self.replication.holder_links.orgs_sought
         self.replication.locate = self.neighbours.directory.locate
         self.replication.is_joining = self.discovery.is_joining
-        self.accusations = ForkProofs(self.core, self.stores)
-        self.tolls = self.neighbours.tolls
-        self.consequences = Dispatcher(
+        self.fork_proofs = ForkProofs(self.core, self.write_queue)
+        self.metering = self.neighbours.metering
+        self.dispatcher = Dispatcher(
             core=self.core,
-            intake=self.intake,
-            stores=self.stores,
-            recordkeeping=self.recordkeeping,
-            statements=self.statements,
-            authorship=self.authorship,
-            accusations=self.accusations,
+            ingress=self.ingress,
+            write_queue=self.write_queue,
+            record_sync=self.record_sync,
+            freshness_gossip=self.freshness_gossip,
+            authoring=self.authoring,
+            fork_proofs=self.fork_proofs,
             replication=self.replication,
         )
         self._admitting: dict[Token, RequestId] = {}
@@ -200,30 +200,30 @@ class Peer:
         self._importing: dict[RequestId, int] = {}
         self.extensions: dict[str, Extension] = {}
         self._extension_frames: dict[str, tuple[Extension, type[Record]]] = {}
-        legacy = LegacyForgets(self.core, self.consequences.of)
+        legacy = LegacyForgets(self.core, self.dispatcher.of)
         self.replication.reconciler.notices = legacy.notices
         self.register(legacy)
         self.register(self.replication.pins)
         self.erasure = ErasureReceipts(self.core, self.replication.pins)
         self.register(self.erasure)
-        self.repairs = Repairs(self.consequences)
+        self.repairs = Repairs(self.dispatcher)
         self.register(self.repairs)
         self.governance = Governance(
-            self.core, config.governance, self.replication.pins, self.consequences.of_records
+            self.core, config.governance, self.replication.pins, self.dispatcher.of_records
         )
         self.register(self.governance)
         self.register(HeadCollection(self.core, self.governance.log.members, self.replication.pins))
-        placement = Placement(self.core, self.introductions, self.governance.log.members)
+        placement = Placement(self.core, self.handshakes, self.governance.log.members)
         gossip = self.replication.disseminator
         self.receipts = ReceiptCollector(self.core, placement, self.replication.pins, gossip)
         self.lag = LagMonitor(self.receipts, agents)
-        self.policy = PolicyService(self.governance.log, self.consequences, self.receipts, self.lag)
+        self.policy = PolicyService(self.governance.log, self.dispatcher, self.receipts, self.lag)
         for extension in (self.policy, self.policy.handover, self.policy.held_writes):
             self.register(extension)
         for part in (self.receipts, self.receipts.signer, self.lag):
             self.register(part)
-        self.healing = Healing(self.core, self.consequences, placement.ranked)
-        self.authorship.delays = self.healing.delays
+        self.healing = Healing(self.core, self.dispatcher, placement.ranked)
+        self.authoring.delays = self.healing.delays
         for recovery in (self.healing.withdrawals, self.healing, self.healing.branches):
             self.register(recovery)
         reading = ReadAccess(self.core, lambda: self.replication.disseminator.interest)
@@ -231,7 +231,7 @@ class Peer:
         routing = Routing(self.core, self.neighbours, self.replication)
         self.reach = Asker(self.core, kinds, routing, (sessions, agents))
         self.register(self.reach)
-        self.register(Holder(self.core, kinds, self.stores.expiry))
+        self.register(Holder(self.core, kinds, self.write_queue.expiry))
         self.aggregates = AggregateHolder(
             self.core, self.governance.log, lambda: self.replication.disseminator.interest
         )
@@ -252,9 +252,9 @@ class Peer:
         return [effect for each in self.extensions.values() for effect in hook(each)]
 
     @property
-    def introductions(self) -> Handshakes:
+    def handshakes(self) -> Handshakes:
         """The contacts, for those who show them."""
-        return self.neighbours.introductions
+        return self.neighbours.handshakes
 
     @property
     def hierarchy(self) -> Hierarchy:
@@ -279,7 +279,7 @@ class Peer:
             budgets=core.budgets,
             freshness=core.freshness,
             quarantine=core.quarantine,
-            shares=core.shares,
+            quotas=core.quotas,
             epochs=ports.epochs,
             law=core.law,
             gate=core.gate,
@@ -298,17 +298,17 @@ class Peer:
         What was cut since a restored store was backed up is cut again.
         """
         self.core.recover()
-        self.recordkeeping.recover(now)
+        self.record_sync.recover(now)
         self.healing.withdrawals.load()
         for kept in sorted(self.core.reader.forks(), key=lambda fork: -fork.sequence):
             proof = parse_fork_untrusted(kept.proof)
             org = self.core.trust.org_of(RecordId(proof.first.header.leaf)) or b""
-            if not self.accusations.is_void(proof):
+            if not self.fork_proofs.is_void(proof):
                 self.core.quarantine.add(proof, kept.generation, org)
-        self.stores.recover()
+        self.write_queue.recover()
         if is_restored:
-            cuts = self.recordkeeping.truncation.anew()
-            self.stores.owe([*cuts, *self.accusations.cuts_anew()])
+            cuts = self.record_sync.truncation.anew()
+            self.write_queue.owe([*cuts, *self.fork_proofs.cuts_anew()])
         self.replication.recover(now)
         for extension in self.extensions.values():
             extension.recover(now)
@@ -316,15 +316,15 @@ class Peer:
     @property
     def deadline(self) -> MonotonicUs | None:
         """The earliest timer of any part."""
-        parts = self.neighbours.deadline, self.replication.deadline, self.statements.deadline
+        parts = self.neighbours.deadline, self.replication.deadline, self.freshness_gossip.deadline
         return earliest(*parts, *[each.deadline for each in self.extensions.values()])
 
     def handle(self, event: Event, now: Now) -> Effects:
         """Takes one event and gives the effects in the order in which they must happen."""
         self.neighbours.now_is(now)
-        self.stores.expiry.now_is(now)
+        self.write_queue.expiry.now_is(now)
         effects = [*self._handle(event, now), *self._imported()]
-        return [*self.stores.in_one(effects), *self.tolls.shut_out()]
+        return [*self.write_queue.in_one(effects), *self.metering.shut_out()]
 
     def _handle(self, event: Event, now: Now) -> Effects:
         match event:
@@ -337,7 +337,7 @@ class Peer:
             case Reached() | Unreachable() | StreamMissed():
                 return self._contact_changed(event, now)
             case StreamOpened():
-                if self.tolls.is_shunned(event.peer, now):
+                if self.metering.is_shunned(event.peer, now):
                     return [CloseStream(event.peer)]
                 return self._connected(event.peer, now)
             case StreamClosed():
@@ -353,7 +353,7 @@ class Peer:
             case StoreFailed():
                 return self._store_failed(event, now)
             case Searched():
-                return self.recollection.searched(event)
+                return self.recall_handler.searched(event)
             case Asked():
                 return self._asked(event, now)
             case _:
@@ -364,18 +364,18 @@ class Peer:
     def _tick(self, now: Now) -> Effects:
         effects = self.neighbours.ticked(now)
         effects += self.replication.ticked(now)
-        effects += self.statements.ticked(now)
+        effects += self.freshness_gossip.ticked(now)
         effects += self._each_extension(lambda each: each.ticked(now))
-        effects += self.consequences.of(self.intake.ticked(now), now)
-        return [*effects, *self.stores.ticked(now)]
+        effects += self.dispatcher.of(self.ingress.ticked(now), now)
+        return [*effects, *self.write_queue.ticked(now)]
 
     # Contacts.
 
     def _greeted(self, event: Greeted, now: Now) -> Effects:
         shown = event.untrusted_records[::-1]
-        taken = self.recordkeeping.take(shown, None, now, is_shown=True)
-        effects = [*self.consequences.kept(taken), *self.introductions.greeted(event, now)]
-        return [*effects, *self.consequences.released(taken, now)]
+        taken = self.record_sync.take(shown, None, now, is_shown=True)
+        effects = [*self.dispatcher.kept(taken), *self.handshakes.greeted(event, now)]
+        return [*effects, *self.dispatcher.released(taken, now)]
 
     def _contact_changed(self, event: Reached | Unreachable | StreamMissed, now: Now) -> Effects:
         effects = self.neighbours.told(event, now)
@@ -392,31 +392,31 @@ class Peer:
     def _datagram(self, event: DatagramOpened, now: Now) -> Effects:
         if event.kind == SMALL_TALK:
             frame = FrameReceived(event.sender, event.untrusted_payload)
-            return self.tolls.linked(event, now) or self._frame(frame, now, is_small_talk=True)
+            return self.metering.linked(event, now) or self._frame(frame, now, is_small_talk=True)
         if event.kind != DISSEMINATION:
             return self.neighbours.datagram(event, now)
         sender, payload = event.sender, event.untrusted_payload
         if label_of_untrusted(payload) == Pin.LABEL:
             return self._extension_frame(Pin.LABEL, sender, payload, now)
-        refused = self.tolls.datagram(event, now)
+        refused = self.metering.datagram(event, now)
         return refused or self._answered(sender, self.replication.said(sender, payload, now), now)
 
     # Streams.
 
     def _connected(self, peer: PeerId, now: Now) -> Effects:
         self.core.connected[peer] = None
-        self.introductions.sought.pop(peer)
+        self.handshakes.sought.pop(peer)
         effects = self.replication.connected(peer, now)
-        known = self.introductions.known.get(peer)
-        effects += self.recordkeeping.greet(peer, known.chain, now) if known is not None else []
-        effects += self.statements.greet(peer)
+        known = self.handshakes.known.get(peer)
+        effects += self.record_sync.greet(peer, known.chain, now) if known is not None else []
+        effects += self.freshness_gossip.greet(peer)
         effects.append(self.core.want_revocations(peer))
-        return [*effects, *self.accusations.greet(peer), *self._connect_extensions(peer, now)]
+        return [*effects, *self.fork_proofs.greet(peer), *self._connect_extensions(peer, now)]
 
     def _disconnected(self, peer: PeerId, now: Now) -> Effects:
         if self.core.connected.pop(peer, 0) is None:  # else it was never open
             self.neighbours.disconnected(peer)
-        effects = [*self.statements.parted(peer), *self.replication.disconnected(peer, now)]
+        effects = [*self.freshness_gossip.parted(peer), *self.replication.disconnected(peer, now)]
         return [*effects, *self._each_extension(lambda each: each.disconnected(peer, now))]
 
     def _frame(self, event: FrameReceived, now: Now, *, is_small_talk: bool = False) -> Effects:
@@ -426,18 +426,18 @@ class Peer:
             return self._extension_frame(label, sender, payload, now)
         cls = _BY_LABEL.get(label)
         if cls is None or cls is WantDeltas:
-            if refused := self.tolls.ask(sender, len(payload), now):
+            if refused := self.metering.ask(sender, len(payload), now):
                 return refused
             heard = self.replication.heard(sender, payload, now, is_small_talk=is_small_talk)
             return self._answered(sender, heard, now)
         try:
             message: Record = cls.from_body_untrusted(payload)
         except MalformedFrame:
-            return self.tolls.malformed(sender, label, now)
-        refused = self.tolls.message(message, sender, len(payload), now)
+            return self.metering.malformed(sender, label, now)
+        refused = self.metering.message(message, sender, len(payload), now)
         if isinstance(message, StatementsWanted) and not refused:
             say = small_talk if is_small_talk else SendFrame
-            told = self.statements.wanted(sender, bool(message.is_wanted), say)
+            told = self.freshness_gossip.wanted(sender, bool(message.is_wanted), say)
             return self._answered(sender, told, now)
         return refused or self._message(message, sender, now)
 
@@ -446,33 +446,33 @@ class Peer:
         try:
             message = cls.from_body_untrusted(untrusted)
         except MalformedFrame:
-            return self.tolls.malformed(sender, label, now)
-        refused = self.tolls.frame(label, sender, len(untrusted), extension.cost(message), now)
+            return self.metering.malformed(sender, label, now)
+        refused = self.metering.frame(label, sender, len(untrusted), extension.cost(message), now)
         return refused or self._answered(sender, extension.received(message, sender, now), now)
 
     def _answered(self, sender: PeerId, effects: Effects, now: Now) -> Effects:
-        return self.tolls.answered(sender, effects, now)
+        return self.metering.answered(sender, effects, now)
 
     def _message(self, message: Record, sender: PeerId, now: Now) -> Effects:
         match message:
             case Deltas() | Push():
                 told = self.replication.pushed(message, sender, now)
                 arrivals = [Arrival(envelope, sender) for envelope in message.envelopes]
-                return [*told, *self.consequences.of(self.intake.arrive(arrivals, now), now)]
+                return [*told, *self.dispatcher.of(self.ingress.arrive(arrivals, now), now)]
             case Records():
-                return self.consequences.of_records(message.envelopes, sender, now)
+                return self.dispatcher.of_records(message.envelopes, sender, now)
             case WantRecords():
-                return self._answered(sender, self.recordkeeping.wanted(message, sender), now)
+                return self._answered(sender, self.record_sync.wanted(message, sender), now)
             case WantRevocations():
-                listed = self.recordkeeping.revocations_wanted(message, sender)
+                listed = self.record_sync.revocations_wanted(message, sender)
                 return self._answered(sender, listed, now)
             case RevocationList():
-                return self.recordkeeping.revocations_listed(message, sender)
+                return self.record_sync.revocations_listed(message, sender)
             case Forks():
-                return self.accusations.told(message, sender, now)
+                return self.fork_proofs.told(message, sender, now)
             case Interest():
                 heard = self.replication.interest_heard(sender, message.prefixes, now)
-                return self.tolls.answered(sender, heard, now, is_told_on=True)
+                return self.metering.answered(sender, heard, now, is_told_on=True)
             case _:
                 return []
 
@@ -485,13 +485,13 @@ class Peer:
         part, token = route
         match part:
             case "intake":
-                return self.consequences.of(self.intake.verified(token, event.verdicts, now), now)
+                return self.dispatcher.of(self.ingress.verified(token, event.verdicts, now), now)
             case "fork":
-                return self.accusations.verified(token, all(event.verdicts), now)
+                return self.fork_proofs.verified(token, all(event.verdicts), now)
             case _ if part in self.extensions:
                 return self.extensions[part].verified(token, event.verdicts, now)
             case _:
-                self.tolls.redeem(event, now)
+                self.metering.redeem(event, now)
                 return self.neighbours.verified(part, token, event.verdicts, now)
 
     def _signed(self, event: SignatureMade, now: Now) -> Effects:
@@ -503,11 +503,11 @@ class Peer:
             case "provider":
                 return self.neighbours.record_signed(token, event.signature, now)
             case "draft":
-                outputs = self.authorship.signed(token, event.signature, now)
-                return self.consequences.of(outputs, now)
+                outputs = self.authoring.signed(token, event.signature, now)
+                return self.dispatcher.of(outputs, now)
             case "receipt":
-                outputs = self.intake.receipt_signed(token, event.signature, now)
-                return self.consequences.of(outputs, now)
+                outputs = self.ingress.receipt_signed(token, event.signature, now)
+                return self.dispatcher.of(outputs, now)
             case _ if part in self.extensions:
                 return self.extensions[part].signed(token, event.signature, now)
             case "membership" if not event.signature:
@@ -515,30 +515,30 @@ class Peer:
             case "membership":
                 return self.neighbours.tell_membership(SignatureMade(token, event.signature), now)
             case "statement":
-                envelope = self.statements.signed(token, event.signature)
-                return self.consequences.of_records((envelope,), None, now) if envelope else []
+                envelope = self.freshness_gossip.signed(token, event.signature)
+                return self.dispatcher.of_records((envelope,), None, now) if envelope else []
             case _:
                 return []
 
     def _stored(self, merged: Token, now: Now) -> Effects:
         effects: Effects = []
-        for token, changes in self.stores.settled(merged):
+        for token, changes in self.write_queue.settled(merged):
             self._admitting.pop(token, None)
-            self.intake.stored(token)
-            effects += self.authorship.stored(token, now)
+            self.ingress.stored(token)
+            effects += self.authoring.stored(token, now)
             for namespace, hlc in changes:
                 effects += self.replication.reconcile(Changed(namespace, hlc), now)
             for extension in self.extensions.values():
                 effects += extension.stored(token, now)
-        return [*effects, *self.stores.after_commit()]
+        return [*effects, *self.write_queue.after_commit()]
 
     def _store_failed(self, event: StoreFailed, now: Now) -> Effects:
         reason = refusals.STORE_FULL if event.is_full else refusals.STORE_FAILED
         refusal = Refusal(reason, event.detail)
         declined: Effects = []
-        for token in self.stores.failed(event.token):
-            self.intake.store_failed(token)
-            declined += self.authorship.store_failed(token, refusal)
+        for token in self.write_queue.failed(event.token):
+            self.ingress.store_failed(token)
+            declined += self.authoring.store_failed(token, refusal)
             for extension in self.extensions.values():
                 declined += extension.store_failed(token, now)
             request = self._admitting.pop(token, None)
@@ -552,19 +552,19 @@ class Peer:
         request, command = event.request, event.command
         match command:
             case Author():
-                return self.authorship.ask(request, command, now)
+                return self.authoring.ask(request, command, now)
             case Recall():
-                prefix = self.recollection.sought(command, now)
+                prefix = self.recall_handler.sought(command, now)
                 for providers in self.neighbours.providers:
                     providers.asked_about(prefix, now)
                 wanted = self.replication.asked_about(prefix, now)
-                return [*wanted, *self.recollection.ask(request, command, now)]
+                return [*wanted, *self.recall_handler.ask(request, command, now)]
             case AdmitRecords():
-                taken = self.recordkeeping.take(command.envelopes, None, now)
-                told = self.statements.heard(taken.statements, None, now)
-                released = self.consequences.released(taken, now)
+                taken = self.record_sync.take(command.envelopes, None, now)
+                told = self.freshness_gossip.heard(taken.statements, None, now)
+                released = self.dispatcher.released(taken, now)
                 answer = Reply(request, RecordsTaken(tuple(taken.outcomes)))
-                kept = self.consequences.kept(taken)
+                kept = self.dispatcher.kept(taken)
                 for store in kept:
                     if isinstance(store, Store):
                         self._admitting[store.token] = request
@@ -574,7 +574,7 @@ class Peer:
             case Import():
                 arrivals = [Arrival(envelope, self.core.own.peer) for envelope in command.envelopes]
                 self._importing[request] = len(arrivals)
-                return self.consequences.of(self.intake.arrive(arrivals, now), now)
+                return self.dispatcher.of(self.ingress.arrive(arrivals, now), now)
             case ExtensionCommand():
                 (owner,) = (x for x in self.extensions.values() if isinstance(command, x.commands))
                 return owner.asked(request, command, now)
@@ -583,12 +583,12 @@ class Peer:
 
     def _imported(self) -> Effects:
         """Answers imports of which nothing is judged any more, behind all that they brought."""
-        if not self._importing or self.intake.is_judging(self.core.own.peer):
+        if not self._importing or self.ingress.is_judging(self.core.own.peer):
             return []
         effects: Effects = []
         for request, count in self._importing.items():
             token = self.core.tokens.fresh()
             self._admitting[token] = request
-            effects += [self.stores.store(token, ()), Reply(request, Imported(count))]
+            effects += [self.write_queue.store(token, ()), Reply(request, Imported(count))]
         self._importing.clear()
         return effects

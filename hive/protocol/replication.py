@@ -67,7 +67,7 @@ class Replication:
         self,
         core: Core,
         config: PeerConfig,
-        introductions: Handshakes,
+        handshakes: Handshakes,
         hierarchy: Hierarchy,
         named: Callable[[PeerId, PeerId, Now], Effects],
         seed: bytes,
@@ -75,7 +75,7 @@ class Replication:
         own = core.own
         self._core = core
         self._config = config.dissemination
-        self._introductions = introductions
+        self._handshakes = handshakes
         self._hierarchy = hierarchy
         self._named = named
         self._members: dict[PeerId, int] = {}
@@ -92,7 +92,7 @@ class Replication:
         self.disseminator.tree.is_durable = lambda each: core.reader.has(DeltaId(each.last_delta))
         self.disseminator.is_shared = core.holders.is_shared
         self.pins = StreamPins(core, self._pin_changed, self._connect)
-        self.holder_links = HolderLinks(core, introductions, self.disseminator, self.pins)
+        self.holder_links = HolderLinks(core, handshakes, self.disseminator, self.pins)
         self.locate: Callable[[PeerId, Now], Effects] = lambda peer, now: []
         """Looks a peer up in the DHT."""
         self.is_joining: Callable[[], bool] = lambda: False
@@ -108,7 +108,7 @@ class Replication:
         self.reconciler.org_of = core.budgets.org_of
         self.reconciler.bodies.owner_of = self._owner_of
         self.disseminator.speaks_for = self._speaks_for
-        introductions.wants_stream = self._wants_stream
+        handshakes.wants_stream = self._wants_stream
         self.ended_of: Callable[[Run], Sequence[Delta]] = lambda run: ()
         """What of a run has no body any more: its life is over."""
         self._summarise()
@@ -116,7 +116,7 @@ class Replication:
     @property
     def deadline(self) -> MonotonicUs | None:
         """The earliest timer of both machines, and the next look at the members."""
-        has_peers = self._members or self._introductions.known
+        has_peers = self._members or self._handshakes.known
         look_at = self._look_at if has_peers and self._looked_at != self._standing else None
         return earliest(self.disseminator.deadline, self.reconciler.deadline, look_at)
 
@@ -127,7 +127,7 @@ class Replication:
 
     @property
     def _standing(self) -> tuple[int, int, bool]:
-        return self._introductions.change_count, self._hierarchy.change_count, self.is_joining()
+        return self._handshakes.change_count, self._hierarchy.change_count, self.is_joining()
 
     def ticked(self, now: Now) -> Effects:
         """Timers of both machines."""
@@ -231,7 +231,7 @@ class Replication:
     def _present(self) -> dict[PeerId, int]:
         live = [
             peer
-            for peer, known in self._introductions.known.items()
+            for peer, known in self._handshakes.known.items()
             if known.record is not None and known.is_reached and not known.is_dead
         ]
         self._is_one_cell = len(live) <= self._config.cell.mesh_max
@@ -258,7 +258,7 @@ class Replication:
         return self._tell(gossip.MemberKnown(peer, self._place(peer, layer)), now)
 
     def _place(self, peer: PeerId, layer: int) -> gossip.Place:
-        known = self._introductions.known.get(peer)
+        known = self._handshakes.known.get(peer)
         org = known.chain.org if known is not None else b""
         return gossip.Place(org, self._core.regions.get(peer) or "", layer)
 
@@ -277,7 +277,7 @@ class Replication:
         return self._hierarchy.place_of(peer) == self._hierarchy.place
 
     def _fits_mesh(self) -> bool:
-        contacts = self._introductions.known.items()
+        contacts = self._handshakes.known.items()
         live_count = sum(known.is_reached and not known.is_dead for _, known in contacts)
         return live_count <= self._config.cell.mesh_max
 
@@ -288,13 +288,13 @@ class Replication:
 
     def _connect(self, peer: PeerId, now: Now) -> Effects:
         """One attempt to open a pinned stream."""
-        known = self._introductions.known.get(peer)
+        known = self._handshakes.known.get(peer)
         if known is None or known.record is None:
             return self.locate(peer, now)
         is_unwatched = self._hierarchy.standing(peer) is None
         if is_unwatched and known.is_reached and self.pins.is_overdue(peer, now):
-            self._introductions.may_have_restarted(peer)
-        return self._introductions.stream_wanted(known, now)
+            self._handshakes.may_have_restarted(peer)
+        return self._handshakes.stream_wanted(known, now)
 
     @property
     def push_counts(self) -> dict[str, int]:
@@ -420,9 +420,9 @@ class Replication:
                 case gossip.Say():
                     effects.append(SendDatagram(effect.receiver, DISSEMINATION, effect.payload))
                 case gossip.LinkWanted():
-                    known = self._introductions.known.get(effect.peer)
+                    known = self._handshakes.known.get(effect.peer)
                     if known is not None:
-                        effects += self._introductions.stream_wanted(known, now)
+                        effects += self._handshakes.stream_wanted(known, now)
                 case gossip.LinkUnwanted():
                     if effect.peer in self._core.connected:
                         effects.append(CloseStream(effect.peer))

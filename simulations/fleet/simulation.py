@@ -280,7 +280,7 @@ class Fleet:
 
     def _hear(self, number: int, settler: Settler, other: int, told: Told) -> None:
         if told.word in (Word.GREETING, Word.GREETED):
-            if told.peer not in settler.peer.introductions.known:
+            if told.peer not in settler.peer.handshakes.known:
                 return  # nobody new is met
             if told.word is Word.GREETING:
                 self._tell(number, settler, other, Word.GREETED)

@@ -249,7 +249,7 @@ class WarmStart:
         _admit(trust, signed)
         settler.keys.take(key)
         settler.agent = Inception(signed.record.inception)
-        settler.peer.recordkeeping.agents[settler.agent] = signed.id
+        settler.peer.record_sync.agents[settler.agent] = signed.id
 
 
 def _introduce(settler: Settler, person: _Person, trust: TrustState) -> None:
@@ -265,7 +265,7 @@ def _introduce(settler: Settler, person: _Person, trust: TrustState) -> None:
         record=person.listed,
         signed=person.listing,
     )
-    settler.peer.introductions.known.put(chain.org, person.own.peer, known)
+    settler.peer.handshakes.known.put(chain.org, person.own.peer, known)
     settler.peer.core.regions.put(person.own.peer, person.own.region)
     if not len(settler.peer.discovery.table):
         settler.peer.discovery.table.add_contact(person.contact)

@@ -62,7 +62,7 @@ def counts_from_receipt(peer: Peer, node: Node, world: World) -> Machine:
 
 def confirms_before_switching(peer: Peer, node: Node, world: World) -> Machine:
     """Confirms a prepared policy, but goes on writing under the active one alone."""
-    correct = peer.authorship._pen
+    correct = peer.authoring._pen
 
     def pen(*arguments: Any) -> Pen:
         made = correct(*arguments)

@@ -33,7 +33,7 @@ def backdate(cluster: Cluster, node: Node, namespace: str) -> None:
     """Writes a validly signed memory that is stamped with the world's first second."""
     if not node.is_up:
         return
-    authoring = vars(cluster.peers[node.number].authorship)
+    authoring = vars(cluster.peers[node.number].authoring)
     authoring["_time"] = lambda now, drafts: (Hlc(0), START_US + SECOND_US)
     node.asked_count += 1
     command = write(node, namespace, "backdated")

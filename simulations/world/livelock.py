@@ -23,12 +23,12 @@ HAPPENINGS_MAX: Final = 50_000
 PARTS: Final = {
     "membership": "neighbours.hierarchy",
     "discovery": "neighbours.directory.discovery",
-    "introductions": "neighbours.introductions",
+    "introductions": "neighbours.handshakes",
     "providers": "neighbours.directory.providers",
     "dissemination": "replication.disseminator",
     "reconciliation": "replication.reconciler",
     "replication": "replication",
-    "statements": "statements",
+    "statements": "freshness_gossip",
 }
 """The machines with timers, and where they stand in a peer."""
 

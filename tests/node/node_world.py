@@ -189,14 +189,14 @@ class Living:
     def is_settled(self) -> bool:
         """Whether it may write and has streams to everybody it knows."""
         core = self.node.peer.core
-        others = len(self.node.peer.introductions.known)
+        others = len(self.node.peer.handshakes.known)
         return core.freshness.is_fresh(clocks.read()) and len(core.connected) == others
 
     @property
     def standing(self) -> str:
         """For the reader of a failed test."""
         node, core = self.node, self.node.peer.core
-        known = [each.chain.name for _, each in node.peer.introductions.known.items()]
+        known = [each.chain.name for _, each in node.peer.handshakes.known.items()]
         age_ms = core.freshness.age_us(clocks.read()) // 1_000
         drops = dict(node.driver.links.drops) if node.driver.links else {}
         ends = dict(node.streams.ends)

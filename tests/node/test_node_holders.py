@@ -82,7 +82,7 @@ def test_a_forget_erases_everywhere_whatever_the_normal_form_of_its_reason(reaso
         async with federation(realm.member("acme"), realm.member("bell")) as (acme, bell):
             id = (await acme.call("remember", text="otters", namespace="commons/news"))["id"]
             await until(lambda: bell.holds(id), "bell has it")
-            target, (agent,) = bytes.fromhex(id), acme.node.peer.recordkeeping.agents
+            target, (agent,) = bytes.fromhex(id), acme.node.peer.record_sync.agents
             draft = Draft(Kind.FORGET, ForgetBody(bytes(32), (target,), reason))
             await acme.node.driver.ask(Author(agent, "commons/news", (draft,)))
             await until(lambda: not bell.node.store.delta(target).delta.body, "bell erases it")

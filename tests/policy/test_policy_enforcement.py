@@ -111,10 +111,10 @@ def test_narrowing_hands_over_the_only_copy_then_erases_and_widening_does_not_fo
     world.run(10)
     assert "acme/x" not in us.store.namespaces()
 
-    arrive, us.peer.intake.arrive = us.peer.intake.arrive, lambda arrivals, now: []
+    arrive, us.peer.ingress.arrive = us.peer.ingress.arrive, lambda arrivals, now: []
     world.enact("acme/x", 'regions = ["eu-*", "us-*"]')
     assert code(world.write(us, "acme/x")) == "log_handed_over"
-    us.peer.intake.arrive = arrive
+    us.peer.ingress.arrive = arrive
     world.until(lambda: holds(us, ids), 300)
     more = world.write(us, "acme/x").ids
     world.until(lambda: holds(world.eu, more))

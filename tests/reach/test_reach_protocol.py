@@ -202,7 +202,7 @@ def test_one_organisation_cannot_fill_the_holder(world):
 def test_a_holder_that_is_no_contact_is_found_in_the_dht(world, monkeypatch):
     monkeypatch.setattr(type(world.thin.peer.replication), "is_mesh", False)
     world.run(25)
-    contacts = world.thin.peer.introductions
+    contacts = world.thin.peer.handshakes
     for node in (world.eu, world.us):
         contacts.retire(node.peer.core.own.peer)
     reads = world.thin.peer.neighbours.directory.providers.counts.reads

@@ -264,7 +264,7 @@ class _Versions:
     def committed(self, *_: object) -> None:
         for node in self._trial.world.nodes:
             if isinstance(node.peer, Peer):
-                known = node.peer.introductions.known.items()
+                known = node.peer.handshakes.known.items()
                 self._seen += [each.version for _, each in known if each.is_reached]
 
     def answered(self, *_: object) -> None:

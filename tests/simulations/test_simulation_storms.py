@@ -56,7 +56,7 @@ class Unclearing(FreshnessGossip):
 
 def make_unclearing(*parts: Any, **more: Any) -> Peer:
     peer = Peer(*parts, **more)
-    peer.statements = Unclearing(peer.core)
+    peer.freshness_gossip = Unclearing(peer.core)
     return peer
 
 

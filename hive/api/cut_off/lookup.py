@@ -49,7 +49,7 @@ async def restorable(
     after: Position | None = None,
 ) -> list[CutOff]:
     """The wanted cut-off deltas at or below a namespace that have their text, oldest first."""
-    keeper, found = call.node.peer.stores.cut_off, list[CutOff]()
+    keeper, found = call.node.peer.write_queue.cut_off, list[CutOff]()
     while len(found) < count_max and (page := call.node.store.cut_offs(PAGE_COUNT, after)):
         after = page[-1].position
         found += [

@@ -189,7 +189,7 @@ async def _select(
 
 
 def _require_text(call: Call, kept: CutOff) -> CutOff:
-    if not call.node.peer.stores.cut_off.is_restorable(kept):
+    if not call.node.peer.write_queue.cut_off.is_restorable(kept):
         raise NotFound(
             f"the text of {kept.delta.id.hex()[:12]} was forgotten, dropped or has expired",
             hint="`hive cut-off list` shows what is still kept",
@@ -231,7 +231,7 @@ def _entry(call: Call, kept: CutOff) -> CutOffEntry:
         "body": views.body_view(views.body_of(delta)),
         "cause": _cause(call, kept),
         "cut_at_ms": kept.cut_at_ms,
-        "kept_until_ms": call.node.peer.stores.cut_off.kept_until_ms(kept),
+        "kept_until_ms": call.node.peer.write_queue.cut_off.kept_until_ms(kept),
         "restored_as": copy.hex() if copy else None,
     }
 

@@ -45,7 +45,7 @@ def with_targets(call: Call, selected: Iterable[CutOff]) -> list[CutOff]:
         id = _target_of(kept.delta)
         target = call.node.store.cut_off(id) if id and id not in found else None
         if target and is_visible(call, target.delta.header) and not restored_as(call, target.delta):
-            pending += [target] if call.node.peer.stores.cut_off.is_restorable(target) else []
+            pending += [target] if call.node.peer.write_queue.cut_off.is_restorable(target) else []
     return sorted(found.values(), key=lambda kept: kept.position)
 
 

@@ -187,7 +187,7 @@ def _readable(call: Call, asked: Recall) -> Sequence[str]:
 
 
 def _scope(call: Call, readable: Iterable[str], filter: RecallFilter) -> Scope:
-    expired_ms = call.node.peer.stores.expiry.expired_up_to_ms
+    expired_ms = call.node.peer.write_queue.expiry.expired_up_to_ms
     namespaces = tuple((name, expired_ms(name)) for name in readable)
     return Scope(namespaces, filter.as_of_ms, filter.valid_at_ms, hidden=filter.hidden)
 

@@ -250,7 +250,7 @@ def _item(call: Call, relative: Relative, parents: list[str]) -> LineageItem:
     if held is None:
         return {"id": id.hex(), "depth": depth, "state": "unavailable", "parents": []}
     line, text = views.log_view(call.core, held), ""
-    if views.as_of_now(call.node.peer.stores.expiry, held) is not held:
+    if views.as_of_now(call.node.peer.write_queue.expiry, held) is not held:
         line["state"] = "expired"
     if line["state"] == "live" and (body := views.body_of(held.delta)):
         text = body.reason if isinstance(body, InvalidateBody) else searchable_text(body)

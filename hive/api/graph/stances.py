@@ -92,7 +92,7 @@ async def _write(
     id, header = target.delta.id.hex(), target.delta.header
     if header.kind not in (Kind.MEMORY, Kind.SUPERSEDE, Kind.LINK):
         raise ConfigError(f"{id[:12]} is not a memory or link", hint=f"see `hive show {id[:12]}`")
-    if not views.as_of_now(call.node.peer.stores.expiry, target).delta.body:
+    if not views.as_of_now(call.node.peer.write_queue.expiry, target).delta.body:
         raise StateError(f"the content of {id[:12]} is gone", hint=f"see `hive show {id[:12]}`")
     home, core = header.namespace, call.core
     where = call.namespace(namespace or (home if call.allows(LINK, home) else None))

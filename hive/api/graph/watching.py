@@ -103,7 +103,7 @@ class Watch:
 
     def _event(self, held: Held) -> Event | None:
         header = held.delta.header
-        body = views.body_of(views.as_of_now(self._call.node.peer.stores.expiry, held).delta)
+        body = views.body_of(views.as_of_now(self._call.node.peer.write_queue.expiry, held).delta)
         match body if held.state is State.LIVE else None:
             case ForgetBody(targets=targets, reason=reason):
                 erased = [id for id in targets if self._erased(held, id)]

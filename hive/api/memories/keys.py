@@ -29,7 +29,7 @@ async def versions_by_key(
 def current_of(call: Call, versions: Sequence[DeltaId]) -> Held | None:
     """The last version that has content; None if the memory has expired."""
     for held in filter(None, map(call.get, reversed(versions))):
-        if views.has_ended(call.node.peer.stores.expiry, held.delta.header):
+        if views.has_ended(call.node.peer.write_queue.expiry, held.delta.header):
             return None
         if views.content_in(held.delta):
             return held

@@ -75,7 +75,7 @@ class Gathering:
         self._deadline += trio.current_time() - began  # a first query builds the local index
         found += [each.findings for each in gathered.outcomes if STATUS_OF[each.reason] == ANSWERED]
         self.is_truncated |= any(each.is_truncated for each in found)
-        has_ended = node.peer.stores.expiry.is_hidden
+        has_ended = node.peer.write_queue.expiry.is_hidden
         return [
             replace(each, deltas=tuple(one for one in each.deltas if not has_ended(one.header)))
             for each in found

@@ -180,7 +180,7 @@ async def _is_ended(
 
 async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> CollectedHeads:
     """Seals the former generation behind its last write: from now on only the new one signs."""
-    if Inception(new.record.inception) in node.peer.recordkeeping.sessions:
+    if Inception(new.record.inception) in node.peer.record_sync.sessions:
         agent = cast("Signed[AgentRecord]", new)
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)
     collected = await node.heads.collect(new.record, ROTATED)

@@ -40,7 +40,7 @@ class CopyWatch:
         log: Log,
         heads: HeadCollector,
     ) -> None:
-        core, self._records = peer.core, peer.recordkeeping
+        core, self._records = peer.core, peer.record_sync
         self._core, self._desk, self._admit, self._log = core, desk, admit, log
         self._heads = heads
         self._logged = {copy.inception for copy in copies_in(core.trust, core.own.org)}

@@ -58,7 +58,7 @@ def findings(peer: Peer) -> list[View]:
         )
     outdated = sorted(
         contact.chain.name
-        for _, contact in peer.introductions.known.items()
+        for _, contact in peer.handshakes.known.items()
         if contact.chain.org == peer.core.own.org and 0 < contact.version < EXTENSIONS
     )
     if outdated:

@@ -29,7 +29,7 @@ def _alone(node: Node) -> list[View]:
     core = node.peer.core
     counts = core.live_chain(core.own.record, clocks.read()) is not None
     is_online = node.driver.datagrams is not None
-    if not (counts and is_online and node.peer.introductions.is_alone):
+    if not (counts and is_online and node.peer.handshakes.is_alone):
         return []
     greeted = node.acquaintances.greeted
     if not greeted and not _knows_others(node):
@@ -139,7 +139,7 @@ def _small_buffer(node: Node) -> list[View]:
 def _exposed(node: Node) -> list[View]:
     if node.settings.network != "lan":
         return []
-    known = list(node.peer.introductions.known.items())
+    known = list(node.peer.handshakes.known.items())
     hosts = {each.endpoint.host for _, each in known if each.is_reached}
     public = sorted(host for host in hosts if is_numeric(host) and ip_address(host).is_global)
     if not public:

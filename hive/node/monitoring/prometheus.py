@@ -124,18 +124,18 @@ def _ingress(node: Node) -> Iterator[MetricFamily]:
 
 
 def _waiting(node: Node) -> Iterator[MetricFamily]:
-    waiting = len(node.peer.intake.waiting)
+    waiting = len(node.peer.ingress.waiting)
     yield one(
         "hive_waiting_arrivals",
         "gauge",
         "Received deltas waiting for a missing dependency.",
         waiting,
     )
-    orphans = node.peer.recordkeeping.orphan_count
+    orphans = node.peer.record_sync.orphan_count
     yield one(
         "hive_recordkeeping_orphans", "gauge", "Records waiting for their parent record.", orphans
     )
-    drafts = node.peer.authorship.queued_count
+    drafts = node.peer.authoring.queued_count
     yield one("hive_authorship_drafts", "gauge", "Local writes queued for ingress.", drafts)
 
 
@@ -159,7 +159,7 @@ def _custody(node: Node) -> Iterator[MetricFamily]:
 
 def _costs(node: Node) -> Iterator[MetricFamily]:
     core, now_us = node.peer.core, clocks.read().monotonic_us
-    known = [peer for peer, _ in node.peer.introductions.known.items()]
+    known = [peer for peer, _ in node.peer.handshakes.known.items()]
     yield by(
         "hive_budget_accounts",
         "gauge",
@@ -171,8 +171,8 @@ def _costs(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_budget_shunned", "gauge", "Contacts that are temporarily blocked.", shunned)
     left = min((core.budgets.left_permille(peer, now_us) for peer in known), default=1_000)
     yield one("hive_budget_left_permille", "gauge", "Lowest remaining budget of any contact.", left)
-    totals = [count.bytes_count for _, count in core.shares.totals()]
-    shares = {"guaranteed": core.shares.guaranteed_bytes, "largest": max(totals, default=0)}
+    totals = [count.bytes_count for _, count in core.quotas.totals()]
+    shares = {"guaranteed": core.quotas.guaranteed_bytes, "largest": max(totals, default=0)}
     yield by(
         "hive_quota_bytes",
         "gauge",
@@ -221,7 +221,7 @@ def _hierarchy(node: Node) -> Iterator[MetricFamily]:
 
 
 def _introduction(node: Node) -> Iterator[MetricFamily]:
-    known = [each for _, each in node.peer.introductions.known.items()]
+    known = [each for _, each in node.peer.handshakes.known.items()]
     states = {
         "known": len(known),
         "reached": sum(each.is_reached and not each.is_dead for each in known),
@@ -329,7 +329,7 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
         record.LABEL: (end_ms * 1_000 - now.wall_us) // 1_000_000
         for record, end_ms in ends_of(core.trust, core.own.record, now.wall_us // 1_000)
     }
-    agents = tuple(node.peer.recordkeeping.agents.values())
+    agents = tuple(node.peer.record_sync.agents.values())
     for label, records in (("node", (core.own.record,)), ("agent", agents)):
         chains = filter(None, map(core.trust.chain_of, records))
         if ends := [each.not_after_ms for each in chains if not core.trust.is_revoked(each)]:
@@ -420,7 +420,7 @@ def _store(node: Node) -> Iterator[MetricFamily]:
     usage = node.store.usage()
     bytes_by = {"used": usage.bytes_used, "max": usage.bytes_max}
     yield by("hive_store_bytes", "gauge", "Store file size and limit.", "what", bytes_by)
-    ended = node.peer.stores.expiry.dropped_count
+    ended = node.peer.write_queue.expiry.dropped_count
     yield one("hive_expiry_bodies_total", "counter", "Memory bodies that expired.", ended)
     yield one("hive_store_rows_total", "counter", "Total rows written.", node.store.last_row())
     spaces: Iterable[str] = node.store.namespaces()

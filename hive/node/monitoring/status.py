@@ -127,8 +127,8 @@ def status(node: Node, held: Digest) -> View:
                 prefix: ms // DAY_MS for prefix, ms in sorted(node.settings.lives_ms.items())
             },
             "damaged_entries": node.store.damaged_count,
-            "bodies_ended": node.peer.stores.expiry.dropped_count,
-            "guaranteed_bytes": core.shares.guaranteed_bytes,
+            "bodies_ended": node.peer.write_queue.expiry.dropped_count,
+            "guaranteed_bytes": core.quotas.guaranteed_bytes,
             "shares": _shares(core),
         },
         **({"custody": devices} if (devices := custody.status(node)) else {}),
@@ -136,7 +136,7 @@ def status(node: Node, held: Digest) -> View:
         **({"postgres": postgres.status(node)} if node.postgres else {}),
         "policy": policy_status(node.peer, now),
         "recall": {"row": node.projector.followed_row},
-        "peers": {"connected": len(core.connected), "known": len(node.peer.introductions.known)},
+        "peers": {"connected": len(core.connected), "known": len(node.peer.handshakes.known)},
         "providers": _provided_and_sought(node),
         "forks": len(core.quarantine.proofs()),
         "healed_forks": len(core.quarantine.withdrawn.by_id),
@@ -163,7 +163,7 @@ def _shares(core: Core) -> list[View]:
     for signed in core.trust.records_of(OrgRecord):
         assert isinstance(signed.record, OrgRecord)
         names[signed.record.inception] = signed.record.name
-    largest = sorted(core.shares.totals(), key=lambda share: -share[1].bytes_count)
+    largest = sorted(core.quotas.totals(), key=lambda share: -share[1].bytes_count)
     return [
         {
             "org_name": names.get(org, ""),
@@ -184,7 +184,7 @@ def peers(node: Node) -> list[View]:
     """Every contact with its state."""
     budgets, now_us = node.peer.core.budgets, clocks.read().monotonic_us
     listed, labels = [], NodeLabels(node.peer.core.trust)
-    for peer, known in node.peer.introductions.known.items():
+    for peer, known in node.peer.handshakes.known.items():
         listed.append(
             {
                 "peer": peer.hex(),
@@ -209,7 +209,7 @@ def metrics(node: Node) -> View:
     """Counters of every part."""
     found: dict[str, Any] = node.metrics.snapshot()
     found["reconciliation"] = dict(node.peer.replication.reconciler.counters)
-    found["waiting"] = len(node.peer.intake.waiting)
+    found["waiting"] = len(node.peer.ingress.waiting)
     found["inbox"] = {"events": len(node.driver.inbox), "drops": node.driver.inbox.dropped_count}
     found["discovery"] = {
         "errands_finished": node.peer.discovery.finished_count,
@@ -291,7 +291,7 @@ def write_findings(node: Node) -> list[View]:
     if core.live_chain(core.own.record, now) is None:
         reason = _ended_by(core, core.own.record, refusals.WRITER_NOT_VALID)
         found.append(_finding("error", reason, f"the node {core.own.name}"))
-    for inception, record in node.peer.recordkeeping.agents.items():
+    for inception, record in node.peer.record_sync.agents.items():
         signed, chain = core.trust.signed(record), core.live_chain(record, now)
         name = signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
         is_default = node.settings.agent in (name, inception.hex())
@@ -349,7 +349,7 @@ def _clock_findings(core: Core, now_ms: int) -> list[View]:
 
 def _agent_findings(node: Node) -> list[View]:
     """Whether there is nobody to write here, or not the one whom the settings name."""
-    core, agents, wanted = node.peer.core, node.peer.recordkeeping.agents, node.settings.agent
+    core, agents, wanted = node.peer.core, node.peer.record_sync.agents, node.settings.agent
     records = [core.trust.signed(record) for record in agents.values()]
     names = [getattr(signed.record, "name", "") for signed in records if signed is not None]
     names += [inception.hex() for inception in agents]

@@ -73,7 +73,7 @@ def state_of(node: Node, peer: PeerId) -> str:
 
 def _members(node: Node, hierarchy: Hierarchy, place: Place) -> list[PeerId]:
     """The members of a cell that this node knows, super-peers first, the dead among them."""
-    known = [peer for peer, _ in node.peer.introductions.known.items()]
+    known = [peer for peer, _ in node.peer.handshakes.known.items()]
     seen = dict.fromkeys((*hierarchy.super_peers(place), *hierarchy.cell_peers(place)))
     if place == hierarchy.place:
         seen[node.peer.core.own.peer] = None
@@ -83,7 +83,7 @@ def _members(node: Node, hierarchy: Hierarchy, place: Place) -> list[PeerId]:
 
 def _member(node: Node, peer: PeerId, is_super_peer: bool, labels: NodeLabels) -> View:
     core = node.peer.core
-    known = node.peer.introductions.known.get(peer)
+    known = node.peer.handshakes.known.get(peer)
     is_own = peer == core.own.peer
     chain = core.trust.chain_of(core.own.record) if is_own else known.chain if known else None
     return {

@@ -54,7 +54,7 @@ def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | Non
     if node.is_copy:
         return Refusal(COPIED_STORE)
     now = clocks.read()
-    refusal = node.peer.authorship.dry_run(agent, namespace, now)
+    refusal = node.peer.authoring.dry_run(agent, namespace, now)
     refusal = refusal or node.peer.lag.refusal(CheckWrite(namespace, ""), now)
     if refusal is None and (usage := node.store.usage()).is_full:
         return Refusal(refusals.STORE_FULL, f"{usage.bytes_used} bytes used")
@@ -64,7 +64,7 @@ def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | Non
 def default_writes(node: Node, count_max: int = NAMESPACE_COUNT_MAX) -> dict[str, Refusal | None]:
     """The default agent's outcome by namespace, the default one first; empty without an agent."""
     core, now_ms = node.peer.core, clocks.read().wall_us // 1_000
-    for agent, record in node.peer.recordkeeping.agents.items():
+    for agent, record in node.peer.record_sync.agents.items():
         chain = core.trust.chain_of(record)
         if chain and node.settings.agent in (chain.name, agent.hex()):
             others = (*(each.prefix for each in chain.capabilities), *core.policies.prefixes)

@@ -163,7 +163,7 @@ class OrgPeers:
         ports = [port for _, port in parsed(self._lines(KIN_META))]
         endpoints = [
             each.endpoint
-            for _, each in self._peer.introductions.known.items()
+            for _, each in self._peer.handshakes.known.items()
             if each.record is None and each.chain.org == self._peer.core.own.org
         ]
         guesses = [(at.host, at.port) for at in endpoints]
@@ -179,7 +179,7 @@ class OrgPeers:
     def remembered(self, own: tuple[str, int] | None) -> list[Write]:
         """The addresses of complete contacts and of our own organisation, for the next start."""
         met = (each.endpoint for each in self._contacts())
-        former = self._peer.neighbours.greetings.former
+        former = self._peer.neighbours.bootstrap.former
         self._acquaintances.remember((at.host, at.port) for at in (*met, *former))
         kin = list(dict.fromkeys((*self._known(), *self._confirmed(own))))
         return [PutMeta(KIN_META, "\n".join(kin[:ADDRESS_COUNT_MAX]).encode())]
@@ -194,7 +194,7 @@ class OrgPeers:
 
     def _contacts(self) -> list[KnownPeer]:
         """Complete contacts, the living first, one of each organisation in turn."""
-        known = [each for _, each in self._peer.introductions.known.items() if each.record]
+        known = [each for _, each in self._peer.handshakes.known.items() if each.record]
         live = [each for each in known if each.is_reached and not each.is_dead]
         gone = [each for each in known if each.is_dead or not each.is_reached]
         return [each for part in (live, gone) for each in in_turn(part, lambda of: of.chain.org)]

@@ -135,7 +135,7 @@ class RequestExchange:
         """The pending requests at this node's contacts, and the nodes that did not answer."""
         silent = {
             format_address((each.endpoint.host, each.record.addresses[0].tls_port)): each.chain
-            for _, each in self._peer.introductions.known.items()
+            for _, each in self._peer.handshakes.known.items()
             if each.record and not each.is_dead
         }
         found: list[Located] = []

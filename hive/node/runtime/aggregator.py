@@ -93,7 +93,7 @@ class Aggregator:
             from hive.privacy.bounding import Bounds, bounded_counts
             from hive.privacy.noise import add_noise
 
-            bounds, expiry = Bounds.of(job.grant, job.query), self._peer.stores.expiry
+            bounds, expiry = Bounds.of(job.grant, job.query), self._peer.write_queue.expiry
             expired_ms = {name: expiry.expired_up_to_ms(name) for name in job.namespaces}
 
             def draw() -> Figures:

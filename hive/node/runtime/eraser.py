@@ -110,7 +110,7 @@ class Eraser:
 
     async def sweep_cut_off(self) -> None:
         """Applies the erasures that are due to cut-off deltas and restored copies."""
-        keeper = self._driver.peer.stores.cut_off
+        keeper = self._driver.peer.write_queue.cut_off
         if not (self._store.cut_off_ids(b"", 1) or self._store.restored_pairs(1)):
             return
         keeper.request_sweep()
@@ -178,12 +178,12 @@ class Eraser:
         oldest, peer = self._store.cut_offs(1), self._driver.peer
         if (
             oldest
-            and peer.stores.cut_off.kept_until_ms(oldest[0]) <= clocks.read().wall_us // 1_000
+            and peer.write_queue.cut_off.kept_until_ms(oldest[0]) <= clocks.read().wall_us // 1_000
         ):
             with trio.move_on_after(FRESHNESS_WAIT_S):
                 await _until(lambda: peer.core.freshness.is_fresh(clocks.read()))
             await self.sweep_cut_off()
-        elif peer.stores.cut_off.is_sweeping:
+        elif peer.write_queue.cut_off.is_sweeping:
             await self.sweep_cut_off()
 
     async def _sweep_expired(self) -> None:
@@ -192,11 +192,11 @@ class Eraser:
         swept_us = int.from_bytes(self._store.meta(SWEPT_META) or b"")
         is_recent = 0 <= now_us - swept_us < self._delay_us
         has_retention = not is_recent and any(map(peer.core.law.life_ms, self._store.namespaces()))
-        if not (has_retention or peer.stores.expiry.deadlines.has_work(now_us // 1_000)):
+        if not (has_retention or peer.write_queue.expiry.deadlines.has_work(now_us // 1_000)):
             return
         with trio.move_on_after(FRESHNESS_WAIT_S):
             await _until(lambda: peer.core.freshness.is_fresh(clocks.read()))
-        expiry, has_backlog = peer.stores.expiry, True
+        expiry, has_backlog = peer.write_queue.expiry, True
         while has_backlog:
             expiry.request_sweep()
             self._driver.post(Ticked())

@@ -99,7 +99,7 @@ class Questions:
         asked = GraphQuestion.from_body_untrusted(job.untrusted_payload)
         if not job.namespaces:
             return Findings(payload=ANSWERED)
-        expiry, as_of_ms = self._peer.stores.expiry, unpack_time(asked.as_of)
+        expiry, as_of_ms = self._peer.write_queue.expiry, unpack_time(asked.as_of)
         scope = Scope(
             tuple((name, expiry.expired_up_to_ms(name)) for name in job.namespaces),
             as_of_ms,

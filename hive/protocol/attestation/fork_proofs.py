@@ -40,9 +40,9 @@ TELLERS_MAX: Final = 256
 class ForkProofs:
     """The part of a peer that deals with forks."""
 
-    def __init__(self, core: Core, stores: WriteQueue) -> None:
+    def __init__(self, core: Core, write_queue: WriteQueue) -> None:
         self._core = core
-        self._stores = stores
+        self._write_queue = write_queue
         self._checks: SharedMap[Token, tuple[ForkProof, int, bytes]] = SharedMap(CHECKS_MAX, 1)
         self._waiting: BoundedMap[PeerId, BoundedMap[Digest, tuple[ForkProof, RecordId]]]
         self._waiting = BoundedMap(TELLERS_MAX)
@@ -65,7 +65,7 @@ class ForkProofs:
         ]
         writes += self._cut(proof, first_bad)
         token = self._core.tokens.fresh()
-        effects: Effects = [self._stores.store(token, tuple(writes))]
+        effects: Effects = [self._write_queue.store(token, tuple(writes))]
         payload = Forks((proof.to_bytes(),)).to_body()
         effects += [
             SendFrame(peer, payload) for peer in self._core.connected if self._may(peer, proof)

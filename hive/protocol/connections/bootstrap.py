@@ -30,8 +30,8 @@ ALONE_WAIT_DIVISOR: Final = 4
 class Bootstrap:
     """Addresses to greet, and when."""
 
-    def __init__(self, introductions: Handshakes, config: HandshakeConfig, stream: Stream) -> None:
-        self._introductions = introductions
+    def __init__(self, handshakes: Handshakes, config: HandshakeConfig, stream: Stream) -> None:
+        self._handshakes = handshakes
         self._config = config
         self._stream = stream
         self._seeds: tuple[Endpoint, ...] = ()
@@ -75,7 +75,7 @@ class Bootstrap:
     def next(self, now: Now) -> Effects:
         """Who knows nobody greets all addresses, the longer the rarer: it may be its own clock that
         refuses everybody, or they are too busy, and each try costs them a handshake."""
-        is_alone, wait_us = not self._introductions.known, self._config.bootstrap_interval_us
+        is_alone, wait_us = not self._handshakes.known, self._config.bootstrap_interval_us
         self._alone_at = (self._alone_at or now.monotonic_us) if is_alone else None
         if self._alone_at is not None:
             alone_us = now.monotonic_us - self._alone_at
@@ -95,7 +95,7 @@ class Bootstrap:
     def _lost(self) -> list[Endpoint]:
         if self._former and not self._stream.below(FORMER_TURN):
             return self.former
-        known = [each for _, each in self._introductions.known.items()]
+        known = [each for _, each in self._handshakes.known.items()]
         live = [each for each in known if each.is_reached and not each.is_dead]
         reached = dict.fromkeys(door for each in live for door in each.doors)
         return [endpoint for endpoint in self._seeds if endpoint not in reached]

@@ -133,7 +133,7 @@ class Providers:
         self,
         core: Core,
         config: ProviderConfig,
-        introductions: Handshakes,
+        handshakes: Handshakes,
         scope: Scope,
     ) -> None:
         self._scope = scope
@@ -145,7 +145,7 @@ class Providers:
         """The organisations whose nodes this node must meet, by the regions of a DHT."""
         self._org_reads: dict[str, tuple[int, int]] = {}
         """For each of them when it is read next, and the interval before that read."""
-        self._introductions = introductions
+        self._handshakes = handshakes
         self._provided: dict[str, _Provided] = {}
         self._unsigned: dict[Token, tuple[str, ProviderRecord]] = {}
         self._asked: BoundedMap[str, MonotonicUs] = BoundedMap(config.sought_max)
@@ -379,7 +379,7 @@ class Providers:
         because the next ones may be dead or forged."""
         own, count = self._core.own.peer, self._config.holders_max
         peers = sorted({_peer_of(each) for each in records}, key=lambda peer: (peer < own, peer))
-        unmet = [each for each in peers if each != own and not self._introductions.contact(each)]
+        unmet = [each for each in peers if each != own and not self._handshakes.contact(each)]
         return [*unmet[:count], *self._core.stream.sample(unmet[count:], count)]
 
     def _preference(self, each: FoundRecord, name: str) -> tuple[bool, bool, bytes]:
@@ -400,12 +400,12 @@ class Providers:
                 self._served_by.put(peer, tuple(dict.fromkeys((*self.names_of(peer), name))))
             if peer in self._core.connected:
                 continue
-            self._introductions.sought.put(peer, None)
-            known = self._introductions.known.get(peer)
+            self._handshakes.sought.put(peer, None)
+            known = self._handshakes.known.get(peer)
             if known is None or known.record is None:
                 unknown.append(peer)
             else:
-                effects += self._introductions.stream_wanted(known, now)
+                effects += self._handshakes.stream_wanted(known, now)
         return unknown, effects
 
 

@@ -193,7 +193,7 @@ class Queries:
         self._number = 0
         self._errands: dict[int, Query] = {}
         self._waiting: list[Wish] = []
-        self._introductions: dict[PeerId, int] = {}
+        self._handshakes: dict[PeerId, int] = {}
         self._named: dict[PeerId, Wish] = {}
         """Peers that somebody named, until the word of that one has proved true or false."""
         self.publishing: Callable[[Opened, Now, int], None] = lambda opened, now, count: None
@@ -211,13 +211,13 @@ class Queries:
 
     def is_introducing(self, peer: PeerId) -> bool:
         """Whether an errand waits for a peer that it was told of."""
-        return peer in self._introductions
+        return peer in self._handshakes
 
     @property
     def deadline(self) -> int | None:
         """When an errand or introduction runs out; both begin in order of time."""
         times = [errand.ends_at for errand in self._errands.values()]
-        times += list(self._introductions.values())[:1]
+        times += list(self._handshakes.values())[:1]
         for errand in self._errands.values():
             times += [] if errand.doubt_at is None else [errand.doubt_at]
         return min(times, default=None)
@@ -326,7 +326,7 @@ class Queries:
 
     def contact_verified(self, contact: Contact, now: Now) -> list[DiscoveryEffect]:
         """A session stands: whoever waits for it asks."""
-        self._introductions.pop(contact.peer, None)
+        self._handshakes.pop(contact.peer, None)
         sought = self._named.pop(contact.peer, None)
         effects = [] if sought is None else self._spared(sought)
         for number, errand in list(self._errands.items()):
@@ -337,7 +337,7 @@ class Queries:
 
     def unreachable(self, peer: PeerId, now: Now) -> list[DiscoveryEffect]:
         """No session came about."""
-        self._introductions.pop(peer, None)
+        self._handshakes.pop(peer, None)
         effects: list[DiscoveryEffect] = []
         for number, errand in list(self._errands.items()):
             if errand.lookup.candidate(peer) is not None:
@@ -393,7 +393,7 @@ class Queries:
     def expire(self, now: Now) -> list[DiscoveryEffect]:
         """Ends introductions and errands whose time is up."""
         effects: list[DiscoveryEffect] = []
-        late = [p for p, due_at in self._introductions.items() if due_at <= now.monotonic_us]
+        late = [p for p, due_at in self._handshakes.items() if due_at <= now.monotonic_us]
         for peer in late:
             effects += self.unreachable(peer, now)
         for number, errand in list(self._errands.items()):
@@ -436,13 +436,13 @@ class Queries:
         self, peer: PeerId, untrusted_address: bytes, now: Now
     ) -> list[DiscoveryEffect] | None:
         """Wants a session, unless that is under way; None where the address is none."""
-        if peer in self._introductions:
+        if peer in self._handshakes:
             return []
         try:
             address = address_from_untrusted(untrusted_address)
         except MalformedFrame:
             return None
-        self._introductions[peer] = now.monotonic_us + self._config.introduction_timeout_us
+        self._handshakes[peer] = now.monotonic_us + self._config.introduction_timeout_us
         return [Introduce(peer, address)]
 
     def _ask(

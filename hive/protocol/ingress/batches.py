@@ -184,7 +184,7 @@ class Committer:
         delta, leaf, store = run.opening, judgement.leaf, self.view.store
         store.damaged.pop(delta.id)
         if (old := store.held(delta.id)) is not None:
-            self.view.shares.move(replace(old, delta=delta))
+            self.view.quotas.move(replace(old, delta=delta))
         if isinstance(verdict, Voided) or leaf is None:
             return [PutDelta(delta, State.VOID, is_repair=True)]
         region = judgement.writer.region if judgement.writer else ""
@@ -193,7 +193,7 @@ class Committer:
 
     def _count(self, run: Run, state: State, org: Inception) -> None:
         """What a peer brought, as it is kept; a void that becomes live was counted without body."""
-        store, shares, id = self.view.store, self.view.shares, run.ids[0]
+        store, shares, id = self.view.store, self.view.quotas, run.ids[0]
         if not store.holds(run):
             shares.charge(org, run)
         elif state is State.LIVE and store.state(id) is State.VOID:
@@ -204,7 +204,7 @@ class Committer:
     def charge(self, judgement: Judgement, *, is_back: bool = False) -> None:
         """Counts an own run against the quota of its author's organisation, or gives it back."""
         if judgement.leaf is not None:
-            shares, org = self.view.shares, judgement.leaf.org
+            shares, org = self.view.quotas, judgement.leaf.org
             (shares.refund if is_back else shares.charge)(org, judgement.run)
 
     def store(self, token: Token, writes: Sequence[Write], runs: Sequence[Run]) -> list[Output]:

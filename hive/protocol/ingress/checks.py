@@ -120,9 +120,9 @@ def quota_lasts(judgement: Judgement, view: View) -> Verdict | None:
     if leaf is None:
         return None
     if not store.holds(run):
-        lack = view.shares.lack(leaf.org, run)
+        lack = view.quotas.lack(leaf.org, run)
     elif judgement.void is None and store.state(run.ids[0]) is State.VOID:
-        lack = view.shares.lack_of_body(run.opening, len(run.opening.body))
+        lack = view.quotas.lack_of_body(run.opening, len(run.opening.body))
     else:
         return None
     return judgement.of_one(Refusal(refusals.OVER_QUOTA, lack)) if lack else None

@@ -370,7 +370,7 @@ class IngressPipeline:
             return []
         if brought.id in self._bodies:
             return [DeltaRefused(Refusal(refusals.DUPLICATE), judgement.arrival.sender, brought.id)]
-        if lack := self._view.shares.lack_of_body(held, len(brought.body)):
+        if lack := self._view.quotas.lack_of_body(held, len(brought.body)):
             refusal = Refusal(refusals.OVER_QUOTA, lack)
             return [DeltaRefused(refusal, judgement.arrival.sender, brought.id)]
         delta = replace(held, body=brought.body)

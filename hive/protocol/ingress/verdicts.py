@@ -184,7 +184,7 @@ class View:
     budgets: Budgets
     freshness: Freshness
     quarantine: Quarantine
-    shares: StorageQuotas
+    quotas: StorageQuotas
     epochs: EpochPort
     law: LawPort
     durability: DurabilityPort

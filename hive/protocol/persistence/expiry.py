@@ -123,7 +123,7 @@ class Expiry:
             if _is_expiring(write):
                 self.deadlines.note_write()
             for delta in self._ended_in(write):
-                self._core.shares.release(delta, len(delta.body), is_cut=False)
+                self._core.quotas.release(delta, len(delta.body), is_cut=False)
                 settled.append(DropBody(delta.id))
         return tuple(settled)
 

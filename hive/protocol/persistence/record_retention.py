@@ -54,7 +54,7 @@ class RecordRetention:
         for org in dict.fromkeys(map(org_of, core.trust.records_of(OrgRecord))):
             if org and org != core.own.org:
                 usage = stored.usage(org)
-                core.shares.charge_record(Inception(org), usage.bytes_count, usage.record_count)
+                core.quotas.charge_record(Inception(org), usage.bytes_count, usage.record_count)
 
     def admitted(self, signed: Signed[Record]) -> list[Write]:
         """What is stored of a new record at once."""
@@ -76,7 +76,7 @@ class RecordRetention:
         """The store has this record from now on."""
         org = self._core.trust.org_of(signed.id)
         if org is not None and not self._is_kept_at_once(signed):
-            self._core.shares.charge_record(org, len(signed.to_bytes()))
+            self._core.quotas.charge_record(org, len(signed.to_bytes()))
 
     def stored(self, brought: Iterable[PutRecord]) -> None:
         """The disk has these: no earlier, or a delta would come without its records."""

@@ -94,7 +94,7 @@ class WriteQueue:
         brought = self._leaves.under(writes)
         self._changes[token] = self._changed_by(writes)
         self._release(writes, token)
-        writes += self._core.shares.given()
+        writes += self._core.quotas.given()
         if [header for header in _headers_in(writes) if self._core.bind(header)]:
             writes += (self._core.regions_note(),)
         duties = tuple(filter(_is_duty, writes))
@@ -220,7 +220,7 @@ class WriteQueue:
 
     def recover(self) -> None:
         """Who takes how much of the store, as it stands."""
-        self._core.shares.recover(self._core.reader)
+        self._core.quotas.recover(self._core.reader)
         # Without the note, even an empty one, every start reads the heads of all logs.
         is_large = self._core.reader.last_row() > _PAGE
         if (self._core.signed_regions or is_large) and self._core.reader.meta(REGIONS_META) is None:
@@ -232,13 +232,13 @@ class WriteQueue:
         self._owed += writes
 
     def _observe(self) -> None:
-        reader, shares = self._core.reader, self._core.shares
+        reader, shares = self._core.reader, self._core.quotas
         shares.observe(reader.usage(), self._core.trust.org_count)
         shares.cut_off_bytes = reader.cut_off_bytes()
 
     def _release(self, writes: Sequence[Write], token: Token) -> None:
         """What forgets and cuts give back, and what a body takes that came after its header."""
-        reader, shares = self._core.reader, self._core.shares
+        reader, shares = self._core.reader, self._core.quotas
         for write in writes:
             match write:
                 case PutForget():
@@ -275,7 +275,7 @@ class WriteQueue:
             for held in page:
                 given = len(held.delta.body) if held.delta.id in self._erased else 0
                 size = size_of(held.delta) - given
-                self._core.shares.release(held.delta, size, is_cut=True, row=held.row)
+                self._core.quotas.release(held.delta, size, is_cut=True, row=held.row)
             first = page[-1].delta.header.sequence + 1
 
     def _give_back_target(self, forget: Forget, token: Token) -> None:
@@ -304,7 +304,7 @@ class WriteQueue:
         end, _ = self._cut_from.get(delta.header.chain, (_NO_END, token))
         if delta.id not in self._erased and delta.header.sequence < end:
             self._erased[delta.id] = token
-            self._core.shares.release(delta, len(delta.body), is_cut=False, row=row)
+            self._core.quotas.release(delta, len(delta.body), is_cut=False, row=row)
 
     def ticked(self, now: Now) -> Effects:
         """Owed duties, and from time to time what each organisation takes."""
@@ -324,8 +324,8 @@ class WriteQueue:
         """Who takes how much, to be kept from time to time; nothing may be on its way."""
         if self._is_miscounted:
             self._is_miscounted = False
-            self._core.shares.recover(self._core.reader)
-        return self._core.shares.snapshot(self._core.reader)
+            self._core.quotas.recover(self._core.reader)
+        return self._core.quotas.snapshot(self._core.reader)
 
     def pay_owed(self) -> Effects:
         """Duties that a failed store left undone, once more."""

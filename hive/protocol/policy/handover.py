@@ -90,10 +90,10 @@ class Handover(Extension):
     frames = (Offer, Missing)
 
     def __init__(
-        self, core: Core, members: Members, stores: WriteQueue, wants: Callable[[str], bool]
+        self, core: Core, members: Members, write_queue: WriteQueue, wants: Callable[[str], bool]
     ) -> None:
         super().__init__(core)
-        self._members, self._stores, self._wants = members, stores, wants
+        self._members, self._write_queue, self._wants = members, write_queue, wants
         self.transfers: dict[str, Transfer] = {}
         self._noting: Token | None = None
 
@@ -185,11 +185,11 @@ class Handover(Extension):
         unsaved = tuple(n for n in notes if (core.reader.meta(n.name) or b"") < n.value)
         if unsaved := unsaved + unsaved_note(core.reader, heads):
             self._noting = core.tokens.fresh()
-            return [self._stores.store(self._noting, unsaved)]
+            return [self._write_queue.store(self._noting, unsaved)]
         for head in heads:
             core.pending.truncate(head.chain, 0)
         cuts = tuple(Truncate(head.chain, 0) for head in heads)
-        return [self._stores.store(core.tokens.fresh(), cuts)] if cuts else []
+        return [self._write_queue.store(core.tokens.fresh(), cuts)] if cuts else []
 
     def stored(self, token: Token, now: Now) -> Effects:
         if token == self._noting:

@@ -120,13 +120,13 @@ class HeldWrites(Extension):
         self,
         core: Core,
         approvals: Approvals,
-        stores: WriteQueue,
+        write_queue: WriteQueue,
         authoring: Authoring,
         receipts: ReceiptCollector,
         lag: LagMonitor,
     ) -> None:
         super().__init__(core)
-        self._approvals, self._stores, self._authoring = approvals, stores, authoring
+        self._approvals, self._write_queue, self._authoring = approvals, write_queue, authoring
         self._receipts, self._lag = receipts, lag
         self.held: dict[bytes, _Entry] = {}
         self._storing: dict[Token, RequestId] = {}
@@ -149,7 +149,7 @@ class HeldWrites(Extension):
         token = self.core.tokens.fresh()
         self.held[command.proposal.id] = _Entry(slot, command, command.sequence)
         self._storing[token] = request
-        store = self._stores.store(token, (PutMeta(slot, command.to_body()),))
+        store = self._write_queue.store(token, (PutMeta(slot, command.to_body()),))
         return [store, Reply(request, Done())]
 
     def stored(self, token: Token, now: Now) -> Effects:
@@ -175,7 +175,7 @@ class HeldWrites(Extension):
             if is_closed:
                 del self.held[id]
                 emptied = (PutMeta(entry.slot, b""),)
-                effects.append(self._stores.store(self.core.tokens.fresh(), emptied))
+                effects.append(self._write_queue.store(self.core.tokens.fresh(), emptied))
             elif action and action.state == "approved" and proposal.node == self.core.own.inception:
                 effects += self._perform(entry, now)
         return effects
@@ -213,7 +213,7 @@ class HeldWrites(Extension):
         if entry.write.drafts:
             entry.write = replace(entry.write, drafts=())
             emptied = (PutMeta(entry.slot, entry.write.to_body()),)
-            effects.append(self._stores.store(self.core.tokens.fresh(), emptied))
+            effects.append(self._write_queue.store(self.core.tokens.fresh(), emptied))
         if not required_classes(self.core, name, requested):
             entry.is_durable = True
         elif not (entry.is_collecting or entry.is_durable):

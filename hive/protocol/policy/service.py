@@ -43,11 +43,11 @@ class PolicyService(Extension):
         self._log, self._parts = log, parts
         self.approvals = Approvals(core.policies)
         self.leases = Leases(core, log, self._wake)
-        self.activation = Activation(core, log, self.approvals, parts.authorship.in_flight)
+        self.activation = Activation(core, log, self.approvals, parts.authoring.in_flight)
         wants = parts.replication.disseminator.wants
-        self.handover = Handover(core, log.members, parts.stores, wants)
+        self.handover = Handover(core, log.members, parts.write_queue, wants)
         self.held_writes = HeldWrites(
-            core, self.approvals, parts.stores, parts.authorship, receipts, lag
+            core, self.approvals, parts.write_queue, parts.authoring, receipts, lag
         )
         log.register(PolicyApplication(self.approvals, self.activation, self._wake))
         core.policies.has_log = lambda: log.is_enabled
@@ -67,7 +67,7 @@ class PolicyService(Extension):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        is_needed = self.approvals.actions or self._parts.authorship.has_parked
+        is_needed = self.approvals.actions or self._parts.authoring.has_parked
         return MonotonicUs(self._due_us) if is_needed else None
 
     def ticked(self, now: Now) -> Effects:
@@ -78,10 +78,10 @@ class PolicyService(Extension):
             self._due_us = now.monotonic_us + BUSY_US
             self.core.gate.lease_until_us = 0
             self.handover.transfers.clear()
-            return [*parts.authorship.resume(now), *self.held_writes.retry_fetches(now)]
+            return [*parts.authoring.resume(now), *self.held_writes.retry_fetches(now)]
         self.leases.advance(now)
         effects = self._review(now)
-        effects += parts.authorship.resume(now)
+        effects += parts.authoring.resume(now)
         effects += self.held_writes.advance(now)
         effects += self.handover.advance(now)
         effects += self._continue_audit()
@@ -90,7 +90,7 @@ class PolicyService(Extension):
         fetched = [peer for _, peer, _ in self.held_writes.fetching.values()]
         parts.replication.pins.keep(self.name, (*self._links, *fetched))
         is_changing = self.activation.waiting_since_us or self.handover.transfers or self._audit
-        is_writing = parts.authorship.has_parked or self.held_writes.held
+        is_writing = parts.authoring.has_parked or self.held_writes.held
         self._due_us = now.monotonic_us + (BUSY_US if is_changing or is_writing else IDLE_US)
         return effects
 
@@ -103,7 +103,7 @@ class PolicyService(Extension):
         if not has_changed:
             return []
         self._revision, self._audit = self.core.policies.revision, audit(self.core)
-        return self._parts.of(self._parts.intake.policy_changed(now), now)
+        return self._parts.of(self._parts.ingress.policy_changed(now), now)
 
     def _needed_peers(self, now: Now) -> Iterator[PeerId]:
         """Handover targets, and a ring of each policy's holders: other regions cannot relay."""
@@ -117,7 +117,7 @@ class PolicyService(Extension):
         writes = next(self._audit, None) if self._audit else None
         if writes is None:
             self._audit = None
-        return [self._parts.stores.store(self.core.tokens.fresh(), writes)] if writes else []
+        return [self._parts.write_queue.store(self.core.tokens.fresh(), writes)] if writes else []
 
     def _due_commands(self, now: Now) -> list[tuple[str, bytes]]:
         due = self.activation.due_commands(now)

@@ -30,7 +30,7 @@ class Routing:
         """The contacts that may hold a prefix, best first. No other node sees the question."""
         found = [
             known
-            for _, known in self._neighbours.introductions.known.items()
+            for _, known in self._neighbours.handshakes.known.items()
             if known.version and self.may_hold(known, prefix)
         ]
         return sorted(found, key=lambda known: self._rank(known, prefix))

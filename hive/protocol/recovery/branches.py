@@ -76,9 +76,11 @@ class BranchFetcher(Extension):
     frames = (WantBranches, Branches)
     version = RECOVERY
 
-    def __init__(self, core: Core, stores: WriteQueue, found: Callable[[Delta, Now], bool]) -> None:
+    def __init__(
+        self, core: Core, write_queue: WriteQueue, found: Callable[[Delta, Now], bool]
+    ) -> None:
         super().__init__(core)
-        self._stores, self._found = stores, found
+        self._write_queue, self._found = write_queue, found
         self._passes: dict[PeerId, _Pass] = {}
         self._checks: SharedMap[Token, list[tuple[Delta, Check]]] = SharedMap(CHECKS_MAX, 1)
         self._awaited: dict[PeerId, int] = {}
@@ -183,7 +185,7 @@ class BranchFetcher(Extension):
             return []
         for peer in self._awaited:  # only genuine deltas prolong the wait
             self._awaited[peer] = now.monotonic_us + ANSWER_US
-        return [self._stores.store(self.core.tokens.fresh(), writes)]
+        return [self._write_queue.store(self.core.tokens.fresh(), writes)]
 
     # A holder.
 

@@ -51,8 +51,8 @@ class Healing(Extension):
     ) -> None:
         super().__init__(core)
         self._parts, self._holders = parts, holders
-        self.withdrawals = Withdrawals(core, parts.stores, parts.accusations, self._withdrawn)
-        self.branches = BranchFetcher(core, parts.stores, self._found)
+        self.withdrawals = Withdrawals(core, parts.write_queue, parts.fork_proofs, self._withdrawn)
+        self.branches = BranchFetcher(core, parts.write_queue, self._found)
         self._catch_up = CatchUp(core, parts.replication.reconciler)
         self._replay = Replay(core, parts, self._must_wait)
         self._forks: dict[Digest, tuple[ForkProof, int]] = {}
@@ -73,7 +73,7 @@ class Healing(Extension):
         withdrawn = self.core.quarantine.withdrawn.by_id.values()
         if withdrawn:
             self._pass_at_us = now.monotonic_us
-        kept_ms = now.wall_us // MILLISECOND_US - self._parts.stores.cut_off.keep_ms
+        kept_ms = now.wall_us // MILLISECOND_US - self._parts.write_queue.cut_off.keep_ms
         if any(self._is_own(each.header) and each.last_hlc >> 16 > kept_ms for each in withdrawn):
             self.branches.start(now)
 
@@ -107,7 +107,7 @@ class Healing(Extension):
     def deadline(self) -> MonotonicUs | None:
         if self._seen_version != self.core.quarantine.version:
             return MonotonicUs(0)
-        is_stepping = self._steps is not None or self._parts.authorship.has_delayed
+        is_stepping = self._steps is not None or self._parts.authoring.has_delayed
         return earliest(
             self._step_at_us if is_stepping else None,
             self._pass_at_us if self._steps is None else None,
@@ -123,11 +123,11 @@ class Healing(Extension):
         if now.monotonic_us >= self._step_at_us or self._steps is None:
             self._step_at_us = now.monotonic_us + STEP_US
             effects += self._advance(now)
-        if self._parts.authorship.has_delayed:
+        if self._parts.authoring.has_delayed:
             if self._catch_up.is_comparing(now):  # at once, instead of after the usual jitter
                 for peer in tuple(self._parts.replication.reconciler.uncompared):
                     effects += self._parts.replication.reconcile(ReconcileRequested(peer), now)
-            effects += self._parts.authorship.resume_delayed(now)
+            effects += self._parts.authoring.resume_delayed(now)
         return effects
 
     def _follow_clock(self, now: Now) -> None:
@@ -166,7 +166,7 @@ class Healing(Extension):
         if fork and self._awake.wall_us // MILLISECOND_US <= delta.header.hlc >> 16:
             proof = fork[0]
             if delta.id in (proof.first.id, proof.second.id):
-                self._parts.stores.owe([PutMeta(_verdict(proof), b"equivocation")])
+                self._parts.write_queue.owe([PutMeta(_verdict(proof), b"equivocation")])
                 del self._forks[proof.chain]
                 return False
         self._review_at_us = min(self._review_at_us, now.monotonic_us + REVIEW_US)

@@ -140,8 +140,8 @@ class Repairs(Extension):
             self._records[id] = None
         frame = WantRecords(tuple(wanted)).to_body()
         asks: Effects = [SendFrame(peer, frame) for peer in self._in_turn(peers) if wanted]
-        stores = self._dispatcher.stores
-        return [stores.store(core.tokens.fresh(), tuple(writes)), *asks] if writes else asks
+        write_queue = self._dispatcher.write_queue
+        return [write_queue.store(core.tokens.fresh(), tuple(writes)), *asks] if writes else asks
 
     def _round_of_entries(self, peers: list[PeerId], now: Now) -> Effects:
         core, inspector = self.core, Inspector(self.core.reader)
@@ -167,6 +167,6 @@ class Repairs(Extension):
                 [each for each in peers if core.may_hold(each, at.namespace)]
             ):
                 asks.setdefault(peer, []).append(id)
-        effects = self._dispatcher.of(self._dispatcher.intake.arrive(own, now), now) if own else []
+        effects = self._dispatcher.of(self._dispatcher.ingress.arrive(own, now), now) if own else []
         frames = (SendFrame(to, WantDeltas(tuple(ids)).to_body()) for to, ids in asks.items())
         return [*effects, *frames]

@@ -81,12 +81,12 @@ class Withdrawals(Extension):
     def __init__(
         self,
         core: Core,
-        stores: WriteQueue,
+        write_queue: WriteQueue,
         proofs: ForkProofs,
         applied: Callable[[Withdrawn, Now], Effects],
     ) -> None:
         super().__init__(core)
-        self._stores, self._proofs, self._applied = stores, proofs, applied
+        self._write_queue, self._proofs, self._applied = write_queue, proofs, applied
         self._table = core.quarantine.withdrawn
         self._offers: dict[PeerId, _Offer] = {}
         self._checks: SharedMap[Token, Withdrawn] = SharedMap(CHECKS_MAX, 1)
@@ -99,7 +99,7 @@ class Withdrawals(Extension):
             self._stored_count += 1
             withdrawn = parse_stored(entry.value)
             if withdrawn is not None and self._add(withdrawn):
-                self._stores.owe(self._cut(withdrawn))  # a restored backup may hold the branch
+                self._write_queue.owe(self._cut(withdrawn))  # a restored backup may hold the branch
 
     # Taking one.
 
@@ -109,7 +109,7 @@ class Withdrawals(Extension):
             return []
         entry = PutMeta(f"{WITHDRAWAL_META}{self._stored_count}", withdrawn.signed.to_body())
         self._stored_count += 1
-        store = self._stores.store(self.core.tokens.fresh(), (entry, *self._cut(withdrawn)))
+        store = self._write_queue.store(self.core.tokens.fresh(), (entry, *self._cut(withdrawn)))
         for offer in self._offers.values():
             offer.retry_at_us, offer.pause_us = 0, RETRY_US
         header = withdrawn.header

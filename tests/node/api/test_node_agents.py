@@ -284,7 +284,7 @@ def test_an_agents_key_recovered_on_a_second_machine_finds_its_record_by_itself(
             assert ring.recover(tmp_path / "keys", SECRET, ["agent-me"]) == ("agent-me",)
             async with living(home) as two:
                 await settled([one, two])
-                await until(lambda: two.node.peer.recordkeeping.agents, "the record is asked for")
+                await until(lambda: two.node.peer.record_sync.agents, "the record is asked for")
                 names = [each["name"] for each in (await two.call("agents"))["agents"]]
                 assert names == ["me"]
                 say = {"agent": "me", "namespace": "commons/notes"}

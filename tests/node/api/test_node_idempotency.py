@@ -133,7 +133,7 @@ def test_a_memory_whose_life_is_over_is_written_anew(
     async def main() -> None:
         async with opened() as api:
             first = await said(api)
-            monkeypatch.setattr(api.node.peer.stores.expiry, "has_ended", lambda _: True)
+            monkeypatch.setattr(api.node.peer.write_queue.expiry, "has_ended", lambda _: True)
             assert await said(api, once=True) != first
 
     trio.run(main)

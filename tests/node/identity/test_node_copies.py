@@ -87,7 +87,7 @@ def test_one_agent_writes_on_two_machines_and_forks_nothing(tmp_path: Path) -> N
             async with living(second) as two:
                 nodes = [one, other, two]
                 await settled(nodes)
-                await until(lambda: two.node.peer.recordkeeping.agents, "the agent is known")
+                await until(lambda: two.node.peer.record_sync.agents, "the agent is known")
                 ids = []
                 for number in range(3):
                     ids += [await remember(each, f"number {number}") for each in (one, two)]

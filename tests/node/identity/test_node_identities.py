@@ -340,7 +340,7 @@ def test_a_rotated_node_key_keeps_streams_and_logs_going(tmp_path: Path) -> None
 def _is_introduced(by: Living, other: Living) -> bool:
     """Whether one node keeps the other's peer record as signed by the other's present key."""
     own = other.node.peer.core.own
-    known = by.node.peer.introductions.known.get(own.peer)
+    known = by.node.peer.handshakes.known.get(own.peer)
     if known is None or known.signed is None:
         return False
     opened = open_untrusted(known.signed)
@@ -377,7 +377,7 @@ def test_a_revoked_node_is_thrown_out_everywhere_within_a_minute(tmp_path: Path)
                 assert acme.holds(good)
                 assert bell.holds(good)
                 await until(
-                    lambda: not any(n.node.peer.introductions.known.get(peer) for n in nodes[:2]),
+                    lambda: not any(n.node.peer.handshakes.known.get(peer) for n in nodes[:2]),
                     "it is nobody's contact",
                     REVOCATION_S,
                 )
@@ -395,7 +395,7 @@ def _is_revoked(node: Living) -> bool:
 
 
 async def _as_me(node: Living) -> Living:
-    await until(lambda: node.node.peer.recordkeeping.agents, "the agent is known")
+    await until(lambda: node.node.peer.record_sync.agents, "the agent is known")
     object.__setattr__(node.node, "settings", node.node.home.settings(agent="me"))
     return node
 

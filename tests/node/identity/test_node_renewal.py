@@ -290,7 +290,7 @@ def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
 
     async def main() -> None:
         async with living(Home(tmp_path / "home")) as node:
-            core, agents = node.node.peer.core, node.node.peer.recordkeeping.agents
+            core, agents = node.node.peer.core, node.node.peer.record_sync.agents
 
             def is_renewed() -> bool:
                 used = (core.own.record, *agents.values())

@@ -80,7 +80,7 @@ def test_a_standby_renews_nodes_and_agents_and_keeps_them_fresh(tmp_path, skew):
         for _ in range(2):
             assert not (await hive_org("standby", realm.founder("acme"), standby)).exit_code
         async with living(first), living(standby), living(worker) as three:
-            known = three.node.peer.introductions.known
+            known = three.node.peer.handshakes.known
             await until(lambda: sum(bool(each.record) for _, each in known.items()) == 2, "peers")
         skew.ms = 0
         async with federation(standby, worker) as (two, three):
@@ -187,7 +187,7 @@ def test_an_expired_node_finds_its_issuer_at_a_new_address(tmp_path, skew, moved
         flags = {"tls_port": port} if moved == "port" else {"listen": "127.0.0.2"}
         flags["bootstrap"] = (f"127.0.0.1:{second.settings().udp_port}",)
         async with living(second) as two, living(first, udp_port=port, **flags):
-            await until(lambda: len(two.node.peer.introductions.known), "a greeting")
+            await until(lambda: len(two.node.peer.handshakes.known), "a greeting")
             await two.node.renew_what_is_due()
             assert min(seconds_left(two).values()) > 23 * 3_600
 

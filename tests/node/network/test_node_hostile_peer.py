@@ -27,7 +27,7 @@ class Hostile(Intruder):
 
     def __init__(self, node: Node, victim: Node) -> None:
         super().__init__(node, victim.peer.core.own.peer)
-        self.agent, self.leaf = next(iter(node.peer.recordkeeping.agents.items()))
+        self.agent, self.leaf = next(iter(node.peer.record_sync.agents.items()))
         self.key = node.keyring.signer("agent-me")
         self.victim_node = victim
 
@@ -40,7 +40,7 @@ class Hostile(Intruder):
 
 
 def foreign_author(hostile: Hostile) -> tuple[Inception, RecordId]:
-    return next(iter(hostile.victim_node.peer.recordkeeping.agents.items()))
+    return next(iter(hostile.victim_node.peer.record_sync.agents.items()))
 
 
 def forged(hostile: Hostile) -> bytes:

@@ -229,7 +229,7 @@ def test_doctor_names_a_node_that_reaches_none_of_the_others(tmp_path: Path, ske
             async with living(realm.member("bell")) as other:
                 await settled([one, other])
                 assert "alone" not in await codes(one)
-            await until(lambda: one.node.peer.introductions.is_alone, "the other has left")
+            await until(lambda: one.node.peer.handshakes.is_alone, "the other has left")
             assert "alone" in await codes(one)
             skew.ms = -7_200_000
             assert await codes(one) == ["clock_behind"], "the rest only follows from it"
@@ -277,7 +277,7 @@ def test_the_peers_of_last_time_are_those_that_live_and_of_every_organisation(
         async with living(home, is_online=False) as one:
             peer = one.node.peer
             own = peer.core.trust.node_chain(peer.core.own.inception)
-            record = open_untrusted(peer.introductions.own_record).record
+            record = open_untrusted(peer.handshakes.own_record).record
             assert own is not None
             assert isinstance(record, PeerRecord)
             other = own if are_old_ones_dead else replace(own, org=Inception(b"o" * 32))
@@ -285,7 +285,7 @@ def test_the_peers_of_last_time_are_those_that_live_and_of_every_organisation(
             for host, chain in chains.items():
                 known = KnownPeer(PeerId(host.encode()), chain, Endpoint(host, 7440), b"", True)
                 known.record, known.is_dead = record, are_old_ones_dead and host != late[0]
-                peer.introductions.known.put(chain.org, known.peer, known)
+                peer.handshakes.known.put(chain.org, known.peer, known)
             one.node.kin.remembered(None)
             assert late in one.node.acquaintances.remembered()
 

@@ -48,10 +48,10 @@ def state(each: Living) -> tuple[object, ...]:
         peer.core.trust.version,
         sorted(
             (m.peer, m.standing, m.incarnation)
-            for who, _ in peer.introductions.known.items()
+            for who, _ in peer.handshakes.known.items()
             if (m := peer.hierarchy.member(who)) is not None
         ),
-        sorted(who for who, _ in peer.introductions.known.items()),
+        sorted(who for who, _ in peer.handshakes.known.items()),
         sorted(datagrams.machine._contacts.peers()),
         peer.core.quarantine.version,
         sorted(peer.core.connected),

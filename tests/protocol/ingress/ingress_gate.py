@@ -175,7 +175,7 @@ class Gate:
             budgets=Budgets(self.budget),
             freshness=Freshness(FreshnessConfig(), self.trust),
             quarantine=Quarantine(),
-            shares=StorageQuotas(self.quota, self.trust.org_of),
+            quotas=StorageQuotas(self.quota, self.trust.org_of),
             epochs=OneEpoch(),
             law=self.law,
             durability=self.durability,
@@ -183,7 +183,7 @@ class Gate:
             writer_record=lambda: self.node.id,
         )
         counter = itertools.count(1)
-        self.intake = IngressPipeline(
+        self.ingress = IngressPipeline(
             Ingress(self.view, self.steps), DeferredConfig(), lambda: Token(next(counter))
         )
         self.verdicts = Verdicts()
@@ -250,7 +250,7 @@ class Gate:
         """A peer brings these together."""
         envelopes = [d if isinstance(d, bytes) else d.to_bytes() for d in deltas]
         arrivals = [Arrival(envelope, sender) for envelope in envelopes]
-        self._perform(self.intake.arrive(arrivals, self.now()))
+        self._perform(self.ingress.arrive(arrivals, self.now()))
 
     def submit(self, *deltas: Delta) -> OwnConcluded:
         """The gate's own author writes these."""
@@ -259,7 +259,7 @@ class Gate:
     def submit_runs(self, *runs: Run) -> OwnConcluded:
         """The same, joined."""
         token = Token(10_000 + len(self.outputs))
-        self._perform(self.intake.arrive_own(runs, token, self.now()))
+        self._perform(self.ingress.arrive_own(runs, token, self.now()))
         return self.concluded[-1]
 
     def _perform(self, outputs: Sequence[Output]) -> None:
@@ -268,11 +268,11 @@ class Gate:
             match output:
                 case Verify():
                     verdicts = tuple(map(self.verdicts.of, output.checks))
-                    self._perform(self.intake.verified(output.token, verdicts, self.now()))
+                    self._perform(self.ingress.verified(output.token, verdicts, self.now()))
                 case SignReceipt():
                     self.now_us += self.delay_receipt_us
                     signature = key("gate").sign(output.label, output.digest)
-                    self._perform(self.intake.receipt_signed(output.token, signature, self.now()))
+                    self._perform(self.ingress.receipt_signed(output.token, signature, self.now()))
                 case StoreWrites():
                     self._store(output)
                 case DeltasAdmitted():
@@ -289,9 +289,9 @@ class Gate:
             agents = self.trust.records_of(AgentRecord)
             self.store.apply([*(PutRecord(a.id, a.to_bytes()) for a in agents), *output.writes])
         except HiveError:
-            self.intake.store_failed(output.token)
+            self.ingress.store_failed(output.token)
         else:
-            self.intake.stored(output.token)
+            self.ingress.stored(output.token)
 
     # Outcome.
 

@@ -33,7 +33,7 @@ class BusyGate(Gate):
 
     def writes(self, delta: Delta, token: int) -> None:
         """An own author's delta arrives."""
-        self._perform(self.intake.arrive_own((alone(delta),), Token(token), self.now()))
+        self._perform(self.ingress.arrive_own((alone(delta),), Token(token), self.now()))
 
     def go_on(self) -> list[SignReceipt]:
         """Answers everything; what was signed."""
@@ -43,7 +43,7 @@ class BusyGate(Gate):
             if isinstance(output, SignReceipt):
                 signed.append(output)
             if isinstance(output, SignReceipt) and self.is_mute:
-                self._perform(self.intake.receipt_signed(output.token, b"", self.now()))
+                self._perform(self.ingress.receipt_signed(output.token, b"", self.now()))
             else:
                 super()._perform([output])
         return signed

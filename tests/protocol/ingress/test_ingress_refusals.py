@@ -99,7 +99,7 @@ def test_a_forged_twin_does_not_displace_what_waits_for_its_records() -> None:
     gate.send(good)
     gate.send(replace(good, proof=replace(good.proof, signature=bytes(64))), sender=other)
     gate.knows(pen.node, pen.agent)
-    gate._perform(gate.intake.records_admitted((pen.agent.id, pen.node.id), gate.now()))
+    gate._perform(gate.ingress.records_admitted((pen.agent.id, pen.node.id), gate.now()))
     assert gate.is_live(good)
 
 
@@ -242,7 +242,7 @@ def test_signatures_that_are_never_verified_hold_bounded_memory_and_blame_nobody
             self.refused += [o.refusal.reason.code for o in outputs if isinstance(o, DeltaRefused)]
 
     gate = Deaf()
-    gate.intake.waiting.config = DeferredConfig(verifying_bytes_max=10_000)
+    gate.ingress.waiting.config = DeferredConfig(verifying_bytes_max=10_000)
     pen = gate.pen()
     for number in range(40):
         gate.send(pen.write(f"text {number}"))

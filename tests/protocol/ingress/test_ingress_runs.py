@@ -176,7 +176,7 @@ def sent(scene: Scene, is_joined: bool) -> tuple[Gate, list[Delta]]:
     if not scene.is_known:
         gate.knows(pen.node, pen.agent)
         records = (pen.agent.id, pen.node.id)
-        gate._perform(gate.intake.records_admitted(records, gate.now()))
+        gate._perform(gate.ingress.records_admitted(records, gate.now()))
     return gate, deltas
 
 
@@ -287,7 +287,7 @@ def test_a_run_that_waits_pays_for_its_signatures_all_the_same() -> None:
     gate.send(run_of(soon.deltas(pen)).envelope)
     assert gate.refused == ["from_the_future"]
     gate.now_us += 200_000
-    gate._perform(gate.intake.ticked(gate.now()))
+    gate._perform(gate.ingress.ticked(gate.now()))
     assert gate.refused == ["from_the_future", "over_budget"]
     assert not any(isinstance(output, Verify) for output in gate.outputs)
 
@@ -299,6 +299,6 @@ def test_a_run_that_waited_is_judged_though_its_senders_stream_is_gone() -> None
     gate.send(run_of(soon.deltas(pen)).envelope)
     gate.view.sessions = lambda peer: False
     gate.now_us += 200_000
-    gate._perform(gate.intake.ticked(gate.now()))
+    gate._perform(gate.ingress.ticked(gate.now()))
     assert gate.refused == ["from_the_future"]
     assert len(gate.admitted) == 40

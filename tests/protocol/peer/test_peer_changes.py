@@ -24,7 +24,7 @@ def test_a_forget_changes_its_targets_bucket_and_a_cut_its_namespace() -> None:
     held = node.store.delta(head.delta)
     assert held is not None
     header = held.delta.header
-    stores, token = node.peer.stores, Token(1 << 40)
+    stores, token = node.peer.write_queue, Token(1 << 40)
     author = Inception(header.author)
     forget = Forget(held.delta.id, DeltaId(b"f" * 32), author, True, "commons/notes")
     unknown = Forget(DeltaId(b"u" * 32), DeltaId(b"f" * 32), author, True, "commons/notes")

@@ -47,7 +47,7 @@ def id_of(node: Node) -> PeerId:
 
 
 def knows(node: Node, other: Node) -> bool:
-    return id_of(other) in node.peer.introductions.known
+    return id_of(other) in node.peer.handshakes.known
 
 
 def restarted(world: World, node: Node) -> Node:
@@ -174,7 +174,7 @@ class Moving(World):
 
     def _perform_one(self, node: Node, effect: ev.Effect) -> None:
         if isinstance(effect, ev.SendDatagram):
-            known = node.peer.introductions.known.get(effect.receiver)
+            known = node.peer.handshakes.known.get(effect.receiver)
             if known is not None and known.endpoint != self.nodes[effect.receiver].endpoint:
                 return
         super()._perform_one(node, effect)
@@ -191,7 +191,7 @@ def test_two_that_move_at_once_find_each_other_again() -> None:
         third.peer.handle(ev.Reached(id_of(mover), mover.endpoint), world.now(third))
     world.run(20)
     for node, sought in ((one, other), (other, one)):
-        known = node.peer.introductions.known.get(id_of(sought))
+        known = node.peer.handshakes.known.get(id_of(sought))
         assert known is not None
         assert known.endpoint == sought.endpoint
 

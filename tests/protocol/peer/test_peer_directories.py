@@ -120,7 +120,7 @@ def test_who_asks_a_directory_from_outside_gets_no_answer_and_junk_costs_a_membe
     assert not names_told(answer(outsider, ev.DISCOVERY, read), NARROW)
     for _ in range(500):
         answer(member, ev.SCOPED_DISCOVERY, b"junk" + tag)
-    assert peer.tolls.is_shunned(peer_of(member), now)
+    assert peer.metering.is_shunned(peer_of(member), now)
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
@@ -167,7 +167,7 @@ def test_a_provider_that_is_known_to_have_left_the_set_is_not_dialled(
     """Its record outlives its move, and a call would tell it who seeks."""
     _, node, _ = alone(CapabilityRules({"commons/seals": ("eu",)}))
     scope = Scope(("eu",), lambda peer: region)
-    providers = Providers(node.peer.core, ProviderConfig(), node.peer.introductions, scope)
+    providers = Providers(node.peer.core, ProviderConfig(), node.peer.handshakes, scope)
     assert bool(read_of(providers, 0, provider(1, b"h"))) == is_dialled
 
 

@@ -119,11 +119,11 @@ def test_islands_that_know_nobody_of_each_other_are_found_through_the_bootstrap(
     addresses = ((one.endpoint.host, 7000), (four.endpoint.host, 7000))
     world.ask(three, Join(addresses))
     world.run(30)
-    assert one.peer.core.own.peer not in three.peer.introductions.known
+    assert one.peer.core.own.peer not in three.peer.handshakes.known
     world.heal()
     world.run(40)
     for node in world.nodes.values():
-        assert len(node.peer.introductions.known) == 3
+        assert len(node.peer.handshakes.known) == 3
 
 
 class DialsCounted(World):
@@ -148,11 +148,11 @@ def test_a_node_whose_clock_refuses_everybody_greets_a_bootstrap_ever_less_often
     world.join_all(one, two)
     world.ask(late, Join(((one.endpoint.host, 7000), (two.endpoint.host, 7000))))
     world.run(20)
-    assert not len(late.peer.introductions.known)
+    assert not len(late.peer.handshakes.known)
     assert 2 * 8 <= world.dials["corp-1"] <= 2 * 14
     late.skew_us = 0
     world.run(5)
-    assert len(late.peer.introductions.known) == 2
+    assert len(late.peer.handshakes.known) == 2
 
 
 MINUTES_TO_A_REFRESH = 12

@@ -50,7 +50,7 @@ def test_private_data_converges_although_every_super_peer_is_foreign():
     world.join_all(*foreign, *acme, narrow)
     world.run(40)
     assert not any(node.peer.hierarchy.is_super_peer for node in (*acme, narrow))
-    assert id_of(acme[2]) not in acme[0].peer.introductions.known
+    assert id_of(acme[2]) not in acme[0].peer.handshakes.known
     apart = [write(world, node, ann, BOARD, node.name) for node in acme]
     world.heal()
     world.run_until(lambda: all(node.store.has(id) for node in acme for id in apart), 120)

@@ -108,7 +108,7 @@ def test_an_old_node_that_sends_private_data_is_refused_but_not_shunned(mesh):
 
 
 def test_an_old_node_gets_no_new_frames_and_is_asked_for_no_foreign_data(mesh):
-    mesh.acme.peer.introductions.known.get(id_of(mesh.bell)).version = 4
+    mesh.acme.peer.handshakes.known.get(id_of(mesh.bell)).version = 4
     mesh.acme.peer.replication.pins.keep("test", [id_of(mesh.bell), id_of(mesh.corp)])
     mesh.world.run(10)
     assert Pin(True).to_body() not in mesh.heard

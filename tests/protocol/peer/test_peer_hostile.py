@@ -126,7 +126,7 @@ def test_a_flood_of_junk_leaves_a_peer_within_its_bounds() -> None:
         world._put(0, peer.core.own.peer, ev.FrameReceived(PEERS[1], junk))
         world._put(0, peer.core.own.peer, ev.DatagramOpened(PEERS[1], 16 + number % 4, junk))
     world.run(0.1)
-    assert len(peer.intake.waiting) <= 4_096
+    assert len(peer.ingress.waiting) <= 4_096
     assert peer.core.budgets.account_count < 50
 
 
@@ -199,7 +199,7 @@ def test_a_forged_chain_is_remembered_against_its_bringer_and_nobody_else() -> N
         node.news.clear()
         tell(world, node, [Deltas((delta.to_bytes(),))], sender)
         told = [each.refusal.reason.code for each in node.news if isinstance(each, ev.RefusedNews)]
-        assert (told, len(node.peer.intake.waiting)) == ([code], waiting)
+        assert (told, len(node.peer.ingress.waiting)) == ([code], waiting)
     tell(world, node, [Records((agent.to_bytes(),))], PEERS[1])
     assert node.store.delta(delta.id) is not None
 

@@ -70,9 +70,9 @@ def test_every_node_is_found_by_the_last_one(grown):
     *others, last = world.nodes
     node = world.nodes[last]
     for peer in others:
-        if not node.peer.introductions.contact(peer):
+        if not node.peer.handshakes.contact(peer):
             world._perform(node, node.peer.neighbours.directory.locate(peer, world.now(node)))
-    world.run_until(lambda: all(map(node.peer.introductions.contact, others)), 1)
+    world.run_until(lambda: all(map(node.peer.handshakes.contact, others)), 1)
 
 
 def test_a_joining_node_opens_no_streams_to_its_dht_contacts():
@@ -114,9 +114,9 @@ def test_the_search_for_a_peer_ends_when_the_peer_answers():
     world.grow(32, SMALL)
     node = list(world.nodes.values())[-1]
     strangers = [each for each in world.nodes.values() if each is not node]
-    other = next(e for e in strangers if e.peer.core.own.peer not in node.peer.introductions.known)
+    other = next(e for e in strangers if e.peer.core.own.peer not in node.peer.handshakes.known)
     peer, discovery = other.peer.core.own.peer, node.peer.discovery
     world._perform(node, node.peer.neighbours.directory.locate(peer, world.now(node)))
     assert discovery.is_reading(peer)
-    world.run_until(lambda: node.peer.introductions.contact(peer), 1)
+    world.run_until(lambda: node.peer.handshakes.contact(peer), 1)
     assert not discovery.is_reading(peer)

@@ -244,9 +244,7 @@ def test_names_beyond_the_bound_are_divided_among_the_peers_that_hold_them() -> 
     world.run(60)
     provided = one.peer.neighbours.directory.providers.provided
     assert len(provided) == 6
-    other = Providers(
-        two.peer.core, ProviderConfig(provided_max=6), two.peer.introductions, EVERYBODY
-    )
+    other = Providers(two.peer.core, ProviderConfig(provided_max=6), two.peer.handshakes, EVERYBODY)
     other._core = replace(two.peer.core, reader=one.store)
     assert len(other._chosen()) == 6
     assert set(other._chosen()) != set(provided), "another peer takes another choice"
@@ -300,7 +298,7 @@ def provider(node: int, org: bytes) -> FoundRecord:
 
 def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None:
     _, _, reader, _ = pair()
-    providers = Providers(reader.peer.core, ProviderConfig(), reader.peer.introductions, EVERYBODY)
+    providers = Providers(reader.peer.core, ProviderConfig(), reader.peer.handshakes, EVERYBODY)
     liars = [provider(number, b"e") for number in range(60)]
     honest = provider(99, b"h")
     peer = peer_id(Inception(honest.record.inception), Inception(b"h" * 32))
@@ -310,7 +308,7 @@ def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None
 def test_who_was_found_and_did_not_help_comes_after_who_was_not() -> None:
     _, _, reader, _ = pair()
     config = ProviderConfig()
-    providers = Providers(reader.peer.core, config, reader.peer.introductions, EVERYBODY)
+    providers = Providers(reader.peer.core, config, reader.peer.handshakes, EVERYBODY)
     holders = [provider(number, b"h") for number in range(2 * config.holders_max)]
     first = read_of(providers, 0, *holders)
     second = read_of(providers, config.seek_interval_us, *holders)

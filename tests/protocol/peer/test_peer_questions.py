@@ -36,7 +36,7 @@ def test_a_missing_record_is_asked_for_once_and_not_once_a_delta() -> None:
     for delta in deltas:
         frame = ev.FrameReceived(sender, Deltas((delta.to_bytes(),)).to_body())
         asked += _questions(acme.peer.handle(frame, world.now(acme)))
-    assert len(acme.peer.intake.waiting) == COUNT
+    assert len(acme.peer.ingress.waiting) == COUNT
     assert asked == 1
 
     world.run(1)

@@ -140,7 +140,7 @@ def test_an_issuer_that_falls_silent_has_nobody_open_a_stream() -> None:
     """Everybody misses its word in the same moment: what each then did would be a storm."""
     world, nodes = mesh(7)
     world.run(120)
-    ((_, issuer),) = nodes[0].peer.statements.duties(world.now(nodes[0]))
+    ((_, issuer),) = nodes[0].peer.freshness_gossip.duties(world.now(nodes[0]))
     world.loses = lambda effect: isinstance(effect, ev.SignAs) and effect.key == issuer.key.digest
     world.frame_count = 0
     world.heard.clear()

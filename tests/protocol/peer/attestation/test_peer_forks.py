@@ -77,7 +77,7 @@ def test_a_fork_of_a_log_that_is_not_held_has_no_other_namespace_compared_anew()
     assert isinstance(verify, Verify)
     (store, *_) = peer.handle(Verified(verify.token, (True, True)), now)
     assert isinstance(store, Store)
-    changed = [change for _, changes in peer.stores.settled(store.token) for change in changes]
+    changed = [change for _, changes in peer.write_queue.settled(store.token) for change in changes]
     assert changed == [(proofs[0].first.header.namespace, None)]
 
 

@@ -303,7 +303,7 @@ def test_who_shows_the_record_of_another_does_not_choose_with_whom_it_pays() -> 
     shown = federation.orgs["bell"].node("bell-1", US, AT_MS - HOUR_MS)
     world, node = observer(federation)
     who = peer_id(Inception(shown.record.inception), Inception(shown.record.org))
-    introductions, now = node.peer.introductions, world.now(node)
+    introductions, now = node.peer.handshakes, world.now(node)
     crowded, own = ev.Endpoint("10.9.9.9", 7_440), ev.Endpoint("10.1.1.1", 7_440)
     node.peer.handle(ev.Greeted(b"c" * 16, crowded, (shown.to_bytes(),)), now)
     assert introductions.known.get(who) is not None

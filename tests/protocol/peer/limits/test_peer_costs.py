@@ -84,8 +84,8 @@ def test_forged_peer_records_cost_their_sender_its_budget() -> None:
     world.join_all(one, other)
     world.run(5)
     own, sender = one.peer, other.peer.core.own.peer
-    genuine = other.peer.introductions.own_record
-    known = own.introductions.known.get(sender)
+    genuine = other.peer.handshakes.own_record
+    known = own.handshakes.known.get(sender)
     assert known is not None
     known.record = None
     forged = SignedRecord(genuine.body, bytes(64)).to_bytes()

@@ -92,7 +92,7 @@ def test_who_reaches_nobody_greets_its_seeds_ever_less_often() -> None:
     """They may be too busy to let it in: each greeting costs them a handshake."""
     node = World(found("acme")).add("acme", "acme-1")
     seed = ev.Endpoint("198.51.100.7", 9)
-    greetings = node.peer.neighbours.greetings
+    greetings = node.peer.neighbours.bootstrap
     second = 1_000_000
     greetings.begin([seed], Now(MonotonicUs(0), WallUs(0)))
     greeted_at = []

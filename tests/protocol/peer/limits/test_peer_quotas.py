@@ -107,7 +107,7 @@ def test_nobody_fills_a_store_by_forgetting() -> None:
     for number in range(12):
         world.forget(node, agent, *(DeltaId(bytes([number, n]) * 16) for n in range(8)))
         world.run(2)
-    ((_, count),) = node.peer.core.shares.totals()
+    ((_, count),) = node.peer.core.quotas.totals()
     assert 5_000 < count.bytes_count == count.forget_bytes <= 10_000
     assert len(node.store.summaries("commons/notes", Hlc(0), Hlc(HLC_MAX), 99)) < 12
     assert written(world, node, agent, 1) == [""], "what is for memories is still there"
@@ -116,7 +116,7 @@ def test_nobody_fills_a_store_by_forgetting() -> None:
 def test_counts_after_a_restart_are_those_before() -> None:
     world, node, agent = alone(QuotaConfig(snapshot_every_count=4))
     written(world, node, agent, 10)
-    shares = node.peer.core.shares
+    shares = node.peer.core.quotas
     before = [(org, vars_of(count)) for org, count in shares.totals()]
     assert node.store.meta("shares") is not None
     again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
@@ -141,7 +141,7 @@ def test_room_that_was_given_back_before_a_restart_stays_given_back() -> None:
         world.run(3)
         again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
         again.recover(node.store)
-        before = [(org, vars_of(count)) for org, count in node.peer.core.shares.totals()]
+        before = [(org, vars_of(count)) for org, count in node.peer.core.quotas.totals()]
         assert [(org, vars_of(count)) for org, count in again.totals()] == before
 
 
@@ -161,8 +161,8 @@ def test_a_body_that_came_late_and_a_log_that_was_cut_are_counted_once_after_a_r
         tell(world, node, [message])
         again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
         again.recover(node.store)
-        assert again.totals() == node.peer.core.shares.totals()
-    assert node.peer.core.shares.totals()[0][1].bytes_count == 0
+        assert again.totals() == node.peer.core.quotas.totals()
+    assert node.peer.core.quotas.totals()[0][1].bytes_count == 0
 
 
 def test_namespaces_of_which_nothing_is_left_take_no_place() -> None:
@@ -197,7 +197,7 @@ def test_writes_that_the_disk_refuses_are_counted_anew_once_and_not_each_time(
     world, node = observer(federation)
     tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
     tell(world, node, [Deltas((first.to_bytes(),))])
-    count, shares = list[int](), node.peer.core.shares
+    count, shares = list[int](), node.peer.core.quotas
     recover = shares.recover
     monkeypatch.setattr(
         StorageQuotas, "recover", lambda self, reader: (count.append(1), recover(reader))
@@ -229,7 +229,7 @@ def test_what_is_forgotten_takes_no_room_in_whatever_order_it_comes(order: str) 
     held = node.store.delta(target.id)
     assert held is not None
     assert held.state is State.FORGOTTEN
-    ((_, count),) = node.peer.core.shares.totals()
+    ((_, count),) = node.peer.core.quotas.totals()
     assert count.bytes_count == size_of(forget) + size_of(replace(target, body=b""))
 
 
@@ -316,11 +316,11 @@ def test_voids_that_become_live_are_bounded_by_the_quota_too() -> None:
     held = [each for delta in deltas if (each := node.store.delta(delta.id))]
     assert len(held) == 12
     assert 8_000 <= sum(len(each.delta.body) for each in held) <= 30_000
-    ((_, count),) = node.peer.core.shares.totals()
+    ((_, count),) = node.peer.core.quotas.totals()
     assert count.bytes_count == sum(size_of(each.delta) for each in held)
     again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
     again.recover(node.store)
-    assert again.totals() == node.peer.core.shares.totals()
+    assert again.totals() == node.peer.core.quotas.totals()
 
 
 def test_a_body_that_is_brought_many_times_at_once_is_counted_once() -> None:
@@ -337,7 +337,7 @@ def test_a_body_that_is_brought_many_times_at_once_is_counted_once() -> None:
     held = node.store.delta(delta.id)
     assert held is not None
     assert held.delta.body == delta.body
-    ((_, count),) = node.peer.core.shares.totals()
+    ((_, count),) = node.peer.core.quotas.totals()
     assert count.bytes_count == size_of(delta)
 
 
@@ -355,7 +355,7 @@ def test_a_memory_that_is_forgotten_many_times_at_once_gives_its_room_back_once(
     tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
     tell(world, node, [Deltas(tuple(delta.to_bytes() for delta in deltas))])
     tell(world, node, [Deltas(tuple(delta.to_bytes() for delta in forgets))])
-    ((_, count),) = node.peer.core.shares.totals()
+    ((_, count),) = node.peer.core.quotas.totals()
     assert count.bytes_count == sum(map(size_of, (*deltas, *forgets))) - len(deltas[0].body)
 
 
@@ -374,7 +374,7 @@ def test_a_log_that_is_cut_twice_at_once_gives_its_room_back_once() -> None:
     ends = (revoked(acme, eve).to_bytes(), revoked(acme, eve, cut[0]).to_bytes())
     tell(world, node, [Records(ends)])
     assert node.store.delta(cut[0].id) is None
-    ((_, count),) = node.peer.core.shares.totals()
+    ((_, count),) = node.peer.core.quotas.totals()
     assert (count.bytes_count, count.logs) == (sum(map(size_of, kept)), 1)
 
 
@@ -391,7 +391,7 @@ def test_what_is_cut_on_its_way_to_the_disk_gives_its_room_back() -> None:
     tell(world, node, [Records((signed.to_bytes(),)) for signed in (agent, writer)])
     tell(world, node, [Deltas(tuple(delta.to_bytes() for delta in (*deltas, *rival)))])
     world.run(3)
-    ((_, count),) = node.peer.core.shares.totals()
+    ((_, count),) = node.peer.core.quotas.totals()
     assert count.bytes_count == sum(map(size_of, deltas[:2]))
 
 

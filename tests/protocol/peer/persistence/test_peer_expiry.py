@@ -157,9 +157,9 @@ def test_what_a_peer_brings_after_its_end_is_not_kept(
     assert bodies(one, ids) == bodies(two, ids) == 6, "others keep what their law keeps"
     assert bodies(late, ids) == (6 if is_twin else 0)
     assert late.store.missing_bodies(10) == ()
-    ((_, share),) = late.peer.core.shares.totals()
+    ((_, share),) = late.peer.core.quotas.totals()
     sizes = [len(d.body) for id in ids if (h := one.store.delta(id)) for d in (h.delta,)]
-    ((_, full),) = one.peer.core.shares.totals()
+    ((_, full),) = one.peer.core.quotas.totals()
     assert share.bytes_count == full.bytes_count - (0 if is_twin else sum(sizes))
 
 
@@ -227,14 +227,14 @@ def test_what_came_after_its_end_while_the_clock_was_in_doubt_leaves_once_it_is_
 def test_quotas_give_back_what_ended_and_count_the_same_after_a_restart() -> None:
     world, one, _, agent = pair(BRIEF, BRIEF)
     written(world, one, agent, 8)
-    ((org, before),) = one.peer.core.shares.totals()
+    ((org, before),) = one.peer.core.quotas.totals()
     full = before.bytes_count
     world.run(LIFE_S + 10)
-    ((_, after),) = one.peer.core.shares.totals()
+    ((_, after),) = one.peer.core.quotas.totals()
     assert after.bytes_count < full
     kept = after.bytes_count
-    one.peer.core.shares.recover(one.store)
-    assert dict(one.peer.core.shares.totals())[org].bytes_count == kept
+    one.peer.core.quotas.recover(one.store)
+    assert dict(one.peer.core.quotas.totals())[org].bytes_count == kept
 
 
 def test_what_a_failing_disk_did_not_let_go_leaves_once_it_works_again() -> None:
@@ -278,13 +278,13 @@ def test_a_body_that_is_brought_again_after_its_end_is_passed_on_to_nobody() -> 
     world.join_all(one, brief)
     world.run(LIFE_S + 20)
     assert (bodies(one, ids), bodies(brief, ids)) == (3, 0)
-    before = brief.peer.core.shares.totals()[0][1].bytes_count
+    before = brief.peer.core.quotas.totals()[0][1].bytes_count
     brief.news.clear()
     kept = [held.delta.to_bytes() for id in ids if (held := one.store.delta(id))]
     tell(world, brief, [Deltas(tuple(kept))] * 3, sender=one.peer.core.own.peer)
     assert not any(isinstance(each, Admitted) for each in brief.news)
     assert bodies(brief, ids) == 0
-    assert brief.peer.core.shares.totals()[0][1].bytes_count == before
+    assert brief.peer.core.quotas.totals()[0][1].bytes_count == before
 
 
 def test_what_had_ended_before_it_came_is_passed_on_without_its_text() -> None:
@@ -317,7 +317,7 @@ def test_a_sweep_looks_at_so_many_in_all_and_comes_to_every_namespace(
     for number in range(12):
         world.remember(node, agent, "one", "two", "three", namespace=f"commons/n{number}")
     world.run(LIFE_S + 5)
-    expiry, swept = node.peer.stores.expiry, list[int]()
+    expiry, swept = node.peer.write_queue.expiry, list[int]()
     expiry._sweep_at = 0
     for _ in range(12):
         swept.append(len(expiry.sweep(world.now(node))))

@@ -117,7 +117,7 @@ def test_records_count_for_whoever_signed_them_also_after_a_restart() -> None:
         records = [Records((each.to_bytes(),)) for each in (agent, writer)]
         tell(world, node, [*records, Deltas((said.to_bytes(),))])
     for each in (node, restarted(federation, node)):
-        shares = each.peer.core.shares
+        shares = each.peer.core.quotas
         share = dict(shares.totals())[org].bytes_count + 5_000
         store = 16 * share  # a quarter of it, for two organisations, and as much again for forgets
         shares.observe(Usage(store, store + 1), 2)
@@ -136,7 +136,9 @@ def test_a_record_that_the_disk_refused_is_stored_with_the_next_delta_that_rests
     node.store_fails = True
     for _ in range(20):
         tell(world, node, [Deltas((said.to_bytes(),))])
-    assert not node.peer.stores._owed, "who is refused brings them again, however long it takes"
+    assert not node.peer.write_queue._owed, (
+        "who is refused brings them again, however long it takes"
+    )
     node.store_fails = False
     tell(world, node, [Deltas((said.to_bytes(),))])
     assert node.store.delta(said.id) is not None
@@ -167,7 +169,7 @@ def test_the_chain_above_many_agents_is_sent_to_a_peer_once() -> None:
     ann, bob = acme.agent("ann"), acme.agent("bob")
     tell(world, node, [Records((ann.to_bytes(), bob.to_bytes()))])
     asked = ((ann, PEERS[0]), (bob, PEERS[0]), (bob, PEERS[1]), (acme.issuer, PEERS[0]))
-    sent = [node.peer.recordkeeping.wanted(WantRecords((s.id,)), peer)[0] for s, peer in asked]
+    sent = [node.peer.record_sync.wanted(WantRecords((s.id,)), peer)[0] for s, peer in asked]
     assert [len(Records.from_body_untrusted(f.payload).envelopes) for f in sent] == [4, 1, 4, 3]
 
 
@@ -175,6 +177,6 @@ def test_the_records_of_many_unknown_authors_are_requested_together() -> None:
     world, node = observer(found("acme", "bell", threshold=1))
     ids = [RecordId(bytes([number]) * 32) for number in range(100)]
     now = Now(monotonic_us=0, wall_us=world.now_us)
-    frames = node.peer.consequences.of([RecordsMissing(PEERS[0], (id,)) for id in ids], now)
+    frames = node.peer.dispatcher.of([RecordsMissing(PEERS[0], (id,)) for id in ids], now)
     asked = [list(WantRecords.from_body_untrusted(each.payload).ids) for each in frames]
     assert asked == [ids[:64], ids[64:]]
