@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from cli.bench.fixtures.postgres import find_programs, temporary_server
 from hive.custody.file import create_keyring
 from hive.trust.secrets_at_rest import RANDOM_PASSPHRASE
+from simulations.benchmarks.fixtures.postgres import find_programs, temporary_server
 from tests.compatibility import release as releases
 from tests.postgres.postgres_world import sql
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Callable
-from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,6 +16,7 @@ from ..command import command, group
 from ..flags import warn
 from ..output import FAILED
 from ..session import Session
+from ..simulation.options import module
 
 BENCHES: Final[dict[str, str]] = {
     "agents": "Measure the start time and memory of a node among 10^5 agents.",
@@ -45,7 +45,7 @@ BENCHES: Final[dict[str, str]] = {
     "startup": "Measure the CPU time of `hive recall` without a running node.",
     "storage": "Measure durable writes against raw LMDB with fsync, and disk use per memory.",
 }
-"""Every benchmark is `bench/<name>.py` with a function `measure` whose arguments have defaults."""
+"""Every benchmark is `simulations/benchmarks/<group>/<name>.py`; see `find` in that package."""
 
 LEAST: Final[dict[str, dict[str, int]]] = {
     "agents": {"agent_count": 1, "day_count": 1},
@@ -122,7 +122,7 @@ def _made(name: str, sentence: str) -> click.Command:
                 "the benchmarks need Linux: they use /proc, epoll and fdatasync",
                 hint="run them on a Linux host or virtual machine",
             )
-        measure = import_module(f"...bench.{name}", __package__ + ".bench").measure
+        measure = module("benchmarks").find(name)
         report = measure(**_arguments(measure, settings, LEAST.get(name, {})), **options)
         session.emit(report.as_dict(), report.text())
         if not report.goal_met:

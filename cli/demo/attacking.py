@@ -21,12 +21,12 @@ from hive.node import clocks
 from hive.node.first_node import open_founder
 from hive.node.issuer.enrolment import join
 from hive.protocol.refusals import REASONS
+from hive.testbed.federation import COMMONS, ORGS, Federation
+from hive.testbed.loopback import free_addresses
+from hive.testbed.member import Member
 from hive.wire.ids import FederationId, Inception, PeerId, RecordId
 
-from ..loopback import free_addresses
-from .federation import COMMONS, ORGS, Federation
 from .intruder import Intruder, Puppet, after, intruding, puppet, until
-from .member import Member
 from .stage import Stage, require
 
 VICTIM: Final = "acme-1"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 from hive.errors import NotPermitted
+from hive.testbed.federation import COMMONS, Federation
+from hive.testbed.member import DemoFailed, Member
 
-from .federation import COMMONS, Federation
-from .member import Member
-from .stage import DemoFailed, Stage, require
+from .stage import Stage, require
 
 SECRET: Final = "The board will bid 41 million for the ferry line."
 NOTICE: Final = "The board meets on Thursday."

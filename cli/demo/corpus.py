@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ..docstrings import docstrings
+from hive.testbed.docstrings import docstrings
 
 
 @dataclass(frozen=True, slots=True)

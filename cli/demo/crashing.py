@@ -7,11 +7,11 @@ import time
 from typing import Final
 
 from hive.errors import HiveError
+from hive.testbed.federation import COMMONS, Federation
+from hive.testbed.member import Member
 
 from . import graph, reverting
-from .federation import COMMONS, Federation
 from .joining import live_count
-from .member import Member
 from .stage import Stage, require
 
 VICTIM: Final = "bell-1"

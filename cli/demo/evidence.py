@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from .federation import COMMONS, Federation
-from .member import Member
+from hive.testbed.federation import COMMONS, Federation
+from hive.testbed.member import Member
+
 from .stage import Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/findings"

@@ -7,9 +7,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from hive.testbed.federation import Federation
+from hive.testbed.member import Member
+
 from .corpus import Memory
-from .federation import Federation
-from .member import Member
 from .stage import Stage, require
 
 FORGET_S: Final = 20.0

@@ -5,8 +5,9 @@ from __future__ import annotations
 import time
 from typing import Any, Final
 
-from .federation import COMMONS
-from .member import Member
+from hive.testbed.federation import COMMONS
+from hive.testbed.member import Member
+
 from .stage import Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/graph"

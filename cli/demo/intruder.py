@@ -26,6 +26,7 @@ from hive.node.logs import Log
 from hive.node.node import Node, running
 from hive.policy.epochs import FIRST_EPOCH, NO_LEASE
 from hive.protocol.messages import Deltas, Records
+from hive.testbed.member import DemoFailed
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
 from hive.trust.envelope import Signed
 from hive.trust.issuing import issue_agent
@@ -34,8 +35,6 @@ from hive.trust.records import AgentRecord, IssuerRecord
 from hive.wire import merkle
 from hive.wire.clock import Hlc
 from hive.wire.ids import FederationId, Inception, PeerId, RecordId
-
-from .stage import DemoFailed
 
 CONNECT_S: Final = 20.0
 POLL_S: Final = 0.02

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import time
 
-from .federation import COMMONS, Federation
-from .member import Member
+from hive.testbed.federation import COMMONS, Federation
+from hive.testbed.member import Member
+
 from .stage import Stage, require
 
 JOIN_S = 30.0

@@ -5,12 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 from hive.errors import Refused
-from hive.federation.governance_files import CharterFile
-from hive.node import clocks
-from hive.node.first_node import open_founder
+from hive.testbed.federation import COMMONS, Federation, enable_governance
+from hive.testbed.member import DemoFailed
 
-from .federation import COMMONS, ORGS, THRESHOLD, Federation
-from .stage import DemoFailed, Stage, require
+from .stage import Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/eu"
 POLICY: Final = f'namespace = "{NAMESPACE}/*"\nregions = ["eu-*"]\n'
@@ -66,20 +64,3 @@ def play(stage: Stage, federation: Federation) -> None:
             WAIT_S,
         )
     stage.good("the four nodes outside the EU handed over and erased it; the two inside keep it")
-
-
-def enable_governance(federation: Federation) -> None:
-    """Makes each organisation's first node a voter, and waits until every node has the log."""
-    first, voters = federation.writers[0], [each.name for each in federation.writers]
-    drafted = first.call("governance_draft", action="enable", voters=voters)
-    file = CharterFile.read(drafted["charter"].encode())
-    for org in ORGS[:THRESHOLD]:
-        keyring = open_founder(federation.founder(org), None)
-        file = file.signed_by(keyring, clocks.read().wall_us // 1_000) or file
-    first.call("governance_apply", charter=file.to_text().decode())
-    federation.wait(
-        lambda each: each.call("governance_status")["available"],
-        federation.members,
-        "to reach the voters",
-        WAIT_S,
-    )

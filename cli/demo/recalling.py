@@ -11,10 +11,10 @@ from hive.errors import MalformedFrame
 from hive.federation.file import read_federation
 from hive.memory.bundle import verify_bundle
 from hive.node import clocks
+from hive.testbed.federation import Federation
 from hive.wire.ids import Digest
 
 from .corpus import Memory
-from .federation import Federation
 from .stage import Stage, percentile, require
 
 QUESTION_COUNT: Final = 60

@@ -11,9 +11,9 @@ from hive.errors import Refused
 from hive.node.home import Home
 from hive.protocol.refusals import NOT_FRESH
 from hive.store.lmdb.store import DATA_FILE
+from hive.testbed.federation import COMMONS, Federation
+from hive.testbed.member import POLL_S, Member
 
-from .federation import COMMONS, Federation
-from .member import POLL_S, Member
 from .stage import Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/trades"

@@ -13,6 +13,7 @@ from typing import Final
 import click
 
 from hive.errors import HiveError, StateError
+from hive.testbed.federation import Federation
 
 from ..output import as_json, plain
 from . import (
@@ -27,7 +28,6 @@ from . import (
     spreading,
 )
 from .corpus import texts
-from .federation import Federation
 from .stage import Stage
 from .summary import as_data, as_text
 

@@ -13,11 +13,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
 from hive.node import clocks
+from hive.testbed.calibration import verifies_per_second
+from hive.testbed.federation import COMMONS, Federation
+from hive.testbed.member import Member
 
-from ..calibration import verifies_per_second
 from .corpus import Memory, Text
-from .federation import COMMONS, Federation
-from .member import Member
 from .stage import Stage, percentile, require
 
 BATCH_COUNT: Final = 64

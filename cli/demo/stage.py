@@ -12,13 +12,9 @@ from rich.console import Console
 from rich.markup import escape
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from hive.errors import HiveError
+from hive.testbed.member import DemoFailed
 
 from ..output import plain
-
-
-class DemoFailed(HiveError):
-    """Something did not go as promised."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cli.bench.fixtures.softhsm import temporary_token
+from simulations.benchmarks.fixtures.softhsm import temporary_token
 from tests.custody.key_stores import require
 from tests.node.node_world import address
 

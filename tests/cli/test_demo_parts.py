@@ -14,12 +14,12 @@ import pytest
 
 from cli.demo import attacking, crashing, joining, run
 from cli.demo.corpus import texts
-from cli.demo.federation import Federation
-from cli.demo.member import Member
-from cli.demo.stage import DemoFailed, Stage, percentile, require
+from cli.demo.stage import Stage, percentile, require
 from cli.demo.summary import as_data, as_text
-from cli.loopback import free_addresses
 from hive.node.home import initialise
+from hive.testbed.federation import Federation
+from hive.testbed.loopback import free_addresses
+from hive.testbed.member import DemoFailed, Member
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 
-from cli.loopback import free_addresses
+from hive.testbed.loopback import free_addresses
 
 PROTOCOL_4, PROTOCOL_5, PROTOCOL_6 = "13ec74d", "dfe5b32", "dcc2cc0"
 RELEASES = {PROTOCOL_4: 4, PROTOCOL_6: 6}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cli.bench.fixtures.homes import found_homes
 from hive import HiveError, StateError, connect
+from simulations.benchmarks.fixtures.homes import found_homes
 from tests.cli.shell import done
 from tests.compatibility.release import Federation, eventually
 from tests.privacy.privacy_world import grant

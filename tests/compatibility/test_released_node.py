@@ -2,8 +2,8 @@
 
 import pytest
 
-from cli.bench.fixtures.homes import found_homes
 from hive import connect
+from simulations.benchmarks.fixtures.homes import found_homes
 from tests.cli.shell import done
 from tests.compatibility.release import CURRENT, PROTOCOL_6, RELEASES, Federation, eventually, since
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cli.loopback import free_addresses
 from hive import HiveError, connect
+from hive.testbed.loopback import free_addresses
 from tests.cli.shell import Laptop
 from tests.compatibility.release import CURRENT, eventually
 

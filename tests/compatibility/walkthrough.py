@@ -13,7 +13,7 @@ from pathlib import Path
 import httpx2
 from click.testing import CliRunner
 
-from cli.loopback import free_addresses
+from hive.testbed.loopback import free_addresses
 from tests.compatibility.release import PROTOCOL_4, PROTOCOL_6, eventually
 
 PASSPHRASE = "correct horse battery staple"

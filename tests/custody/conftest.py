@@ -3,8 +3,8 @@
 import pytest
 import trio
 
-from cli.bench.fixtures.softhsm import temporary_token
 from hive.custody import device
+from simulations.benchmarks.fixtures.softhsm import temporary_token
 from tests.custody import key_stores
 
 

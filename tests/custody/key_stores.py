@@ -14,7 +14,7 @@ import httpx2
 import pytest
 from node_world import eventually, free_port
 
-from cli.bench.fixtures.softhsm import PIN
+from simulations.benchmarks.fixtures.softhsm import PIN
 
 
 def require(config, *programs):

@@ -10,13 +10,13 @@ import pytest
 from custody_rings import make_file_ring
 from node_world import eventually
 
-from cli.bench.fixtures.softhsm import PIN, URI
 from hive.custody import device, pins
 from hive.custody.keyfile import DeviceKey, Keys, KeySeries, pack
 from hive.custody.location import parse
 from hive.custody.pkcs11 import TokenConnection, find_module
 from hive.custody.signer import CustodyUnavailable, WrongPin
 from hive.errors import ConfigError
+from simulations.benchmarks.fixtures.softhsm import PIN, URI
 from tests.cli.shell import typed
 from tests.custody.key_stores import relay, require, secret_file
 

@@ -13,7 +13,6 @@ import pytest
 import trio
 from node_world import HOUR_MS, Skew, address, federation, living, settled, until
 
-from cli.bench.fixtures.softhsm import PIN, URI
 from hive.client.client import connect
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import NotPermitted, Refused, StateError
@@ -24,6 +23,7 @@ from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
 from hive.node.issuer.enrolment import join
 from hive.node.monitoring.prometheus import exposition
+from simulations.benchmarks.fixtures.softhsm import PIN, URI
 from tests.cli.shell import done, typed
 from tests.custody.key_stores import secret_file
 

@@ -8,12 +8,12 @@ from urllib.parse import urlsplit
 import httpx2
 import pytest
 
-from cli.loopback import free_addresses
 from hive import NotPermitted, StateError, connect
 from hive.api.registry import operations
 from hive.errors import Unauthenticated
 from hive.server.dashboard import tokens
 from hive.server.dashboard.app import OPERATIONS
+from hive.testbed.loopback import free_addresses
 from tests.cli.shell import Laptop
 
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect, sync_playwright
 
-from cli.demo.federation import Federation
-from cli.loopback import free_addresses
+from hive.testbed.federation import Federation
+from hive.testbed.loopback import free_addresses
 from tests.cli.shell import Laptop
 from tests.dashboard.dashboard_data import LINKS, MARKUP, PLANT, populate
 

@@ -69,14 +69,15 @@ def test_calls_that_differ_between_systems_are_made_in_one_place():
         str(path.relative_to(ROOT))
         for package in ("hive", "cli", "simulations")
         for path in (ROOT / package).rglob("*.py")
-        if not path.is_relative_to(ROOT / "cli/bench") and pattern.search(path.read_text())
+        if not path.is_relative_to(ROOT / "simulations/benchmarks")
+        and pattern.search(path.read_text())
     }
     with_fallback = {
         "hive/node/log_files.py",
         "hive/transport/contexts.py",
         "simulations/runs/provenance.py",
     }
-    assert users - with_fallback - {"cli/calibration.py"} == {"hive/system.py"}
+    assert users - with_fallback - {"hive/testbed/calibration.py"} == {"hive/system.py"}
 
 
 @pytest.mark.parametrize("failure", [0, errno.ENOTSUP, errno.EIO])

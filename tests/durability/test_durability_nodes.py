@@ -10,9 +10,6 @@ import pytest
 import trio
 from click.testing import CliRunner
 
-from cli.bench.fixtures.regions import NAMESPACE, lose_region, three_regions
-from cli.demo.federation import Federation
-from cli.loopback import free_addresses
 from cli.main import main
 from hive import AsyncClient, ConfigError, NotYetDurable, TransportError, connect
 from hive.api.registry import operations
@@ -20,6 +17,9 @@ from hive.client.failover import READS
 from hive.memory.storage_receipts import DurabilityProof
 from hive.node import config
 from hive.node.home import Home
+from hive.testbed.federation import Federation
+from hive.testbed.loopback import free_addresses
+from simulations.benchmarks.fixtures.regions import NAMESPACE, lose_region, three_regions
 
 
 def hive(*words, input=None):

@@ -6,9 +6,6 @@ from dataclasses import replace
 import pytest
 from node_world import living, run
 
-from cli.bench.fixtures.federation import key
-from cli.bench.fixtures.homes import found_homes
-from cli.bench.fixtures.population import populate
 from hive.errors import NotPermitted, StateError
 from hive.node import clocks
 from hive.node.identity.records import agent_renewal
@@ -18,6 +15,9 @@ from hive.store.lmdb.reader import LmdbReader
 from hive.trust import checks, envelope
 from hive.trust.archive import RecordArchive
 from hive.trust.records import AgentRecord
+from simulations.benchmarks.fixtures.federation import key
+from simulations.benchmarks.fixtures.homes import found_homes
+from simulations.benchmarks.fixtures.population import populate
 
 
 def populated(folder, agent_count, day_count):

@@ -3,11 +3,11 @@
 import trio
 from node_world import living
 
-from cli.bench.fixtures.homes import found_homes, running
 from hive import connect, initialise
 from hive.node.home import Home
 from hive.search.analysis import terms
 from hive.search.embedders.static import StaticEmbedder
+from simulations.benchmarks.fixtures.homes import found_homes, running
 from tests.compatibility.release import eventually
 
 

@@ -8,10 +8,10 @@ from contextlib import closing, contextmanager, suppress
 
 import pytest
 
-from cli.bench.fixtures.postgres import temporary_server
 from hive.errors import StoreError
 from hive.node import config
 from hive.node.home import Home, initialise
+from simulations.benchmarks.fixtures.postgres import temporary_server
 from tests.cli.shell import Laptop
 from tests.compatibility.release import eventually
 from tests.postgres.postgres_world import is_in_files, sql

@@ -6,8 +6,6 @@ import anyio
 import mcp
 import pytest
 
-from cli.bench.fixtures.homes import found_homes
-from cli.loopback import free_addresses
 from hive import (
     AsyncClient,
     BudgetSpent,
@@ -19,6 +17,8 @@ from hive import (
 from hive.federation.governance_files import CharterFile
 from hive.node import clocks
 from hive.node.first_node import open_founder
+from hive.testbed.loopback import free_addresses
+from simulations.benchmarks.fixtures.homes import found_homes
 from tests.cli.shell import done, typed
 from tests.compatibility.release import eventually
 from tests.node.node_world import found, living, run, settled

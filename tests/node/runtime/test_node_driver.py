@@ -15,8 +15,6 @@ import trio
 import trio.testing
 from node_world import run
 
-from cli.bench.fixtures.in_process_peer import InProcessPeer
-from cli.bench.peers import realm_of
 from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.runtime.driver import QUEUE_BYTES_MAX, QUEUE_COUNT_MAX, SLICE_COUNT_MAX, YIELD_EVERY
@@ -36,6 +34,8 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import Write
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
+from simulations.benchmarks.federation.peers import realm_of
+from simulations.benchmarks.fixtures.in_process_peer import InProcessPeer
 
 FRAMES_COUNT = 2 * YIELD_EVERY
 

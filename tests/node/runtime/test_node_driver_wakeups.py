@@ -6,11 +6,11 @@ import pytest
 import trio
 import trio.testing
 
-from cli.bench.fixtures.in_process_peer import InProcessPeer
-from cli.bench.peers import realm_of
 from hive.protocol.dissemination.messages import Push
 from hive.protocol.events import SendFrame, Stored
 from hive.protocol.peer import Peer
+from simulations.benchmarks.federation.peers import realm_of
+from simulations.benchmarks.fixtures.in_process_peer import InProcessPeer
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ from server_world import serving
 from test_mcp import over_stdio
 from test_mcp_hosts import Host
 
-from cli.bench.mcp import LEAN_GOALS, PARTS
 from hive.server.mcp.lean import lean_tools
+from simulations.benchmarks.single_node.mcp import LEAN_GOALS, PARTS
 
 
 @pytest.fixture

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import pytest
 
-from cli.bench.fixtures.mutation import Mutator
-from cli.bench.fixtures.random_messages import RandomMessages
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
@@ -18,6 +16,8 @@ from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.membership.place import Level
 from hive.wire.randomness import Stream
+from simulations.benchmarks.fixtures.mutation import Mutator
+from simulations.benchmarks.fixtures.random_messages import RandomMessages
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import Node, World
 

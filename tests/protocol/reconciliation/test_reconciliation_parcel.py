@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cli.bench.fixtures.federation import DeltaWriter, staffed
 from hive.memory.delta import Delta
 from hive.memory.log import Held, State
 from hive.memory.run import joined, parse_run_untrusted
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.parcel import Parcel
+from simulations.benchmarks.fixtures.federation import DeltaWriter, staffed
 
 
 def written(agent: str, count: int, together: int = 64) -> list[Delta]:

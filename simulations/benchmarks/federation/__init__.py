@@ -1,0 +1,1 @@
+"""Benchmarks of what happens between nodes: membership, replication and governance."""

@@ -1,0 +1,225 @@
+"""One organisation floods, another writes: how much later is a write acknowledged?
+
+Two node processes on loopback. The agent of the first writes one memory after the other and waits
+for each; first in quiet, then while the second organisation's agent writes as fast as its node
+takes it, all of it valid, so that the first node must verify and store every delta. Both are
+done several times over, and the medians count: the slowest hundredth of a few hundred writes is a
+matter of three. All are wall times of the same process. Organisations do not share machines: the
+flooder and its agent keep to half of the cores, where the system can bind them, and its home lies
+in memory where that can hold files, so that its own work is not taken for hive's. What the cores
+still share, caches and a kernel, is counted.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from statistics import median
+from typing import Final, NamedTuple
+
+from hive.client.client import Client, connect
+from hive.errors import HiveError, StateError
+from hive.node import clocks
+
+from ..fixtures.homes import COMMONS, READY_S, found_homes, running
+
+RATIO_GOAL: Final = 2.0
+BATCH_COUNT: Final = 256
+MEMORY: Final = Path("/dev/shm")
+
+
+class Spans(NamedTuple):
+    """Of one round, the median and the slowest hundredth."""
+
+    p50: float
+    p99: float
+
+
+@dataclass(frozen=True, slots=True)
+class FloodReport:
+    """Acknowledgements of single durable writes, in milliseconds."""
+
+    writes_count: int
+    """In each round."""
+    flooded_count: int
+    """Deltas of the flooder that the writer's node stored meanwhile."""
+    quiet_ms: tuple[Spans, ...]
+    """Of each round."""
+    flood_ms: tuple[Spans, ...]
+
+    @property
+    def quiet(self) -> Spans:
+        """The medians of the rounds."""
+        return _medians(self.quiet_ms)
+
+    @property
+    def flood(self) -> Spans:
+        """The same under the flood."""
+        return _medians(self.flood_ms)
+
+    @property
+    def ratio_p99(self) -> float:
+        """How much later the slowest hundredth comes under the flood."""
+        return self.flood.p99 / self.quiet.p99
+
+    @property
+    def goal_met(self) -> bool:
+        """At most twice."""
+        return self.ratio_p99 <= RATIO_GOAL
+
+    def as_dict(self) -> dict[str, object]:
+        """Plain values, the goal beside them."""
+        more = {"ratio_p99": self.ratio_p99, "ratio_goal": RATIO_GOAL, "goal_met": self.goal_met}
+        return {
+            "writes_count": self.writes_count,
+            "flooded_count": self.flooded_count,
+            "quiet_ms": [each._asdict() for each in self.quiet_ms],
+            "flood_ms": [each._asdict() for each in self.flood_ms],
+            **more,
+        }
+
+    def text(self) -> str:
+        """For people."""
+        return (
+            f"{len(self.quiet_ms)} rounds of {self.writes_count} writes by one organisation, p50 / "
+            f"p99: quiet {self.quiet.p50:.1f} / {self.quiet.p99:.1f} ms, while another floods "
+            f"({self.flooded_count} deltas) {self.flood.p50:.1f} / {self.flood.p99:.1f} ms; p99 x "
+            f"{self.ratio_p99:.2f}   goal <= {RATIO_GOAL:.1f}\n"
+            f"p99 per round: quiet {_listed(self.quiet_ms)}, flooded {_listed(self.flood_ms)}"
+        )
+
+
+def _medians(rounds: Sequence[Spans]) -> Spans:
+    return Spans(median(each.p50 for each in rounds), median(each.p99 for each in rounds))
+
+
+def _listed(rounds: Sequence[Spans]) -> str:
+    return " ".join(f"{each.p99:.1f}" for each in rounds)
+
+
+def measure(writes_count: int = 300, rounds_count: int = 7) -> FloodReport:
+    """Measures both, one after the other, several times each."""
+    cores = _halves()
+    with _folder() as folder, _folder(MEMORY) as memory, ExitStack() as stack:
+        homes = found_homes(folder, ("acme", "bell"), elsewhere={"bell": memory / "bell"})
+        for home, half in zip(homes, cores, strict=True):
+            with _kept_to(half):
+                stack.enter_context(running(home.path))
+        stack.enter_context(_kept_to(cores[0]))
+        writer, flooder = (stack.enter_context(connect(home.path)) for home in homes)
+        for client in (writer, flooder):
+            _await(partial(_is_fresh, client), "meet")
+        _spans_ms(writer, writes_count // 4, "warm")
+        quiet = _rounds(writer, writes_count, rounds_count, "quiet")
+        before = _stored(writer)
+        with _flooding(flooder, cores[1]):
+            _await(lambda: _stored(writer) > before, "replicate the flood")
+            under_flood = _rounds(writer, writes_count, rounds_count, "flood")
+        return FloodReport(writes_count, _stored(writer) - before, quiet, under_flood)
+
+
+def _halves() -> tuple[frozenset[int], frozenset[int]]:
+    """The cores of this process for two machines; a single one is shared."""
+    cores = sorted(_cores())
+    middle = (len(cores) + 1) // 2
+    return frozenset(cores[:middle]), frozenset(cores[middle:] or cores)
+
+
+def _cores() -> frozenset[int]:
+    """Where this thread runs; all cores where the system binds nobody to some, as macOS does."""
+    if hasattr(os, "sched_getaffinity"):
+        return frozenset(os.sched_getaffinity(0))
+    return frozenset(range(os.cpu_count() or 1))
+
+
+@contextmanager
+def _kept_to(cores: frozenset[int]) -> Iterator[None]:
+    """This thread, and what it starts, runs on these cores only, where the system can do that."""
+    if not hasattr(os, "sched_setaffinity"):
+        yield
+        return
+    before = _cores()
+    os.sched_setaffinity(0, cores)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, before)
+
+
+@contextmanager
+def _folder(place: Path | None = None) -> Iterator[Path]:
+    """A folder for a while, there if that exists."""
+    there = place if place is not None and place.is_dir() else None
+    with tempfile.TemporaryDirectory(prefix="hive-flood-", dir=there) as name:
+        yield Path(name)
+
+
+def _await(is_so: Callable[[], bool], what: str) -> None:
+    until_us = clocks.read().monotonic_us + int(READY_S * 1e6)
+    while not is_so():
+        if clocks.read().monotonic_us > until_us:
+            raise StateError(f"the nodes did not {what}", hint="try again on a less busy machine")
+
+
+def _is_fresh(client: Client) -> bool:
+    return bool(client.status()["freshness"]["is_fresh"])
+
+
+def _stored(client: Client) -> int:
+    """Deltas that came from peers."""
+    return int(client.call("metrics").get("deltas_admitted_peers", 0))
+
+
+def _rounds(client: Client, writes_count: int, count: int, word: str) -> tuple[Spans, ...]:
+    rounds = [_spans_ms(client, writes_count, word) for _ in range(count)]
+    return tuple(Spans(_percentile(spans, 50), _percentile(spans, 99)) for spans in rounds)
+
+
+def _spans_ms(client: Client, count: int, word: str) -> list[float]:
+    spans = []
+    for number in range(count):
+        began = clocks.read().monotonic_us
+        client.remember(f"{word} memory {number} of an otter", namespace=f"{COMMONS}/quiet")
+        spans.append((clocks.read().monotonic_us - began) / 1e3)
+    return spans
+
+
+@contextmanager
+def _flooding(client: Client, cores: frozenset[int]) -> Iterator[None]:
+    """Another's agent writes as fast as its node takes it. StateError: it was refused, so that
+    what was measured meanwhile was no flood."""
+    is_over = threading.Event()
+    refused: list[HiveError] = []
+
+    def write() -> None:
+        number = 0
+        with _kept_to(cores):
+            while not (number and is_over.is_set()):
+                texts = [{"text": f"flood {number} {each}"} for each in range(BATCH_COUNT)]
+                try:
+                    client.remember_many(texts, namespace=f"{COMMONS}/flood")
+                except HiveError as error:
+                    refused.append(error)
+                    return
+                number += 1
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        is_over.set()
+        thread.join()
+    if refused:
+        raise StateError(f"the flood ended early: {refused[0]}", hint="try again")
+
+
+def _percentile(spans: Sequence[float], percent: int) -> float:
+    ordered = sorted(spans)
+    return ordered[min(len(ordered) - 1, len(ordered) * percent // 100)]

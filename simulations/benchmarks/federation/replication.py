@@ -1,0 +1,136 @@
+"""CPU time of replicated writes in whole processes, beside hypercore and another hive version.
+
+A phase ends when both nodes have stored and indexed every write, so deferred work is counted. The
+systems take turns within each phase, so that a change in the machine's speed affects them alike.
+"""
+
+from __future__ import annotations
+
+import itertools
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import fmean
+from typing import Final, NamedTuple
+
+from hive.testbed.docstrings import docstrings
+
+from ..fixtures.pairs import HivePair, HypercorePair, Pair
+from ..fixtures.program import cpu_s, programs
+
+DOCSTRING_COUNT: Final = 1_000
+TEXT_LENGTH: Final = 200
+BATCH_SIZE: Final = 64
+GOALS: Final = {"single": 0.6, "batched": 1.0, "batched_large_store": 1.0}
+"""Writes per CPU second, relative to hypercore."""
+
+
+class Cost(NamedTuple):
+    """CPU microseconds per replicated memory."""
+
+    client: float
+    writer: float
+    replica: float
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicationReport:
+    """The result of `hive bench replication`."""
+
+    costs: dict[str, dict[str, Cost]]
+    """By phase, then system."""
+
+    def speed(self, phase: str, system: str) -> float:
+        """This version's writes per CPU second, relative to a system's."""
+        return sum(self.costs[phase][system]) / sum(self.costs[phase]["hive"])
+
+    @property
+    def goal_met(self) -> bool:
+        """Whether no goal was missed. They are checked only beside hypercore."""
+        compared = [phase for phase, costs in self.costs.items() if "hypercore" in costs]
+        return all(self.speed(phase, "hypercore") >= GOALS[phase] for phase in compared)
+
+    def as_dict(self) -> dict[str, object]:
+        """Plain values for `--json`."""
+        phases = {
+            phase: {
+                "cpu_us": {system: cost._asdict() for system, cost in costs.items()},
+                "speed_against": {system: self.speed(phase, system) for system in costs},
+                "goal_against_hypercore": GOALS[phase],
+            }
+            for phase, costs in self.costs.items()
+        }
+        is_checked = "hypercore" in self.costs["single"]
+        return {**phases, "goal_met": self.goal_met if is_checked else None}
+
+    def text(self) -> str:
+        """The report as a table."""
+        lines = [f"{'CPU µs per memory':30}  client  writer replica   total  hive's relative speed"]
+        for phase, costs in self.costs.items():
+            for system, cost in costs.items():
+                figures = "".join(f"{each:8.0f}" for each in (*cost, sum(cost)))
+                goal = f" (goal {GOALS[phase]})" if system == "hypercore" else ""
+                speed = self.speed(phase, system)
+                lines.append(f"{phase:21}{system:9}{figures}  {speed:.2f}{goal}")
+        if "hypercore" not in self.costs["single"]:
+            lines.append("The goals were not checked: they need --hypercore.")
+        return "\n".join(lines)
+
+
+def measure(
+    single_count: int = 1_000,
+    batch_count: int = 32,
+    round_count: int = 2,
+    memory_count: int = 12_000,
+    *,
+    baseline: Path | None = None,
+    hypercore: Path | None = None,
+) -> ReplicationReport:
+    """The first two counts are per round. The last phase starts at `memory_count` memories."""
+    texts, written = _texts(), 0
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
+        pairs: dict[str, Pair] = {}
+        if hypercore:
+            pairs["hypercore"] = HypercorePair(stack, folder / "hypercore", hypercore)
+        for name, program in programs(baseline).items():
+            pairs[name] = HivePair(stack, folder / name, program)
+
+        def write(count: int, size: int) -> dict[str, Cost]:
+            nonlocal written
+            written += count * size
+            batches = [list(itertools.islice(texts, size)) for _ in range(count)]
+            return {name: _cost(pair, batches) for name, pair in pairs.items()}
+
+        def phase(count: int, size: int) -> dict[str, Cost]:
+            write(count, size)  # warms up caches and Node's JIT compiler
+            rounds = [write(count, size) for _ in range(round_count)]
+            return {name: _mean([each[name] for each in rounds]) for name in pairs}
+
+        costs = {"single": phase(single_count, 1), "batched": phase(batch_count, BATCH_SIZE)}
+        if written < memory_count:
+            write((memory_count - written) // BATCH_SIZE + 1, BATCH_SIZE)
+        return ReplicationReport({**costs, "batched_large_store": phase(batch_count, BATCH_SIZE)})
+
+
+def _texts() -> Iterator[str]:
+    """Distinct pieces of English prose."""
+    prose = " ".join(each.rest for each in docstrings(DOCSTRING_COUNT))
+    for number, at in enumerate(itertools.cycle(range(0, len(prose) - TEXT_LENGTH, TEXT_LENGTH))):
+        yield f"{number} {prose[at : at + TEXT_LENGTH]}"[:TEXT_LENGTH]
+
+
+def _cost(pair: Pair, batches: Sequence[Sequence[str]]) -> Cost:
+    def used_s() -> list[float]:
+        return [time.process_time(), *(cpu_s(process.pid) for process in pair.processes)]
+
+    before, count = used_s(), sum(map(len, batches))
+    pair.write(batches)
+    return Cost(*(1e6 * (end - start) / count for start, end in zip(before, used_s(), strict=True)))
+
+
+def _mean(costs: Sequence[Cost]) -> Cost:
+    return Cost(*map(fmean, zip(*costs, strict=True)))

@@ -1,0 +1,1 @@
+"""Benchmarks of recall and graph queries: latency and quality."""

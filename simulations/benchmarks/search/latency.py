@@ -1,0 +1,175 @@
+"""Recall latency and memory of a whole node, measured through the client, beside chromadb.
+
+chromadb runs embedded in the interpreter that `HIVE_BENCH_CHROMADB_PYTHON` names, with the same
+texts and precomputed vectors. Its time therefore includes neither a socket nor embedding. The two
+take turns, so that both see the same machine load.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any, Final
+
+import numpy as np
+
+from hive.client.client import Client, connect
+from hive.errors import ConfigError
+from hive.node.home import initialise
+from hive.search.embedders.static import StaticEmbedder
+
+from ..fixtures.homes import running
+from ..fixtures.program import cpu_s, resident_bytes
+from .recall import P95_GOAL_MS, Latency, memories
+
+CHROMADB_PYTHON: Final = "HIVE_BENCH_CHROMADB_PYTHON"
+RATIO_GOAL: Final = 2.0
+RESIDENT_GOAL_BYTES: Final = 350 * 10**6
+BATCH_COUNT: Final = 1_000
+TURN_COUNT: Final = 25
+DOCUMENT_COUNT: Final = 20
+"""Memories per source, so that context ranking is part of the cost."""
+
+_CHROMADB: Final = """
+import json, sys, time, chromadb, numpy
+client = chromadb.PersistentClient(sys.argv[1], chromadb.Settings(anonymized_telemetry=False))
+store = client.create_collection("bench", embedding_function=None)
+for line in sys.stdin:
+    action, texts, vectors = json.loads(line)
+    vectors, taken = numpy.array(vectors, dtype="float32"), []
+    if action == "add":
+        first = store.count()
+        store.add([str(first + n) for n in range(len(texts))], vectors, documents=texts)
+    else:
+        for vector in vectors:
+            started = time.perf_counter()
+            store.query([vector], n_results=10)
+            taken.append(1000 * (time.perf_counter() - started))
+    print(json.dumps(taken), flush=True)
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class LatencyReport:
+    """The result of `hive bench latency`."""
+
+    memories_count: int
+    recall: Latency
+    after_write: Latency
+    chromadb: Latency | None
+    resident_bytes: int
+    node_cpu_ms: float
+    """Mean CPU time of the node per recall, which depends less on other load."""
+
+    @property
+    def ratio(self) -> float | None:
+        """The slower of hive's two medians, divided by chromadb's."""
+        slower = max(self.recall.p50_ms, self.after_write.p50_ms)
+        return slower / self.chromadb.p50_ms if self.chromadb else None
+
+    @property
+    def goal_met(self) -> bool:
+        """Whether every measured figure meets its target."""
+        is_fast = self.recall.p95_ms <= P95_GOAL_MS and (self.ratio or 0) <= RATIO_GOAL
+        return is_fast and self.resident_bytes <= RESIDENT_GOAL_BYTES
+
+    def as_dict(self) -> dict[str, object]:
+        """Plain values for `--json`."""
+        return {**asdict(self), "ratio": self.ratio, "goal_met": self.goal_met}
+
+    def text(self) -> str:
+        """The report as a table."""
+        rows = {"hive": self.recall, "after a write": self.after_write, "chromadb": self.chromadb}
+        ratio = f"{self.ratio:8.2f}" if self.ratio else f"not measured: set {CHROMADB_PYTHON}"
+        return "\n".join(
+            [
+                f"{self.memories_count:,} memories, p50 / p95 (target {P95_GOAL_MS} ms)",
+                *(f"{n:16}{v.p50_ms:8.2f} /{v.p95_ms:7.2f} ms" for n, v in rows.items() if v),
+                f"worst p50 ratio {ratio} (target {RATIO_GOAL})",
+                f"node CPU        {self.node_cpu_ms:8.2f} ms per recall",
+                f"resident MB     {self.resident_bytes / 1e6:8.0f}"
+                f" (target {RESIDENT_GOAL_BYTES / 1e6:.0f})",
+            ]
+        )
+
+
+def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyReport:
+    """Fills a running node and queries it without a restart."""
+    texts, queries = memories(memories_count, queries_count)
+    plain, after_write, baseline = list[float](), list[float](), list[float]()
+    with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
+        home = Path(folder) / "home"
+        initialise(home, listen="127.0.0.1:0")
+        with running(home) as pid, connect(home) as hive, _chromadb(f"{folder}/chroma") as chromadb:
+            for first in range(0, memories_count, BATCH_COUNT):
+                batch = texts[first : first + BATCH_COUNT]
+                hive.remember_many([_item(*each) for each in enumerate(batch, first)])
+                chromadb("add", batch)
+            hive.recall(queries[0])
+            used_s = 0.0
+            for first in range(0, queries_count, TURN_COUNT):
+                turn = queries[first : first + TURN_COUNT]
+                baseline += chromadb("query", turn)
+                used_s -= cpu_s(pid)
+                plain += [_recall_ms(hive, query) for query in turn]
+                used_s += cpu_s(pid)
+                for number, query in enumerate(turn, first):
+                    hive.remember(texts[number % memories_count])
+                    after_write.append(_recall_ms(hive, query))
+            resident = resident_bytes(pid)
+    other = _summary(baseline) if baseline else None
+    return LatencyReport(
+        memories_count,
+        _summary(plain),
+        _summary(after_write),
+        other,
+        resident,
+        1_000 * used_s / queries_count,
+    )
+
+
+def _item(number: int, text: str) -> dict[str, Any]:
+    return {"text": text, "source": f"page{number // DOCUMENT_COUNT}:{number}"}
+
+
+def _recall_ms(hive: Client, query: str) -> float:
+    started = time.perf_counter()
+    hive.recall(query)
+    return 1_000 * (time.perf_counter() - started)
+
+
+def _summary(times_ms: Sequence[float]) -> Latency:
+    return Latency(*np.percentile(times_ms, [50, 95]).tolist())
+
+
+@contextmanager
+def _chromadb(folder: str) -> Iterator[Callable[[str, Sequence[str]], list[float]]]:
+    """A function that adds or queries texts and returns the query times in milliseconds."""
+    if not (python := os.environ.get(CHROMADB_PYTHON)):
+        yield lambda action, texts: []
+        return
+    failed = ConfigError(f"cannot run chromadb with {python}", hint=f"check {CHROMADB_PYTHON}")
+    if not os.access(python, os.X_OK):
+        raise failed
+    embedder, pipe = StaticEmbedder(), subprocess.PIPE
+    with subprocess.Popen([python, "-c", _CHROMADB, folder], stdin=pipe, stdout=pipe) as child:
+
+        def call(action: str, texts: Sequence[str]) -> list[float]:
+            assert child.stdin is not None
+            assert child.stdout is not None
+            line = json.dumps([action, texts, embedder.embed(texts).tolist()])
+            try:
+                child.stdin.write(f"{line}\n".encode())
+                child.stdin.flush()
+                return list(json.loads(child.stdout.readline()))
+            except (OSError, ValueError) as error:
+                raise failed from error
+
+        yield call

@@ -1,0 +1,1 @@
+"""Benchmarks of one node: start-up, storage, ingress and its servers."""

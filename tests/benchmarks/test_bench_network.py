@@ -1,0 +1,69 @@
+"""Goal: one table holds every figure of the network. Method: measure all parts, small."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from click.testing import CliRunner
+
+from cli.main import main
+from simulations.benchmarks.federation import network
+from simulations.benchmarks.federation.network import Figure
+from simulations.benchmarks.federation.reconciliation import Outcome, ReconciliationReport
+from simulations.components.membership import CellWorldConfig
+from simulations.components.membership_figures import measure_detection
+
+pytestmark = pytest.mark.slow
+
+PARTS = ("lookups", "datagrams", "membership", "dissemination", "reconciliation")
+TIMED = ("a CPU second", "of bare", "a side with its scan")
+"""Rows of processor time: a machine shared with other tests says nothing by them."""
+
+
+def test_every_figure_is_measured_beside_its_goal_and_none_of_virtual_time_is_wrong() -> None:
+    done = CliRunner().invoke(main, ["bench", "network", "--set", "quick=1", "--json"])
+    report = json.loads(done.stdout)
+    rows = report["figures"]
+    assert [part for part in PARTS if any(row["part"].startswith(part) for row in rows)] == [*PARTS]
+    assert len({row["name"] for row in rows}) == len(rows) >= 40
+    assert report["missed"] == [row["name"] for row in rows if not row["goal_met"]]
+    assert done.exit_code == (0 if report["goal_met"] else 1)
+    assert [row for row in rows if not row["goal_met"] and not row["name"].endswith(TIMED)] == []
+    assert all(row["value"] > 0 for row in rows if row["name"].endswith(TIMED))
+
+
+def test_a_thousand_differences_among_a_million_cost_no_more_bytes_than_their_goals() -> None:
+    """At the size of the figure: the thinner differences are spread, the more each costs."""
+    found = {each.name: each for each in network.reconciliation.measure().outcomes}
+    for name, bytes_max in (("spread", 55), ("newest", 14), ("heads", 14), ("nothing", 100)):
+        assert found[name].found == found[name].differences
+        assert found[name].bytes_each <= bytes_max
+
+
+def test_a_missed_goal_says_so_in_its_row() -> None:
+    least = Figure("part", "share", 0.2, "x", "anchor", 0.3, is_at_least=True)
+    most = Figure("part", "bytes", 301.0, "B/s", "anchor", 300.0)
+    for row in (least, most):
+        assert not row.goal_met
+        assert "MISSED" in row.text()
+    assert "MISSED" not in Figure("part", "bytes", 300.0, "B/s", "anchor", 300.0).text()
+
+
+def test_deaths_that_nobody_notices_miss_a_goal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Their times are of nobody, and so are the best there are."""
+    deaf = measure_detection(CellWorldConfig(member_count=8, loss_ppm=990_000), 1, 10**7, b"deaf")
+    assert (deaf.p50_ms, deaf.unaware_count) == (0, 7)
+    for name in ("cell_detection", "ring_detection"):
+        monkeypatch.setattr(f"simulations.components.membership_figures.{name}", lambda *_: deaf)
+    sizes = {**network.QUICK, "members": 8, "fault_s": 1}
+    missed = [row.name for row in network._membership(sizes, 1) if not row.goal_met]
+    assert missed == ["deaths that a member did not notice", "deaths not noticed in the ring"]
+
+
+def test_who_asks_for_what_does_not_differ_misses_the_goal(monkeypatch: pytest.MonkeyPatch) -> None:
+    vain = Outcome("nothing", 0, 50, 90, 90.0, 0.1, 2, 353.0, 100.0, False)
+    report = ReconciliationReport(1_000, 10, 0.1, (vain,))
+    monkeypatch.setattr(network.reconciliation, "measure", lambda *_: report)
+    rows = network._reconciliation({"reconciled": 1_000, "differences": 10}, 1)
+    assert [row.value for row in rows if not row.goal_met] == [50]

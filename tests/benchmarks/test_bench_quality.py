@@ -1,0 +1,54 @@
+"""`hive bench quality` on question sets."""
+
+import json
+
+import pytest
+
+from hive.errors import ConfigError
+from simulations.benchmarks.search import question_answering
+from simulations.benchmarks.search.quality import measure
+
+HOTPOTQA = {
+    "question": "Which town hosts the company that Mara Lind founded?",
+    "paragraphs": [
+        {"title": "Mara Lind", "text": "She founded Norvik Freight.", "supporting": True},
+        {"title": "Norvik Freight", "text": "Its trucks leave from Bodo.", "supporting": True},
+        {"title": "Rye", "text": "A grain.", "supporting": False},
+    ],
+}
+LOCOMO = {
+    "conversation": {
+        "session_1_date_time": "1:56 pm on 8 May, 2023",
+        "session_1": [{"speaker": "Ann", "dia_id": "D1:1", "text": "I adopted a kitten."}],
+    },
+    "qa": [
+        {"question": "What did Ann adopt?", "evidence": ["D1:1"], "category": 1},
+        {"question": "What did Bob adopt?", "evidence": ["D1:1"], "category": 5},
+    ],
+}
+
+
+def test_both_sets_are_measured_for_each_number_of_organisations(tmp_path, monkeypatch):
+    monkeypatch.setattr(question_answering, "FLOOD_COUNT", 15)
+    (tmp_path / "train.jsonl").write_text(json.dumps(HOTPOTQA) + "\n\n")
+    (tmp_path / "locomo.json").write_text(json.dumps([LOCOMO]))
+    report = measure(hotpotqa=tmp_path, locomo=tmp_path / "locomo.json")
+    multi_hop, chat = json.loads(json.dumps(report.as_dict()))["sets"]
+    assert (multi_hop["bm25"]["recall_at_5"], chat["question_count"]) == (0.5, 1)
+    for each in (multi_hop, chat):
+        assert each["strong_unrelated"] == 0
+        assert [
+            (row["org_count"], row["plain"]["recall_at_5"], row["flooded"]["any_at_10"])
+            for row in each["sharing"]
+        ] == [(1, 1, 1), (5, 1, 1), (10, 1, 1)]
+    assert "organisations: 10" in report.text()
+
+
+@pytest.mark.parametrize("option", ["hotpotqa", "locomo"])
+@pytest.mark.parametrize(
+    "content", [b"", b"[]", b"[1]", b"{}", b"\xff\xfe\x00", b"[" * 9_999], ids=range(6)
+)
+def test_another_kind_of_file_is_refused(tmp_path, option, content):
+    (path := tmp_path / "set.json").write_bytes(content)
+    with pytest.raises(ConfigError, match=r"set\.json"):
+        measure(**{option: path})

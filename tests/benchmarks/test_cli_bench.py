@@ -1,0 +1,49 @@
+"""Goal: every benchmark can be run by name. Method: compare the table with the tree, run one."""
+
+from __future__ import annotations
+
+import ast
+import json
+from pathlib import Path
+
+from click.testing import CliRunner
+
+from cli.commands.bench import BENCHES, LEAST
+from cli.main import main
+
+FOLDER = Path(__file__).resolve().parents[2] / "simulations" / "benchmarks"
+
+
+def measures(path: Path) -> bool:
+    tree = ast.parse(path.read_text(encoding="utf-8"))
+    return any(isinstance(node, ast.FunctionDef) and node.name == "measure" for node in tree.body)
+
+
+def test_every_benchmark_of_the_tree_has_its_command() -> None:
+    assert sorted(BENCHES) == sorted(path.stem for path in FOLDER.glob("*/*.py") if measures(path))
+
+
+def test_a_benchmark_prints_its_report_and_exits_by_its_goals() -> None:
+    words = ["bench", "storage", "--set", "writes_per_waiter=4", "--set", "memory_count=64"]
+    done = CliRunner().invoke(main, [*words, "--json"])
+    report = json.loads(done.stdout)
+    assert done.exit_code == (0 if report["goal_met"] else 1)
+
+
+def test_a_benchmark_of_too_little_is_refused_before_it_runs() -> None:
+    for name, least in LEAST.items():
+        for argument, count in least.items():
+            words = ["bench", name, "--set", f"{argument}={count - 1}"]
+            done = CliRunner().invoke(main, words)
+            assert done.exit_code == 2
+            assert f"{argument} must be at least {count}" in done.stderr
+    done = CliRunner().invoke(main, ["bench", "reconciliation", "--set", "deltas_count=1000"])
+    assert done.exit_code == 2
+    assert "at most half of the deltas can differ" in done.stderr
+
+
+def test_a_number_that_fits_nowhere_is_refused_before_anything_runs() -> None:
+    for number in (str(2**63), "9" * 5_000):
+        done = CliRunner().invoke(main, ["bench", "network", "--set", f"seed={number}"])
+        assert done.exit_code == 2
+        assert "seed must be at most" in done.stderr
