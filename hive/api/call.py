@@ -38,7 +38,7 @@ from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.persistence.cut_off import header_of, restored_copies
-from hive.protocol.recall import reading_chain
+from hive.protocol.recall import readable_namespaces, reading_chain
 from hive.protocol.refusals import (
     APPROVAL_REQUIRED,
     LEAF_NOT_VALID,
@@ -187,13 +187,17 @@ class Call:
 
     def namespaces(self, prefix: str | None = "") -> tuple[str, ...]:
         """The stored namespaces at or below a prefix that the caller may read, sorted."""
+        if not self.sees_everything:
+            return self.agent_namespaces(prefix or "")
         if prefix:
             require_namespace(prefix)
-        return tuple(
-            name
-            for name in self.node.store.namespaces()
-            if covers_namespace(prefix or "", name) and self.may_read(name)
-        )
+        return tuple(x for x in self.node.store.namespaces() if covers_namespace(prefix or "", x))
+
+    def agent_namespaces(self, prefix: str = "") -> tuple[str, ...]:
+        """Like `namespaces`, but what the acting agent may read, even if the operator calls."""
+        if prefix:
+            require_namespace(prefix)
+        return readable_namespaces(self.core, self.chain, prefix, self.now_ms)
 
     def get(self, id: bytes) -> Held | None:
         """The delta with this id, if it is stored and readable."""

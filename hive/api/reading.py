@@ -10,7 +10,7 @@ from typing import Annotated, Final, Unpack, cast
 from hive.api.arguments import Cursor, HistoryFilters, Offset, Prefix, require_namespace
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
-from hive.api.drafts import question, refused
+from hive.api.drafts import question
 from hive.api.filters import cursor_scope, parse_filter
 from hive.api.governance import past
 from hive.api.graph.evidence import add_evidence, mark_memories
@@ -120,21 +120,15 @@ async def _ranked(
     then = await past(call, command.prefix, command.filter.as_of_ms)
     wanted = replace(command.filter, hidden=then.hidden)
     command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
-    answer = await _ask(call, command)
+    namespaces = call.agent_namespaces(command.prefix)
+    answer = await call.node.recaller.recall(command, namespaces)
     if offset:
         # A short page is not always the start of a longer one: each ends with its ended memories.
-        earlier = await _ask(call, replace(command, count=offset))
+        earlier = await call.node.recaller.recall(replace(command, count=offset), namespaces)
         seen = {hit.held.delta.id for hit in earlier.hits}
         unseen = tuple(hit for hit in answer.hits if hit.held.delta.id not in seen)
         answer = replace(answer, hits=unseen[: command.count - offset])
     return await recollection(call, answer, command, budget_tokens, final=then.final)
-
-
-async def _ask(call: Call, command: Recall) -> Recalled:
-    answer = await call.node.driver.ask(command)
-    if not isinstance(answer, Recalled):
-        raise refused(answer)
-    return answer
 
 
 async def recollection(

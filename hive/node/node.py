@@ -55,6 +55,7 @@ from hive.node.network.trust_lookup import TrustLookup
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.ledger import RequestLedger
 from hive.node.presets import datagram_config, link_config, peer_config, stream_config
+from hive.node.recall import Recaller
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.eraser import Eraser
 from hive.node.runtime.graph_indexer import GraphIndexer
@@ -152,6 +153,7 @@ class Node:
         self.driver = Driver(
             self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
         )
+        self.recaller = Recaller(self.driver, self.indexer)
         self.heads = HeadCollector(
             self.driver, lambda: self.address is not None, self.acquaintances
         )

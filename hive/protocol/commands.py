@@ -23,10 +23,10 @@ class Author:
 
 @dataclass(frozen=True, slots=True)
 class Recall:
-    """An agent asks what the hive remembers; answered by `Recalled` or `Declined`.
+    """A local recall. It is not a `Command`: see `hive.protocol.recall`.
 
-    `prefix` narrows the namespaces ("" all that the agent may read); `count` is how many hits at
-    most; `is_exact` asks for an answer that is the same on every peer.
+    `prefix` narrows the namespaces ("" for all that the agent may read), `count` is the most hits,
+    and `is_exact` asks for an answer that is the same on every peer.
     """
 
     agent: Inception
@@ -41,6 +41,14 @@ class Recall:
     """Return the copies of a statement as one hit."""
     now_ms: int = 0
     """The time from which dates such as "yesterday" are counted; 0 for the node's clock."""
+
+
+@dataclass(frozen=True, slots=True)
+class Subscribe:
+    """Starts to replicate a prefix that an agent asked about and may read; answered by `Done`."""
+
+    agent: Inception
+    prefix: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +99,7 @@ class BackgroundCommand(ExtensionCommand):
 
 
 Command: TypeAlias = (
-    ExtensionCommand | Author | Recall | AdmitRecords | Join | Import | Leave | Announce
+    ExtensionCommand | Author | Subscribe | AdmitRecords | Join | Import | Leave | Announce
 )
 
 

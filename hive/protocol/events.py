@@ -10,15 +10,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, NewType, TypeAlias
 
-from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.ranking import Candidate
 from hive.memory.run import Run
 from hive.protocol.commands import Answer, Command
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, Verify
 from hive.protocol.ports import Write
 from hive.protocol.refusals import Refusal
 from hive.trust.chain import Chain
-from hive.wire.ids import DeltaId, Digest, Inception, PeerId
+from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.version import OWN
 
 RequestId = NewType("RequestId", int)
@@ -129,19 +127,6 @@ class StoreFailed:
 
 
 @dataclass(frozen=True, slots=True)
-class Searched:
-    """The projections' answer to a `Search`: id and fused score, best first."""
-
-    request: RequestId
-    hits: tuple[tuple[DeltaId, int], ...]
-    is_exact: bool
-    is_partial: bool = False
-    """Whether more hits follow in another event."""
-    details: tuple[Candidate, ...] = ()
-    """The strength and the copies of each hit, if the index reports them."""
-
-
-@dataclass(frozen=True, slots=True)
 class Asked:
     """A user of this node asks for something."""
 
@@ -163,7 +148,6 @@ Event: TypeAlias = (
     | SignatureMade
     | Stored
     | StoreFailed
-    | Searched
     | Asked
 )
 
@@ -272,21 +256,6 @@ class SignAs:
 
 
 @dataclass(frozen=True, slots=True)
-class Search:
-    """Asks the projections, restricted to namespaces that the asker may read."""
-
-    request: RequestId
-    text: str
-    namespaces: tuple[str, ...]
-    count: int
-    is_exact: bool
-    filter: RecallFilter = NO_FILTER
-    is_keyword: bool = False
-    folds: bool = False
-    now_ms: int = 0
-
-
-@dataclass(frozen=True, slots=True)
 class Evaluate:
     """Asks the projections another node's question; answered by the command `Evaluated`."""
 
@@ -388,7 +357,6 @@ Effect: TypeAlias = (
     | IssuersChanged
     | Verify
     | SignAs
-    | Search
     | Evaluate
     | Reply
     | News

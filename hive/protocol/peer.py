@@ -43,8 +43,8 @@ from hive.protocol.commands import (
     Imported,
     Join,
     Leave,
-    Recall,
     RecordsTaken,
+    Subscribe,
 )
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.connections.handshake import Handshakes
@@ -71,7 +71,6 @@ from hive.protocol.events import (
     RefusedNews,
     Reply,
     RequestId,
-    Searched,
     SendFrame,
     Store,
     Stored,
@@ -112,7 +111,7 @@ from hive.protocol.reach.asker import Asker
 from hive.protocol.reach.holder import Holder
 from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, WhereQuestion
 from hive.protocol.reach.routing import Routing
-from hive.protocol.recall import RecallHandler
+from hive.protocol.recall import may_subscribe
 from hive.protocol.reconciliation.events import Changed
 from hive.protocol.recovery.head_collection import HeadCollection
 from hive.protocol.recovery.healing import Healing
@@ -173,7 +172,6 @@ class Peer:
         agents, sessions = self.record_sync.agents, self.record_sync.sessions
         self.authoring = Authoring(self.core, config.authorship, self.ingress, agents, sessions)
         self.write_queue = WriteQueue(self.core, config.expiry, self.record_sync.leaves)
-        self.recall_handler = RecallHandler(self.core, agents, self.write_queue.expiry)
         self.neighbours = Neighbours(self.core, config, own_record, ports.members, seed)
         near = (self.handshakes, self.neighbours.hierarchy, self.neighbours.named)
         self.replication = Replication(self.core, config, *near, seed)
@@ -352,8 +350,6 @@ class Peer:
                 return self._stored(event.token, now)
             case StoreFailed():
                 return self._store_failed(event, now)
-            case Searched():
-                return self.recall_handler.searched(event)
             case Asked():
                 return self._asked(event, now)
             case _:
@@ -553,12 +549,12 @@ class Peer:
         match command:
             case Author():
                 return self.authoring.ask(request, command, now)
-            case Recall():
-                prefix = self.recall_handler.sought(command, now)
+            case Subscribe(agent, prefix):
+                if not may_subscribe(self.core, self.record_sync.agents.get(agent), prefix, now):
+                    return [Reply(request, Done())]
                 for providers in self.neighbours.providers:
                     providers.asked_about(prefix, now)
-                wanted = self.replication.asked_about(prefix, now)
-                return [*wanted, *self.recall_handler.ask(request, command, now)]
+                return [*self.replication.asked_about(prefix, now), Reply(request, Done())]
             case AdmitRecords():
                 taken = self.record_sync.take(command.envelopes, None, now)
                 told = self.freshness_gossip.heard(taken.statements, None, now)

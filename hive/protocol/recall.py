@@ -1,138 +1,86 @@
-"""Handles recall commands, deciding what the caller may read before ranking (P12)."""
+"""The rules of a local recall: what an agent may read (P12), and which candidates are returned.
+
+Reads do not pass through `Peer.handle`. The node (`hive.node.recall`) and the simulator call these
+functions around their own search index. The only command that a recall causes is `Subscribe`.
+"""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from collections.abc import Container, Iterable, Mapping
+from dataclasses import replace
 
 from hive.memory.delta import commitment_of
 from hive.memory.log import Held, State
 from hive.memory.ranking import Candidate
 from hive.protocol import refusals
-from hive.protocol.commands import Declined, Hit, Recall, Recalled
-from hive.protocol.core import Core, Effects
-from hive.protocol.events import RefusedNews, Reply, RequestId, Search, Searched
-from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.commands import Hit
+from hive.protocol.core import Core
+from hive.protocol.events import RefusedNews
 from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.records import AGENT_LIFE_MS, DAY_MS, AgentRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, Now
-from hive.wire.ids import DeltaId, Inception, RecordId
+from hive.wire.ids import RecordId
 
 READ_GRACE_MS = 7 * DAY_MS
-PENDING_COUNT_MAX = 1_024
 SOUGHT_COUNT_MAX = 4_096
-"""How many the index is asked for at most where much of what it names has ended already."""
-_CHANGED = Refusal(refusals.BODY_MISMATCH, "corrupted on the local disk: run `hive repair`")
+"""The most candidates that a recall asks for when many of them turn out to have expired."""
+_CORRUPTED = Refusal(refusals.BODY_MISMATCH, "corrupted on the local disk: run `hive repair`")
 
 
-@dataclass(slots=True)
-class _Pending:
-    """A search in progress, and what its events have delivered so far."""
-
-    command: Recall
-    search: Search
-    seen_count: int = 0
-    hits: list[Hit] = field(default_factory=list)
-    changed: Effects = field(default_factory=list)
+def readable_namespaces(core: Core, agent: Chain, prefix: str, now_ms: int) -> tuple[str, ...]:
+    """The stored namespaces at or below a prefix that the agent may read, sorted."""
+    return tuple(
+        namespace
+        for namespace in core.reader.namespaces()
+        if covers_namespace(prefix, namespace) and core.may_recall(agent, namespace, now_ms)
+    )
 
 
-class RecallHandler:
-    """The part of a peer that answers questions."""
+def may_subscribe(core: Core, agent: RecordId | None, prefix: str, now: Now) -> bool:
+    """True if the agent may read something under the prefix, by capability or by reader grant."""
+    chain = core.live_chain(agent, now) if agent else None
+    if chain is None:
+        return False
+    return any(
+        each.actions & RECALL
+        and (covers_namespace(each.prefix, prefix) or covers_namespace(prefix, each.prefix))
+        for each in chain.capabilities
+    ) or core.may_recall(chain, prefix, now.wall_us // MILLISECOND_US)
 
-    def __init__(self, core: Core, agents: dict[Inception, RecordId], expiry: Expiry) -> None:
-        self._core = core
-        self._expiry = expiry
-        self._agents = agents
-        self._asked: BoundedMap[RequestId, _Pending] = BoundedMap(PENDING_COUNT_MAX)
 
-    def ask(self, request: RequestId, command: Recall, now: Now) -> Effects:
-        """Restricts the question to what the agent may read, then searches."""
-        record = self._agents.get(command.agent)
-        leaf = reading_chain(self._core, record, now) if record else None
-        if leaf is None:
-            lack = self._core.lack_of_leaf([record] if record else [])
-            return [Reply(request, Declined(lack))]
-        namespaces = self._readable(leaf, command.prefix, now)
-        if not namespaces or not command.text.strip():
-            return [Reply(request, Recalled((), namespaces, command.is_exact))]
-        search = Search(
-            request,
-            command.text,
-            namespaces,
-            command.count,
-            command.is_exact,
-            command.filter,
-            command.is_keyword,
-            command.folds,
-            command.now_ms,
-        )
-        self._asked.put(request, _Pending(command, search))
-        return [search]
+def is_intact(held: Held) -> bool:
+    """False if the disk returned other bytes than the author signed (P1). It hashes the body."""
+    delta = held.delta
+    return delta.is_its_own and commitment_of(delta.body) == delta.header.commitment
 
-    def sought(self, command: Recall, now: Now) -> str:
-        """The prefix asked about, where the agent may recall something under it; else ""."""
-        record, prefix = self._agents.get(command.agent), command.prefix
-        leaf = self._core.live_chain(record, now) if record else None
-        may = leaf is not None and any(
-            each.actions & RECALL
-            and (covers_namespace(each.prefix, prefix) or covers_namespace(prefix, each.prefix))
-            for each in leaf.capabilities
-        )
-        if leaf is not None and not may:  # by a reader grant
-            may = self._core.may_recall(leaf, prefix, now.wall_us // MILLISECOND_US)
-        return prefix if may else ""
 
-    def _readable(self, leaf: Chain, prefix: str, now: Now) -> tuple[str, ...]:
-        wall_ms = now.wall_us // MILLISECOND_US
-        return tuple(
-            namespace
-            for namespace in self._core.reader.namespaces()
-            if covers_namespace(prefix, namespace)
-            and self._core.may_recall(leaf, namespace, wall_ms)
-        )
+def damage_report(held: Held) -> RefusedNews:
+    """The report for a memory that failed `is_intact`."""
+    return RefusedNews(_CORRUPTED, None, held.delta.id)
 
-    def searched(self, event: Searched) -> Effects:
-        """Turns ids into hits; what was forgotten since the search began, or ended, is gone.
 
-        A body that the disk changed is not the author's word any more (P1): told, not answered.
-        """
-        asked = self._asked.pop(event.request)
-        if asked is None:
-            return []
-        command, search, hits, changed = asked.command, asked.search, asked.hits, asked.changed
-        asked.seen_count += len(event.hits)
-        bare = (Candidate(id, score, b"", False) for id, score in event.hits)
-        for each in event.details or bare:
-            if len(hits) == command.count:
-                break
-            ids = map(DeltaId, each.ids)
-            if live := [held for id in ids if (held := self._live(id, asked))]:
-                copy_count = each.copy_count - (len(each.copies) + 1 - len(live))
-                hits.append(Hit(live[0], each.score, each.is_strong, tuple(live[1:]), copy_count))
-        if event.is_partial:
-            self._asked.put(event.request, asked)
-            return []
-        if len(hits) < command.count and asked.seen_count == search.count < SOUGHT_COUNT_MAX:
-            wider = replace(search, count=min(4 * search.count, SOUGHT_COUNT_MAX))
-            self._asked.put(event.request, _Pending(command, wider))
-            return [wider]
-        answer = Recalled(tuple(hits), search.namespaces, event.is_exact)
-        return [*changed, Reply(event.request, answer)]
+def is_recallable(core: Core, expiry: Expiry, held: Held, namespaces: Container[str]) -> bool:
+    """True if a memory lies in `namespaces` and is not forgotten, expired or cut off."""
+    header = held.delta.header
+    if held.state is not State.LIVE or not held.delta.body or header.namespace not in namespaces:
+        return False
+    cuts = core.pending.cuts
+    return not ((cuts and cuts.hides(header.chain, header.sequence)) or expiry.is_hidden(header))
 
-    def _live(self, id: DeltaId, asked: _Pending) -> Held | None:
-        """The memory, unless it is forgotten, expired, unreadable or damaged."""
-        held = self._core.pending.held(id)
-        if held is None or held.state is not State.LIVE or not held.delta.body:
-            return None
-        header = held.delta.header
-        if header.namespace not in asked.search.namespaces or self._expiry.is_hidden(header):
-            return None
-        if held.delta.is_its_own and commitment_of(held.delta.body) == header.commitment:
-            return held
-        asked.changed.append(RefusedNews(_CHANGED, None, id))
-        return None
+
+def select_hits(
+    candidates: Iterable[Candidate], memories: Mapping[bytes, Held], count: int
+) -> tuple[Hit, ...]:
+    """The first `count` candidates that are in `memories`. A copy replaces a missing one."""
+    hits: list[Hit] = []
+    for each in candidates:
+        if len(hits) < count and (live := [memories[id] for id in each.ids if id in memories]):
+            copy_count = each.copy_count - (len(each.copies) + 1 - len(live))
+            hits.append(Hit(live[0], each.score, each.is_strong, tuple(live[1:]), copy_count))
+    return tuple(hits)
 
 
 def reading_chain(core: Core, agent: RecordId, now: Now) -> Chain | None:

@@ -28,7 +28,8 @@ from hive.wire.randomness import Stream
 
 from ..world.federation import COMMONS
 from ..world.nodes import Node
-from ..world.simulation import World, matches
+from ..world.recall import ranked
+from ..world.simulation import World
 from .guarantees import Guarantees
 
 TIMEOUT_US: Final = 3 * SECOND_US
@@ -37,8 +38,7 @@ WORD: Final = "note"
 
 
 def _search(store: StoreReader, text: str, namespaces: Sequence[str]) -> tuple[Delta, ...]:
-    hits = matches(store, ev.Search(ev.RequestId(0), text, tuple(namespaces), HIT_COUNT_MAX, True))
-    return tuple(held.delta for id, _ in hits if (held := store.delta(id)))
+    return tuple(held.delta for held, _ in ranked(store, text, namespaces)[:HIT_COUNT_MAX])
 
 
 def evaluated(store: StoreReader, job: ev.Evaluate) -> Evaluated:

@@ -11,6 +11,7 @@ from hive.protocol import events as ev
 from hive.protocol.commands import Answer
 from hive.protocol.core import Core, Effects
 from hive.protocol.membership.hierarchy import Hierarchy
+from hive.protocol.peer import Peer
 from hive.protocol.ports import StoreReader
 from hive.trust.envelope import Signed
 from hive.trust.keys import SigningKey
@@ -94,6 +95,8 @@ class Node:
     disk: Disk = field(default_factory=Disk)
     clock: Clock = field(default_factory=Clock)
     peer: Machine | None = None
+    unwrapped: Peer = field(init=False)
+    """The latest peer without any wrapper around it, for reads outside the state machine."""
     boot: int = 0
     versions: Versions = OWN
     may_author: bool = True

@@ -12,20 +12,18 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
-from hive.errors import MalformedFrame, StoreError
-from hive.memory.bodies import parse_body_untrusted, searchable_text
-from hive.memory.log import State
+from hive.errors import StoreError
 from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
-from hive.protocol.commands import AdmitRecords, Answer, Command, Join
+from hive.protocol.commands import AdmitRecords, Answer, Command, Join, Recall, Subscribe
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.core import OwnNode
 from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify
 from hive.protocol.peer import Peer
-from hive.protocol.ports import LawPort, Row, StoreReader, Write
+from hive.protocol.ports import LawPort, Write
 from hive.transport.datagram_config import DatagramConfig
 from hive.transport.events import OwnIdentity
 from hive.wire.clock import MonotonicUs, Now
@@ -40,6 +38,7 @@ from .federation import Federation, own_node, peer_record
 from .links import Links
 from .livelock import Watch
 from .nodes import Custody, Identity, Machine, Node
+from .recall import answer_recall
 from .signatures import Verdicts
 
 VERIFY_US: Final = 60
@@ -184,7 +183,7 @@ class World:
         peer = self._make(self._config, self.federation.id, own, signed, ports, seed=seed)
         for started in self.on_start:
             started(peer, node)
-        wrap = self.wraps.get(node.number)
+        wrap, node.unwrapped = self.wraps.get(node.number), peer
         node.peer = peer if wrap is None else wrap(peer, node)
         try:
             node.peer.recover(self.now(node))
@@ -392,8 +391,6 @@ class World:
                 if node.agent_sign_us and effect.key == node.identity.agents[0].record.key.digest:
                     delay_us, node.agent_sign_us = node.agent_sign_us, 0
                 self._inside(node, SignatureMade(effect.token, signature), delay_us)
-            case ev.Search():
-                self._search(node, effect)
             case ev.Reply():
                 node.answers[effect.request] = effect.answer
                 for watcher in self.watchers:
@@ -404,14 +401,6 @@ class World:
                 for watcher in self.watchers:
                     watcher.told(node, effect)
 
-    def _search(self, node: Node, search: ev.Search) -> None:
-        try:
-            told = ev.Searched(search.request, matches(node.store, search), True)
-        except StoreError:
-            self.note("search failed")  # whoever asked is told, the node goes on
-            told = ev.Searched(search.request, (), False)
-        self._inside(node, told)
-
     # Users.
 
     def ask(self, node: Node, command: Command) -> int:
@@ -421,22 +410,14 @@ class World:
         self._inside(node, ev.Asked(request, command))
         return request
 
-
-def matches(store: StoreReader, search: ev.Search) -> tuple[tuple[DeltaId, int], ...]:
-    """What an exact projection would find: memories by how many of the words they hold."""
-    found = []
-    words = search.text.split()
-    for held in store.rows_after(Row(0), 100_000):
-        header = held.delta.header
-        if held.state is not State.LIVE or header.namespace not in search.namespaces:
-            continue
-        if not held.delta.body:
-            continue
+    def recall(self, node: Node, asked: Recall) -> int:
+        """Recalls at once, outside the state machine; the answer is then in `node.answers`."""
+        if asked.prefix:
+            self.ask(node, Subscribe(asked.agent, asked.prefix))
+        node.asked_count += 1
+        request = ev.RequestId(node.asked_count)
         try:
-            text = searchable_text(parse_body_untrusted(header.kind, held.delta.body))
-        except MalformedFrame:
-            continue  # its disk changed it
-        score = sum(word in text for word in words)
-        if score:
-            found.append((held.delta.id, score))
-    return tuple(sorted(found, key=lambda hit: (-hit[1], hit[0])))[: search.count]
+            self._perform(node, answer_recall(node.unwrapped, request, asked, self.now(node)))
+        except StoreError:
+            self.note("search failed")  # the caller gets the error, and the node keeps running
+        return request

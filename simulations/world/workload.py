@@ -91,7 +91,7 @@ class RecallText(Deed):
 
     def do(self, world: World, node: Node) -> None:
         text = WORDS[self.number % len(WORDS)]
-        world.ask(node, Recall(_agent(node), text, "", 10))
+        world.recall(node, Recall(_agent(node), text, "", 10))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from itertools import chain
 from typing import Annotated, Final, NotRequired, Protocol, TypedDict
 
 from hive.api.arguments import Prefix
@@ -15,16 +13,12 @@ from hive.api.pacing import paced_map
 from hive.api.reading import Count, recollection, taxonomy
 from hive.api.results import Hit, NamespaceCount, Recollection
 from hive.api.schema import Range
-from hive.api.versions import live_memory
 from hive.errors import StateError
-from hive.memory.log import Held
-from hive.memory.ranking import Candidate
 from hive.node.monitoring import status
 from hive.node.node import Node
 from hive.node.views import View
 from hive.protocol import commands
 from hive.protocol.refusals import REASONS
-from hive.search.backend import Query
 from hive.trust.records import DAY_MS
 from hive.wire.ids import Digest, Inception
 
@@ -120,20 +114,8 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
     text, namespaces = question(text), call.namespaces(prefix)
     if not (namespaces and text.strip()):
         return {"memories": []}
-    asked = commands.Recall(Inception(b""), text, prefix, count, now_ms=call.now_ms)
-    ranked, _ = await call.node.indexer.rank(Query(text, namespaces, count, folds=True))
-
-    def live(ids: Iterable[bytes]) -> tuple[Held, ...]:
-        return tuple(held for held in map(call.get, ids) if held and live_memory(call, held))
-
-    def hits(each: Candidate) -> list[commands.Hit]:
-        copies = live(copy.delta_id for copy in each.copies)
-        return [
-            commands.Hit(held, each.score, each.is_strong, copies, each.copy_count)
-            for held in live([each.delta_id])
-        ]
-
-    answer = commands.Recalled(tuple(chain(*await paced_map(hits, ranked))), namespaces, False)
+    asked = commands.Recall(Inception(b""), text, prefix, count, folds=True, now_ms=call.now_ms)
+    answer = await call.node.recaller.recall(asked, namespaces)
     found = await recollection(call, answer, asked, None, final=False)
     if not (found["hits"] or found["links"]):
         return {"memories": []}

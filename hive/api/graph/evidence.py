@@ -180,10 +180,7 @@ async def _without_graph(
 
 def _readable(call: Call, asked: Recall) -> Sequence[str]:
     """A recall runs as an agent, also for the operator. The dashboard's has none."""
-    if not asked.agent:
-        return call.namespaces()
-    core, chain = call.core, call.chain
-    return [x for x in call.node.store.namespaces() if core.may_recall(chain, x, call.now_ms)]
+    return call.agent_namespaces() if asked.agent else call.namespaces()
 
 
 def _scope(call: Call, readable: Iterable[str], filter: RecallFilter) -> Scope:

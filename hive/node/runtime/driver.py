@@ -11,7 +11,8 @@ of a flood.
 from __future__ import annotations
 
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
@@ -32,7 +33,7 @@ from hive.node.runtime.scheduling import Flow, Scheduler
 from hive.node.runtime.workers import INLINE_COUNT_MAX, Verifiers, check_all
 from hive.node.signers import Named, Signers
 from hive.protocol import events as ev
-from hive.protocol.commands import Answer, BackgroundCommand, Command, Recall
+from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.durability.commands import AwaitDurable
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify, earliest
 from hive.protocol.peer import Peer
@@ -48,16 +49,13 @@ from hive.protocol.ports import (
     delta_count,
 )
 from hive.protocol.reach.holder import Evaluated, Findings
-from hive.search.backend import Query
 from hive.store.errors import DiskFull, StoreFull
 from hive.wire.clock import SECOND_US, Now
-from hive.wire.ids import DeltaId, PeerId
+from hive.wire.ids import PeerId
 
 QUEUE_COUNT_MAX: Final = 4_096
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 """Frames that wait for the peer; a frame may have megabytes."""
-HITS_PER_EVENT: Final = 16
-"""The peer reads and hashes each hit, so a long result must not arrive as one event."""
 YIELD_EVERY: Final = 32
 YIELD_AFTER_US: Final = 2_000
 """Events and time in a row before other tasks have their turn: whoever brings a user's command or
@@ -190,14 +188,31 @@ class Driver:
                 self._precedence.release()
             self.post(ev.Asked(request, command))
             return await waiting.answer()
-        waiting = self._requests[request] = _Waiting(is_reading=isinstance(command, Recall))
-        self._precedence.begin()
-        asked_at_us = clocks.read().monotonic_us
-        try:
+        waiting = self._requests[request] = _Waiting(is_reading=False)
+        with self.foreground():
             self.attend(partial(self.post, ev.Asked(request, command)))
             return await waiting.answer()
+
+    def tell(self, command: Command) -> None:
+        """Queues a command whose answer nobody needs."""
+        self._last_request += 1
+        self.attend(partial(self.post, ev.Asked(ev.RequestId(self._last_request), command)))
+
+    @contextmanager
+    def foreground(self) -> Iterator[None]:
+        """Marks a local request as in progress, so that replication and indexing yield to it."""
+        self._precedence.begin()
+        began_us = clocks.read().monotonic_us
+        try:
+            yield
         finally:
-            self._precedence.end(asked_at_us, clocks.read().monotonic_us)
+            self._precedence.end(began_us, clocks.read().monotonic_us)
+
+    def report(self, news: ev.News) -> None:
+        """Counts and logs a report, and passes it on to the node."""
+        self.metrics.note(news)
+        self.log.note(news)
+        self.on_news(news)
 
     async def _decline(self, job: ev.Evaluate) -> None:
         await self.ask(Evaluated(job.ticket, Findings(reason="unsupported")))
@@ -205,7 +220,7 @@ class Driver:
     async def settled(self) -> None:
         """Waits until all writes that were asked before are answered: they are durable then."""
         for waiting in tuple(self._requests.values()):
-            if not waiting.is_reading:  # a first recall may take minutes
+            if not waiting.is_reading:
                 await waiting.over()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -365,6 +380,7 @@ class Driver:
         self.post(ev.Stored(effect.token))
         self.projector.wake()
         if erased is not None:
+            self.projector.erasure_count += 1
             self._nursery.start_soon(self._forget, rows)
 
     async def _forget(self, rows: list[int]) -> None:
@@ -409,8 +425,6 @@ class Driver:
                 self._verify(effect)
             case ev.SignAs():
                 self._sign(effect)
-            case ev.Search():
-                self._start(self._search, effect)
             case ev.Evaluate():
                 self._start(self.evaluate, effect)
             case ev.Reply():
@@ -428,9 +442,7 @@ class Driver:
                 | ev.TrustNews()
                 | ev.ReconciledNews()
             ):
-                self.metrics.note(effect)
-                self.log.note(effect)
-                self.on_news(effect)
+                self.report(effect)
             case _:
                 self._perform_on_network(effect)
 
@@ -497,30 +509,6 @@ class Driver:
             self.log.write("error", "signing_failed", key=named.name, reason=str(error))
             signature = b""
         self.post(SignatureMade(effect.token, signature))
-
-    async def _search(self, effect: ev.Search) -> None:
-        query = Query(
-            effect.text,
-            effect.namespaces,
-            effect.count,
-            effect.is_exact,
-            effect.filter,
-            effect.is_keyword,
-            effect.folds,
-            effect.now_ms,
-        )
-        try:
-            found, is_exact = await self.projector.rank(query)
-        except HiveError as error:
-            waiting = self._requests.get(effect.request)
-            if waiting is not None:
-                waiting.fail(error)
-            found, is_exact = [], False
-        for first in range(0, max(1, len(found)), HITS_PER_EVENT):
-            some = tuple(found[first : first + HITS_PER_EVENT])
-            hits = tuple((DeltaId(each.delta_id), each.score) for each in some)
-            is_partial = first + HITS_PER_EVENT < len(found)
-            self.post(ev.Searched(effect.request, hits, is_exact, is_partial, some))
 
 
 class _Erased(NamedTuple):

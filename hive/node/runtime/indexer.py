@@ -18,6 +18,7 @@ import trio
 from hive.errors import ConfigError, StoreError
 from hive.memory.authority import org_in
 from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.log import Held
 from hive.memory.ranking import Candidate
 from hive.node import clocks
 from hive.protocol.ports import Row, StoreReader
@@ -55,6 +56,7 @@ SAVE_SHARE: Final = 50
 """The pause between snapshots, as a multiple of the time that the last one took."""
 
 Result = TypeVar("Result")
+Load = Callable[[DeltaId], Held | None]
 
 
 class Indexer:
@@ -75,6 +77,8 @@ class Indexer:
         self._make = make
         self._failed = failed
         self._unforgotten: list[int] = []
+        self.erasure_count = 0
+        """Grows with every commit that erases something."""
         self._projection: SearchBackend | None = None
         self._opening = threading.Lock()
         self._is_started = False
@@ -299,22 +303,29 @@ class Indexer:
 
     async def rank(self, query: Query) -> tuple[list[Candidate], bool]:
         """The hits as of now, best first, and whether every node would give the same answer."""
+        return await self.read(partial(self.rank_in, query=query), drops_erased=True)
+
+    def rank_in(
+        self, index: SearchBackend, query: Query, load: Load | None = None
+    ) -> tuple[list[Candidate], bool]:
+        """The blocking part of `rank`, for use inside `read`. `load` replaces the store's reads."""
+        from hive.search.page import rank_page
+
         reranker = None if query.is_keyword or query.is_exact else self._reranker
         query = replace(query, now_ms=query.now_ms or clocks.read().wall_us // 1_000)
 
-        def read(index: SearchBackend) -> tuple[list[Candidate], bool]:
-            from hive.search.page import rank_page
+        def text_of(id: bytes) -> str:
+            held = (load or self._reader.delta)(DeltaId(id))
+            entry = entry_of(held, self._org_of) if held else None
+            return entry.text if entry else ""
 
-            def ask(asked: Query) -> tuple[list[Candidate], bool]:
-                if reranker is None:
-                    return index.query(asked)
-                found, _ = index.query(replace(asked, count=max(asked.count, reranker.depth)))
-                return rerank(reranker, asked.text, found, self._text), False
+        def ask(asked: Query) -> tuple[list[Candidate], bool]:
+            if reranker is None:
+                return index.query(asked)
+            found, _ = index.query(replace(asked, count=max(asked.count, reranker.depth)))
+            return rerank(reranker, asked.text, found, text_of), False
 
-            return rank_page(ask, query, self._text)
-
-        # The caller drops erased hits, so a search need not wait for a bulk removal.
-        return await self._read(read, removals_max=FORGOTTEN_ROWS)
+        return rank_page(ask, query, text_of)
 
     async def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
         """Whether each text would be a strong hit for the query. It need not be stored."""
@@ -363,6 +374,15 @@ class Indexer:
         rows = (held.row for id in ids if (held := self._reader.delta(DeltaId(id))))
         return await self._read(lambda index: index.invalidations(list(rows)), removals_max=0)
 
+    async def read(
+        self, function: Callable[[SearchBackend], Result], *, drops_erased: bool = False
+    ) -> Result:
+        """Runs `function` in a worker thread once the index reflects all acknowledged writes.
+
+        A caller that itself drops erased hits need not wait for a bulk removal.
+        """
+        return await self._read(function, FORGOTTEN_ROWS if drops_erased else sys.maxsize)
+
     async def _read(
         self, read: Callable[[SearchBackend], Result], removals_max: int = sys.maxsize
     ) -> Result:
@@ -390,11 +410,6 @@ class Indexer:
                 return await trio.to_thread.run_sync(feed_and_read)
         except OSError as error:
             raise _unwritable(error) from error
-
-    def _text(self, id: bytes) -> str:
-        held = self._reader.delta(DeltaId(id))
-        entry = entry_of(held, self._org_of) if held else None
-        return entry.text if entry else ""
 
 
 def _unwritable(error: OSError) -> StoreError:

@@ -111,13 +111,13 @@ def test_what_was_forgotten_or_long_ago_is_written_anew(opened: Opened) -> None:
 def test_whoever_repeats_itself_waits_for_no_recall(
     opened: Opened, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def never(*_: object) -> None:
+    async def never(*_, **__) -> None:
         await trio.sleep_forever()
 
     async def main() -> None:
         async with opened() as api, trio.open_nursery() as nursery:
             first = await said(api)
-            monkeypatch.setattr(api.node.projector, "rank", never)
+            monkeypatch.setattr(api.node.indexer, "read", never)
             nursery.start_soon(api.call, "recall", {"text": "otters"})
             await trio.testing.wait_all_tasks_blocked()
             with trio.fail_after(20):

@@ -18,7 +18,7 @@ from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
-from hive.protocol.commands import AdmitRecords, Answer, Author, Command, Join, Recall
+from hive.protocol.commands import AdmitRecords, Answer, Author, Command, Join, Recall, Subscribe
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.ingress.verdicts import Step
@@ -35,8 +35,8 @@ from hive.wire.clock import HOUR_US, MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import DeltaId, Inception, PeerId
 from simulations.world.federation import START_US, Federation, own_node, peer_record
 from simulations.world.nodes import Custody
+from simulations.world.recall import answer_recall
 from simulations.world.signatures import Verdicts
-from simulations.world.simulation import matches
 from tests.protocol.peer.peer_federation import found, key
 
 LATENCY_US = 5 * MILLISECOND_US
@@ -265,8 +265,6 @@ class World:
                 self._open(own, effect.peer)
             case ev.RetireContact() | ev.CloseStream():
                 self._close(own, effect.peer)
-            case ev.Search():
-                self._put(0, own, ev.Searched(effect.request, matches(node.store, effect), True))
             case ev.Reply():
                 node.answers[effect.request] = effect.answer
             case ev.RefuseContact() | ev.IssuersChanged() | ev.Store() | ev.TryStream():
@@ -371,7 +369,13 @@ class World:
 
     def recall(self, node: Node, agent: Signed[AgentRecord], text: str, prefix: str = "") -> int:
         """An agent of the node recalls."""
-        return self.ask(node, Recall(Inception(agent.record.inception), text, prefix, 10))
+        asked = Recall(Inception(agent.record.inception), text, prefix, 10)
+        if prefix:
+            self.ask(node, Subscribe(asked.agent, prefix))
+        self._request += 1
+        request = ev.RequestId(self._request)
+        self._perform(node, answer_recall(node.peer, request, asked, self.now(node)))
+        return request
 
     def digests(self) -> list[bytes]:
         """The replica digest of every node that is up."""

@@ -1,0 +1,101 @@
+"""Recall as an effect and an event, for programs that drive a `RecallHandler` themselves."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from importlib import import_module
+from typing import Any, Final, cast
+
+from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.ranking import Candidate
+from hive.protocol import recall
+from hive.protocol.commands import Declined, Recall, Recalled
+from hive.protocol.core import Core
+from hive.protocol.events import Reply, RequestId
+from hive.protocol.persistence.expiry import Expiry
+from hive.protocol.ports import StoreReader
+from hive.wire.clock import MILLISECOND_US, Now
+from hive.wire.ids import DeltaId, Inception, RecordId
+
+PENDING_COUNT_MAX: Final = 1_024
+HITS_PER_EVENT: Final = 16
+
+
+@dataclass(frozen=True, slots=True)
+class Search:
+    request: RequestId
+    text: str
+    namespaces: tuple[str, ...]
+    count: int
+    is_exact: bool
+    filter: RecallFilter = NO_FILTER
+    is_keyword: bool = False
+    folds: bool = False
+    now_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Searched:
+    request: RequestId
+    hits: tuple[tuple[DeltaId, int], ...]
+    is_exact: bool
+    is_partial: bool = False
+    details: tuple[Candidate, ...] = ()
+
+
+class RecallHandler:
+    def __init__(self, core: Core, agents: dict[Inception, RecordId], expiry: Expiry) -> None:
+        self._core, self._agents, self._expiry = core, agents, expiry
+        self._asked: dict[RequestId, tuple[Search, list[Candidate]]] = {}
+
+    def sought(self, command: Recall, now: Now) -> str:
+        record = self._agents.get(command.agent)
+        return (
+            command.prefix if recall.may_subscribe(self._core, record, command.prefix, now) else ""
+        )
+
+    def ask(self, request: RequestId, command: Recall, now: Now) -> list[Any]:
+        core, record = self._core, self._agents.get(command.agent)
+        chain = recall.reading_chain(core, record, now) if record else None
+        if chain is None:
+            return [Reply(request, Declined(core.lack_of_leaf([record] if record else [])))]
+        now_ms = now.wall_us // MILLISECOND_US
+        names = recall.readable_namespaces(core, chain, command.prefix, now_ms)
+        if not names or not command.text.strip():
+            return [Reply(request, Recalled((), names, command.is_exact))]
+        options = command.filter, command.is_keyword, command.folds, command.now_ms
+        search = Search(request, command.text, names, command.count, command.is_exact, *options)
+        self._asked[request] = search, []
+        return [search]
+
+    def searched(self, event: Searched) -> list[Any]:
+        if event.request not in self._asked:
+            return []
+        search, candidates = self._asked[event.request]
+        candidates += event.details or [Candidate(*hit, b"", False) for hit in event.hits]
+        if event.is_partial:
+            return []
+        del self._asked[event.request]
+        core, names = self._core, search.namespaces
+        stored = (core.reader.delta(DeltaId(id)) for each in candidates for id in each.ids)
+        found = [x for x in stored if x and recall.is_recallable(core, self._expiry, x, names)]
+        intact = {bytes(held.delta.id): held for held in found if recall.is_intact(held)}
+        answer = Recalled(
+            recall.select_hits(candidates, intact, search.count), names, event.is_exact
+        )
+        reports = [recall.damage_report(held) for held in found if held.delta.id not in intact]
+        return [*reports, Reply(event.request, answer)]
+
+
+def matches(store: StoreReader, search: Search) -> tuple[tuple[DeltaId, int], ...]:
+    ranked = import_module("hive.simulations.world.recall").ranked
+    found = ranked(store, search.text, search.namespaces)[: search.count]
+    return tuple((held.delta.id, score) for held, score in found)
+
+
+def _handler_of(peer: Any) -> RecallHandler:
+    made = RecallHandler(peer.core, peer.record_sync.agents, peer.write_queue.expiry)
+    return cast("RecallHandler", vars(peer).setdefault("_recall_handler", made))
+
+
+handler_of: Final = property(_handler_of)
