@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import signal
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from cli import loopback
 from cli.demo import attacking, crashing, joining, run
 from cli.demo.corpus import texts
 from cli.demo.stage import Stage, percentile, require
@@ -37,6 +39,13 @@ def test_free_addresses_are_distinct_and_free_for_both_protocols() -> None:
         for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
             with socket.socket(socket.AF_INET, kind) as probe:
                 probe.bind(("127.0.0.1", port))
+
+
+def test_a_reserved_address_is_not_given_out_again(monkeypatch):
+    monkeypatch.setattr(loopback, "_offsets", itertools.count())
+    first = free_addresses(3)
+    monkeypatch.setattr(loopback, "_offsets", itertools.count())  # as in another process
+    assert not set(first) & set(free_addresses(3))
 
 
 def test_corpus_is_real_text_without_repeats() -> None:

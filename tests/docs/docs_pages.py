@@ -12,13 +12,14 @@ import os
 import re
 import shlex
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import textwrap
 from collections import defaultdict
 from pathlib import Path
+
+from cli.loopback import free_addresses
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {
@@ -95,13 +96,4 @@ class Shell:
         return done.stdout
 
     def _free_port(self):
-        while True:
-            with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
-                tcp.bind(("127.0.0.1", 0))
-                try:
-                    udp.bind(tcp.getsockname())
-                except OSError:
-                    continue
-                port = str(tcp.getsockname()[1])
-                if port not in self.ports.values():
-                    return port
+        return free_addresses(1)[0].rpartition(":")[2]

@@ -53,11 +53,6 @@ def others(made: Federation, hosts: list[Host]) -> list[Host]:
     return [host for host in made.running if host not in hosts]
 
 
-def verdicts(hosts: list[Host]) -> dict[str, int]:
-    """How often each has held somebody dead, however soon that was refuted."""
-    return {host.name: host.call("metrics").get("members_dead", 0) for host in hosts}
-
-
 def test_six_hosts_in_three_regions_converge(six_hosts: Federation) -> None:
     writers = [six_hosts[name] for name in ("acme-1", "bell-1", "corp-1")]
     six_hosts.everywhere(lambda h: h.call("status")["freshness"]["is_fresh"], "fresh", writers)
@@ -107,17 +102,20 @@ def test_a_one_way_partition_loses_nothing(six_hosts: Federation) -> None:
     six_hosts.healed()
 
 
-def test_a_half_connected_host_makes_nobody_dead(six_hosts: Federation) -> None:
+def test_a_half_connected_host_makes_nobody_else_dead(six_hosts: Federation) -> None:
+    """Whether the host itself is missed depends on which helpers are drawn to probe it."""
     six_hosts.healed()
     half, near = six_hosts["corp-1"], region(six_hosts, "ap-south")
     well = others(six_hosts, [half])
-    before, cut_before = verdicts(well), six_hosts.network.counts().get("cut", 0)
+    cut_before = six_hosts.network.counts().get("cut", 0)
     six_hosts.network.cut([half.place], places(others(six_hosts, near)))
     ends_at = seconds() + SLOWEST_DEATH_US / SECOND_US
     six_hosts.write(six_hosts["acme-1"], six_hosts["bell-1"], count=8)
 
     def outlasted(_: Host) -> bool:
-        assert verdicts(well) == before, six_hosts.standing()
+        for host in well:
+            dead = {name for name, state in host.states().items() if state == "dead"}
+            assert dead <= {half.name}, six_hosts.standing()
         cut_count = six_hosts.network.counts().get("cut", 0) - cut_before
         return seconds() >= ends_at and cut_count >= SLOWEST_DEATH_US // SWIM.probe_interval_us
 

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import io
-import itertools
 import json
-import socket
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -15,6 +13,7 @@ from typing import Any, TypeVar
 
 import trio
 
+from cli.loopback import free_addresses
 from hive.api.service import Api
 from hive.custody.file import create_keyring
 from hive.custody.passphrase import make_unlock_file
@@ -35,29 +34,16 @@ HOUR_MS = 3_600_000
 MONTH_US = 720 * HOUR_MS * 1_000
 """How long a machine of a set clock is up already: no monotonic clock is below zero."""
 PATIENCE_S = 30
-_ports = itertools.count(16_000 + int.from_bytes(clocks.entropy(2), "big") % 12_000)
 _real_clock = clocks.read
 
 
-def free_port() -> int:
-    """A port below the ephemeral ones that is free for UDP and TCP on the loopback."""
-    for port in _ports:
-        with (
-            socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp,
-            socket.socket(socket.AF_INET, socket.SOCK_STREAM) as tcp,
-        ):
-            try:
-                udp.bind(("127.0.0.1", port))
-                tcp.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            return port
-    raise AssertionError("no port is free")
-
-
 def address() -> str:
-    """`host:port` of a free port."""
-    return f"127.0.0.1:{free_port()}"
+    """`host:port` of a reserved loopback port."""
+    return free_addresses(1)[0]
+
+
+def free_port() -> int:
+    return int(address().rpartition(":")[2])
 
 
 def seconds() -> float:

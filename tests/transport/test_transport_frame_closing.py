@@ -4,8 +4,12 @@ closed by one task while another says goodbye.
 
 from __future__ import annotations
 
+import socket
+
+import pytest
 import trio
 import trio.testing
+from stream_nodes import served, tls_pair
 
 from hive.transport.frames import FrameStream
 from hive.transport.stream_config import StreamConfig
@@ -35,5 +39,23 @@ def test_a_stream_aborted_while_it_says_goodbye_ends_nothing_else() -> None:
     async def main() -> None:
         stream = FrameStream(ClosedMeanwhile(), StreamConfig.for_lan(), ("10.0.0.1", 1), None)
         await stream.aclose()
+
+    trio.run(main)
+
+
+@pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="only Linux has the option")
+def test_the_kernel_closes_a_stream_whose_peer_acknowledges_nothing():
+    config = StreamConfig()
+    pair = tls_pair(config)
+
+    async def main():
+        async with trio.open_nursery() as nursery:
+            address = await served(pair.server, nursery)
+            stream = await pair.client.dial(address, pair.server_member.inception)
+            tcp = stream._stream.transport_stream
+            timeout_ms = tcp.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT)
+            assert timeout_ms == config.frame_deadline_us // 1_000
+            await stream.aclose()
+            nursery.cancel_scope.cancel()
 
     trio.run(main)

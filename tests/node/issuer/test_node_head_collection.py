@@ -92,7 +92,8 @@ def test_retiring_an_agent_at_a_narrow_issuer_loses_nothing(launcher, tmp_path):
         for each in (web, bell):
             eventually(lambda each=each: texts(each) == written, "the clerk's writes are hidden")
 
-        kept, dropped = web.ask("cut-off", "list")["entries"]
+        # A "late" write of the scribe is cut off too if it came before the revocation did.
+        kept, dropped = web.ask("cut-off", "list", "--author", "clerk")["entries"]
         assert bell.ask("cut-off", "list")["entries"] == [], "it is not bell's"
         for verb in ("restore", "drop"):
             assert "keeps no cut-off delta" in bell.type("cut-off", verb, kept["id"]).output

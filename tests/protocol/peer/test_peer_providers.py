@@ -29,6 +29,7 @@ from hive.protocol.discovery.events import FoundRecord, RecordFound, RecordReque
 from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
 from hive.protocol.discovery.scoped import Scope
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
+from hive.protocol.dissemination.events import MemberKnown
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.ports import PutDelta, Truncate
 from hive.store.memory_store import MemoryStore
@@ -64,13 +65,22 @@ def wanting(*prefixes: str) -> PeerConfig:
     return PeerConfig(dissemination=SPARSE, interest=prefixes or ("",))
 
 
+def hide_from_view(node: Node, hidden: Node) -> None:
+    """Keeps `node` from drawing `hidden` as a gossip neighbour, whatever the seed."""
+    view = node.peer.replication.disseminator.cell
+    handle = view.handle
+
+    def without_hidden(event, now):
+        is_hidden = isinstance(event, MemberKnown) and event.member == peer_of(hidden)
+        return [] if is_hidden else handle(event, now)
+
+    view.handle = without_hidden
+
+
 def crowd(
     reader_config: PeerConfig, *, has_headers: bool = False, count: int = 10
 ) -> tuple[World, Node, Node, Signed[AgentRecord]]:
-    """A holder, a reader that is not its neighbour, and many between them that hold nothing.
-
-    Neighbours are drawn from the seed. If a protocol change pairs the two, change `count`.
-    """
+    """A holder, a reader that is not its neighbour, and many between them that hold nothing."""
     federation = found("acme", "bell", threshold=1)
     world = World(federation)
     agent = federation.orgs["acme"].agent("ann")
@@ -84,6 +94,8 @@ def crowd(
     for held in holder.store.rows_after(0, 10) if has_headers else ():  # type: ignore[arg-type]
         bare.apply([PutDelta(replace(held.delta, body=b""), State.LIVE)])
     reader = world.add("bell", "reader", agents=(agent,), config=reader_config, store=bare)
+    for one, other in ((holder, reader), (reader, holder)):
+        hide_from_view(one, other)
     world.join_all(others[0], reader)
     return world, holder, reader, agent
 
