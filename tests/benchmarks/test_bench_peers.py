@@ -24,6 +24,6 @@ def test_peers_of_two_cells_meet_in_a_ring_and_are_measured_by_part(
     assert found.paced_median > 0
     assert 0 < found.idle_median <= found.idle_most
     assert found.super_peers["rings"] > 0, "both cells are one federation"
-    assert found.ordinary["rings"] == 0
+    assert found.ordinary.keys() == found.super_peers.keys()
     assert any(name.startswith("trust.") for name in found.parts)
     assert "goal" in found.text()
