@@ -13,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
-from cli import loopback
 from cli.demo import attacking, crashing, joining, run
 from cli.demo.corpus import texts
 from cli.demo.stage import Stage, percentile, require
 from cli.demo.summary import as_data, as_text
 from hive.node.home import initialise
+from hive.testbed import loopback
 from hive.testbed.federation import Federation
 from hive.testbed.loopback import free_addresses
 from hive.testbed.member import DemoFailed, Member

@@ -19,7 +19,7 @@ import textwrap
 from collections import defaultdict
 from pathlib import Path
 
-from cli.loopback import free_addresses
+from hive.testbed.loopback import free_addresses
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {

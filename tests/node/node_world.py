@@ -13,7 +13,6 @@ from typing import Any, TypeVar
 
 import trio
 
-from cli.loopback import free_addresses
 from hive.api.service import Api
 from hive.custody.file import create_keyring
 from hive.custody.passphrase import make_unlock_file
@@ -24,6 +23,7 @@ from hive.node.first_node import initialise_member
 from hive.node.home import Home
 from hive.node.logs import Log
 from hive.node.node import Node, running
+from hive.testbed.loopback import free_addresses
 from hive.wire.clock import MonotonicUs, Now, WallUs
 
 T = TypeVar("T")
