@@ -135,29 +135,30 @@ class Node:
         self.peer.recover(clocks.read(), is_restored=bool(store.meta(RESTORED)))
         core = self.peer.core
         vouching = Vouching(core, self.peer.governance.log)
-        self.desk = IssuerService(
+        self.issuer_service = IssuerService(
             core.trust, core.own, self.signers, store, self.metrics.counts, vouching
         )
-        self.upkeep = RecordRenewal(core, self.signers, keyring)
-        self.upkeep.finish_rotations()
+        self.renewal = RecordRenewal(core, self.signers, keyring)
+        self.renewal.finish_rotations()
         records = self.peer.record_sync
         self.sessions = Sessions(core, records, self.signers, keyring, self.admits, log)
-        self.leaf = NodeCertificate(home.leaf, core, self.desk, log)
-        self.acquaintances = PeerCache(home, settings.bootstrap, log)
-        self.kin = OrgPeers(self.peer, store, self.acquaintances)
+        self.certificate = NodeCertificate(home.leaf, core, self.issuer_service, log)
+        self.peer_cache = PeerCache(home, settings.bootstrap, log)
+        self.org_peers = OrgPeers(self.peer, store, self.peer_cache)
         reranker = make_reranker(
             settings.rerank_count, cache_folder(), settings.model_folder(home.path)
         )
         self.indexer = Indexer(store, self._open_projection, self._projection_failed, reranker)
-        self.projector = self.indexer  # the released name
         self.driver = Driver(
-            self.peer, store, self.signers, self.projector, metrics=self.metrics, log=log
+            self.peer, store, self.signers, self.indexer, metrics=self.metrics, log=log
         )
         self.recaller = Recaller(self.driver, self.indexer)
-        self.heads = HeadCollector(
-            self.driver, lambda: self.address is not None, self.acquaintances
+        self.head_collector = HeadCollector(
+            self.driver, lambda: self.address is not None, self.peer_cache
         )
-        self.copies = CopyWatch(self.peer, self.desk, self.admit, log, self.heads)
+        self.copy_watch = CopyWatch(
+            self.peer, self.issuer_service, self.admit, log, self.head_collector
+        )
         self.scrubber = Scrubber(store, self.driver)
         self.driver.on_news = self._on_news
         self.devices = DeviceMonitor(self.signers, self.driver, log, self.renew_what_is_due)
@@ -172,12 +173,14 @@ class Node:
         self.peer.erasure.on_disk = self.eraser.progress
         self.questions = Questions(self.driver, self.graph)
         self.driver.evaluate = self.questions.serve
-        self.contexts = TlsContexts(None, ())
+        self.tls_contexts = TlsContexts(None, ())
         book = TrustLookup(self.peer.core.trust)
-        self.streams = TlsStreams(stream_config(settings), self.contexts, book)
-        signer, seeds = partial(keyring.signer, NODE), lambda: self.acquaintances.seeds
-        self.whereabouts = AdvertisedAddresses(settings, self.peer.core.own, signer, seeds, log)
-        self.orgs = RequestExchange(self.peer, RequestLedger(core, store, self.admit), signer, log)
+        self.streams = TlsStreams(stream_config(settings), self.tls_contexts, book)
+        signer, seeds = partial(keyring.signer, NODE), lambda: self.peer_cache.seeds
+        self.addresses = AdvertisedAddresses(settings, self.peer.core.own, signer, seeds, log)
+        self.org_requests = RequestExchange(
+            self.peer, RequestLedger(core, store, self.admit), signer, log
+        )
         self.stop = trio.Event()
         self.on_reload: list[Callable[[], None]] = []
         """Called in order on SIGHUP. Each logs its own failure."""
@@ -208,7 +211,7 @@ class Node:
     def _on_news(self, news: events.News) -> None:
         match news:
             case events.TrustNews(label=label, outcome="admitted"):
-                self.copies.admitted(label)
+                self.copy_watch.admitted(label)
             case events.RefusedNews(refusal, None, delta) if refusal.reason is BODY_MISMATCH:
                 self.scrubber.request(delta)
             case events.RefusedNews(refusal, None) if "damaged" in refusal.detail:
@@ -264,20 +267,20 @@ class Node:
     @property
     def address(self) -> tuple[str, int] | None:
         """Where this node hears datagrams, as others were told."""
-        return self.whereabouts.udp
+        return self.addresses.udp
 
     @property
     def tls_address(self) -> tuple[str, int] | None:
         """Where this node accepts streams, as others were told."""
-        return self.whereabouts.tls
+        return self.addresses.tls
 
     # Own records.
 
     async def renew_what_is_due(self) -> None:
         """Renews by this node's own desk, or asks the organisation's other nodes."""
         try:
-            self.upkeep.follow_rotations()
-            await self.admit_some(await signing.run(self.upkeep.renew_household))
+            self.renewal.follow_rotations()
+            await self.admit_some(await signing.run(self.renewal.renew_household))
         except HiveError as error:
             self.log.write("error", "household_not_renewed", reason=str(error), hint=error.hint)
         if self.is_copy:
@@ -286,23 +289,23 @@ class Node:
             self.signers.refresh()
         await self.admit_some(self._overlooked())
         is_online = self.address is not None
-        if await self.leaf.reissue_in_device() and is_online:
+        if await self.certificate.reissue_in_device() and is_online:
             self.present_identity()
-        for letter in await self.upkeep.searches() if is_online else ():
+        for letter in await self.renewal.searches() if is_online else ():
             await self._renew(letter, is_online=True)
-        for letter in await self.upkeep.due_letters(
-            is_leaf_missing=is_online and not self.leaf.kept_or_made()
+        for letter in await self.renewal.due_letters(
+            is_leaf_missing=is_online and not self.certificate.kept_or_made()
         ):
             await self._renew(letter, is_online=is_online)
-        await self.sessions.renew(self.upkeep.agents())
-        if is_online or self.desk.is_open:
+        await self.sessions.renew(self.renewal.agents())
+        if is_online or self.issuer_service.is_open:
             await end_former_generations(self)
 
     async def renew_for_reading(self) -> None:
         """Lets the agents of a read-only home recall, if it has the keys. No record is stored."""
         try:
-            await self.admit_some(await signing.run(self.upkeep.renew_household))
-            for letter in await self.upkeep.due_letters(is_leaf_missing=False):
+            await self.admit_some(await signing.run(self.renewal.renew_household))
+            for letter in await self.renewal.due_letters(is_leaf_missing=False):
                 if letter.kind == RENEW_AGENT and (
                     reply := (await self.answer_to(letter, is_online=False))[0]
                 ):
@@ -314,8 +317,8 @@ class Node:
         """Own records that count now, where a clock that was ahead had others taken up."""
         trust, own = self.peer.core.trust, self.peer.core.own
         used = {own.record, *self.peer.record_sync.agents.values()}
-        node = self.desk.newest_of(own.key, own.org)
-        newest = (node or own.record, *(each.id for each in self.upkeep.agents().values()))
+        node = self.issuer_service.newest_of(own.key, own.org)
+        newest = (node or own.record, *(each.id for each in self.renewal.agents().values()))
         found = (trust.signed(each) for each in newest if each not in used)
         return [signed.to_bytes() for signed in found if signed is not None]
 
@@ -333,25 +336,27 @@ class Node:
     ) -> tuple[RenewalReply | None, list[HiveError]]:
         """What the own desk grants, else another node of the organisation; and why others not."""
         refusals: list[HiveError] = []
-        if self.desk.may_renew(letter.kind):
-            reply, _ = await signing.run(self.desk.renew, letter)
+        if self.issuer_service.may_renew(letter.kind):
+            reply, _ = await signing.run(self.issuer_service.renew, letter)
             if not reply.refusal:
                 return reply, []
             refusals.append(NotPermitted(reply.refusal))
-        elif self.desk.closed:
-            refusals.append(self.desk.closed)
+        elif self.issuer_service.closed:
+            refusals.append(self.issuer_service.closed)
         if not is_online:
             return None, refusals
         renews = partial(self.renews, letter)
-        chain = self.desk.path_to(RecordId(letter.record_id)) if any(letter.record_id) else ()
+        chain = (
+            self.issuer_service.path_to(RecordId(letter.record_id)) if any(letter.record_id) else ()
+        )
         granted, heard = await ask_for_renewal(
-            self.kin_addresses(), letter, renews, chain=chain, on_evidence=self.admit
+            self.org_peer_addresses(), letter, renews, chain=chain, on_evidence=self.admit
         )
         return granted, refusals + heard
 
-    def kin_addresses(self) -> list[str]:
+    def org_peer_addresses(self) -> list[str]:
         """Where nodes of this organisation answer streams; where they were last, and bootstrap."""
-        return self.kin.addresses(self.tls_address)
+        return self.org_peers.addresses(self.tls_address)
 
     async def admit_some(self, envelopes: Sequence[bytes]) -> None:
         """The same as `admit`, which asks the peer for nothing where there is nothing."""
@@ -392,16 +397,16 @@ class Node:
         assert isinstance(signed.record, NodeRecord)
         datagram_renewed(self.keyring, signed.record)
         self.signers.refresh()
-        self.leaf.take(leaf)
+        self.certificate.take(leaf)
         self.present_identity()
 
     def present_identity(self) -> None:
         """Shows the newest record, leaf and issuers from the next contact on."""
-        self.contexts.trust(TrustLookup(self.peer.core.trust).issuer_anchors())
+        self.tls_contexts.trust(TrustLookup(self.peer.core.trust).issuer_anchors())
         self.streams.trust_changed()
-        leaf = self.leaf.kept_or_made()
+        leaf = self.certificate.kept_or_made()
         if leaf:
-            self.contexts.present(leaf_pem(leaf, software_key(self.keyring.signer(NODE))))
+            self.tls_contexts.present(leaf_pem(leaf, software_key(self.keyring.signer(NODE))))
         if self.driver.datagrams is not None:
             self.driver.datagrams.feed(IdentityRenewed(self._own_identity()))
 
@@ -415,7 +420,7 @@ class Node:
 
     def _own_identity(self) -> OwnIdentity:
         own = self.peer.core.own
-        chain = self.desk.path_to(own.record)
+        chain = self.issuer_service.path_to(own.record)
         key = datagram_key(self.keyring.signer(DATAGRAM))
         return OwnIdentity(own.peer, key, chain[-1], tuple(reversed(chain[:-1])), own.boot)
 
@@ -441,7 +446,12 @@ class Node:
             datagrams.receive_buffer_bytes = min(each.receive_buffer_bytes for each in carriers)
             datagrams.told_apart = self.log.apart
             reception = IssuerServer(
-                self.desk, self.store, self.admit, self.log, self.orgs.answer, self.heads
+                self.issuer_service,
+                self.store,
+                self.admit,
+                self.log,
+                self.org_requests.answer,
+                self.head_collector,
             )
             post, has_room = self.driver.post, self.driver.has_room
             config = link_config(self.settings)
@@ -452,15 +462,15 @@ class Node:
                 fixed = self.settings.tls_port
                 places = [(host, fixed or free_port_like(host, port)) for host, port in udp]
                 ports = await nursery.start(links.run, places)
-                self.whereabouts.serve(udp, ports)
+                self.addresses.serve(udp, ports)
                 self.driver.datagrams, self.driver.links = datagrams, links
                 self.driver.issuers_changed = self._follow_issuers
-                await self.whereabouts.tell(self.driver.ask)
+                await self.addresses.tell(self.driver.ask)
                 for carrier in carriers:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, self.driver.attend)
                     nursery.start_soon(datagrams.flush, carrier)
                 nursery.start_soon(self._keep_up)
-                nursery.start_soon(self.copies.run)
+                nursery.start_soon(self.copy_watch.run)
                 nursery.start_soon(self.scrubber.run)
                 nursery.start_soon(sample_lag, self.driver)
                 nursery.start_soon(self._follow_address, links)
@@ -482,13 +492,13 @@ class Node:
             if watch.has_jumped() or (was_alone and not is_alone):
                 self._woken.set()
             try:
-                if await self.whereabouts.tell(self.driver.ask):
+                if await self.addresses.tell(self.driver.ask):
                     links.close_all()
             except (HiveError, OSError) as error:  # its key cannot be read, say; the next look may
                 self.log.write("error", "address_not_followed", reason=str(error))
 
     async def _bootstrap(self, *, is_alone: bool = True) -> None:
-        found = self.acquaintances
+        found = self.peer_cache
         known = await (found.gather() if is_alone else found.gather_anew())
         if known:
             await self.driver.ask(Join(known))
@@ -497,10 +507,10 @@ class Node:
         while True:
             try:
                 await self.renew_what_is_due()
-                for kind, days in self.upkeep.warnings():
+                for kind, days in self.renewal.warnings():
                     hint = "run `hive doctor` for renewal instructions"
                     self.log.write("warning", f"{kind}_ending", days_left=days, hint=hint)
-                self.store.submit(self.kin.remembered(self.tls_address), lambda error: None)
+                self.store.submit(self.org_peers.remembered(self.tls_address), lambda error: None)
                 await self._bootstrap(is_alone=self.peer.handshakes.is_alone)
                 if self.driver.links is not None:
                     self.driver.links.close_ended(self.still_counts)
@@ -552,10 +562,10 @@ async def running(
             if node.postgres:
                 await node.nursery.start(node.postgres.run, is_online)
             if not (node.postgres and node.postgres.searches):
-                await node.projector.forget_erased()
+                await node.indexer.forget_erased()
             await node.renew_what_is_due()
             if is_online:
-                node.projector.start()
+                node.indexer.start()
                 await node.nursery.start(node.serve)
             node.nursery.start_soon(node.eraser.run)
             await node.devices.statement_signed()
@@ -619,7 +629,7 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
             nursery.cancel_scope.cancel()
     finally:
         with trio.CancelScope(shield=True):
-            await trio.to_thread.run_sync(node.projector.close)
+            await trio.to_thread.run_sync(node.indexer.close)
             await node.graph.close()
             if node.postgres:
                 node.postgres.database.close()
@@ -627,7 +637,7 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
 
 async def _say_goodbye(node: Node, is_online: bool) -> None:
     if is_online and not node.is_copy:
-        node.store.submit(node.kin.remembered(node.tls_address), lambda error: None)
+        node.store.submit(node.org_peers.remembered(node.tls_address), lambda error: None)
     if is_online and len(node.peer.handshakes.known):
         with trio.move_on_after(GOODBYE_S):
             if node.peer.governance.log.is_leader:

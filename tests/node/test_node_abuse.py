@@ -167,19 +167,19 @@ def test_an_overheard_renewal_letter_said_again_earns_nothing_new(
     async def main() -> None:
         async with living(home, is_online=False) as one:
             node = one.node
-            own, agent = node.peer.core.own.record, node.upkeep.agents()["me"].id
+            own, agent = node.peer.core.own.record, node.renewal.agents()["me"].id
             letters = {
                 "node": lambda: node_renewal(node.keyring, own),
                 "agent": lambda: agent_renewal(node.keyring.signer("agent-me"), agent),
                 "rebirth": lambda: rebirth(node.keyring, own, FreshKeys.draw()),
             }
             letter = letters[kind]()
-            reply, record = node.desk.renew(letter)
+            reply, record = node.issuer_service.renew(letter)
             await node.admit(reply.records)
             assert record
             before = records_held(node)
             for _ in range(3):
-                again, record = node.desk.renew(letter)
+                again, record = node.issuer_service.renew(letter)
                 assert again.records[-1] == reply.records[-1]
                 assert again.leaf == reply.leaf
                 assert not record
@@ -200,7 +200,7 @@ def test_a_rebirth_under_a_key_that_is_none_is_refused(tmp_path: Path) -> None:
             subject = renewal_subject(REBIRTH, own, zero, no_key, zero)
             signature = keyring.signer("node").sign("renewal", subject)
             letter = RenewalLetter(REBIRTH, own, zero, no_key, zero, signature)
-            reply, record = one.node.desk.renew(letter)
+            reply, record = one.node.issuer_service.renew(letter)
             assert "not a valid public key" in reply.refusal
             assert not record
 
@@ -221,7 +221,7 @@ def test_who_answers_first_with_junk_keeps_nobody_from_the_issuer(
             assert one.node.tls_address is not None
             places = [impostor, format_address(one.node.tls_address)]
             letter = agent_renewal(
-                one.node.signers.named("agent-me"), one.node.upkeep.agents()["me"].id
+                one.node.signers.named("agent-me"), one.node.renewal.agents()["me"].id
             )
             reply, heard = await ask_for_renewal(places, letter, one.node.admits)
             assert reply is not None
@@ -239,14 +239,14 @@ def test_who_answers_first_with_a_former_record_keeps_nobody_from_the_issuer(
 
     async def main() -> None:
         async with living(home) as one, AsyncExitStack() as stack:
-            node, agents = one.node, one.node.upkeep.agents
+            node, agents = one.node, one.node.renewal.agents
             former = agents()["me"]
             skew.ms += 13 * HOUR_MS
             await node.renew_what_is_due()
             current = agents()["me"]
             assert current.id != former.id
             skew.ms += 13 * HOUR_MS
-            said = node.desk.path_to(former.id)
+            said = node.issuer_service.path_to(former.id)
             assert node.tls_address is not None
             places = [
                 await stack.enter_async_context(living_impostor(said)),
@@ -261,7 +261,7 @@ def test_who_answers_first_with_a_former_record_keeps_nobody_from_the_issuer(
 
 
 def forged_renewal(one: Living) -> tuple[bytes, ...]:
-    record = one.node.upkeep.agents()["me"].record
+    record = one.node.renewal.agents()["me"].record
     later = replace(record, not_before_ms=record.not_before_ms + 1)
     return (sign_record(later, Ed25519Key(b"i" * 32)).to_bytes(),)
 
@@ -271,19 +271,19 @@ def test_strangers_letters_cost_no_write_and_leave_nothing_behind(tmp_path: Path
 
     async def main() -> None:
         async with living(home) as one:
-            desk = one.node.desk
+            service = one.node.issuer_service
             await one.call("invite", name="second")
             sealed = encode((bytes(32), bytes(24), b"junk"))
             for _ in range(REFUSAL_COUNT_MAX + 10):
-                _, ledger, record = desk.enrol(EnrolmentLetter(sealed))
+                _, ledger, record = service.enrol(EnrolmentLetter(sealed))
                 assert ledger is None
                 assert not record
-                assert "unknown" in desk.refusals[-1]
+                assert "unknown" in service.refusals[-1]
             key = one.node.keyring.signer("node").public
             nobody, zero = RecordId(bytes(32)), Digest(bytes(32))
             for _ in range(REFUSAL_COUNT_MAX + 10):
-                desk.renew(RenewalLetter("renew-node", nobody, zero, key, zero, bytes(64)))
-            assert len(desk.refusals) == REFUSAL_COUNT_MAX
+                service.renew(RenewalLetter("renew-node", nobody, zero, key, zero, bytes(64)))
+            assert len(service.refusals) == REFUSAL_COUNT_MAX
 
     run(main)
 
@@ -311,17 +311,17 @@ def test_an_overheard_enrolment_letter_said_again_earns_nothing_new(tmp_path: Pa
                 possession=prove_possession(invite.secret, key),
             )
             letter = EnrolmentLetter(seal_request(invite.secret, request, bytes(NONCE_BYTES)))
-            reply, _, record = node.desk.enrol(letter)
+            reply, _, record = node.issuer_service.enrol(letter)
             await node.admit([record])
             made = open_answer(invite.secret, reply.sealed).records[-1]
             assert made == record
             for _ in range(3):
-                again, _, record = node.desk.enrol(letter)
+                again, _, record = node.issuer_service.enrol(letter)
                 assert open_answer(invite.secret, again.sealed).records[-1] == made
                 assert again.leaf == reply.leaf
                 assert not record
             await one.call("revoke", name="second")
-            refused, _, record = node.desk.enrol(letter)
+            refused, _, record = node.issuer_service.enrol(letter)
             assert "revoked" in open_answer(invite.secret, refused.sealed).refusal
             assert not record
 
@@ -367,10 +367,10 @@ def test_a_strangers_letter_costs_no_look_at_all_members(
     async def main() -> None:
         async with living(laptop(tmp_path), is_online=False) as one:
             monkeypatch.setattr(TrustState, "records_of", watched)
-            reply, _ = one.node.desk.renew(agent_search(FreshKeys.draw().node))
+            reply, _ = one.node.issuer_service.renew(agent_search(FreshKeys.draw().node))
             assert "no agent" in reply.refusal
             assert not {NodeRecord, AgentRecord}.intersection(looked_at)
-            own = one.node.upkeep.agents()["me"]
-            assert one.node.desk.newest_of(own.record.key, own.record.org) == own.id
+            own = one.node.renewal.agents()["me"]
+            assert one.node.issuer_service.newest_of(own.record.key, own.record.org) == own.id
 
     run(main)

@@ -68,7 +68,7 @@ def _wanted(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability,
     """What was asked for; nothing asked means every right that the issuer may give."""
     if plain:
         return capabilities_of(plain)
-    found = node.desk.agent_parent()
+    found = node.issuer_service.agent_parent()
     return without_assertions(issuable_of(found[0].record)) if found else ()
 
 
@@ -89,7 +89,7 @@ def agents(node: Node) -> list[View]:
     """The agents of this node's keyring."""
     core, now = node.peer.core, clocks.read()
     listed = []
-    for name, signed in node.upkeep.agents().items():
+    for name, signed in node.renewal.agents().items():
         chain = core.live_chain(signed.id, now)
         listed.append(_agent_view(name, signed, is_valid=chain is not None))
     return listed
@@ -131,9 +131,9 @@ async def issue_agent(
         )
     require_names(name)
     wanted = _wanted(node, capabilities)
-    parent, _ = node.desk.require_agent_parent()
+    parent, _ = node.issuer_service.require_agent_parent()
     narrowed(issuable_of(parent.record), wanted)  # raises before a key is made
-    if name in node.upkeep.agents():
+    if name in node.renewal.agents():
         raise StateError(f"agent {name!r} already exists on this node", hint="choose another name")
     if custody and ssh_keys:
         raise ConfigError("a key has one custody", hint="give either `custody` or `ssh_keys`")
@@ -144,7 +144,7 @@ async def issue_agent(
         await open_session(node, name)
         return next(each for each in agents(node) if each["record"] == known.id.hex())
     made = await signing.run(
-        node.desk.agent,
+        node.issuer_service.agent,
         name=name,
         key=key,
         next_key_digest=following,
@@ -166,7 +166,7 @@ def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentReco
     A new record would give it every capability of the issuer, and undo its rotations.
     """
     node.signers.refresh()
-    known, trust = node.upkeep.agents().get(name), node.peer.core.trust
+    known, trust = node.renewal.agents().get(name), node.peer.core.trust
     if known is None or (known.record.name, known.record.next_key_digest) != (name, following):
         return None
     chain = trust.chain_of(known.id)
@@ -234,12 +234,12 @@ async def renew_agent(node: Node, name: str) -> View:
     if reply is None:
         raise ungranted(f"{name!r} was not renewed", heard)
     await admit_own(node, reply.records)
-    return _agent_view(name, node.upkeep.agents()[name], is_valid=True)
+    return _agent_view(name, node.renewal.agents()[name], is_valid=True)
 
 
 def own_agent(node: Node, name: str) -> Signed[AgentRecord]:
     """An agent of this node by name; raises `StateError`."""
-    signed = node.upkeep.agents().get(name)
+    signed = node.renewal.agents().get(name)
     if signed is None:
         raise StateError(f"no agent {name!r} on this node", hint="see `hive agent list`")
     return signed
@@ -275,7 +275,7 @@ def _require_fitting(node: Node, invite: Invite) -> None:
             "this invite is for another federation", hint="use a node of that federation"
         )
     require_names(invite.name)
-    if invite.name in node.upkeep.agents():
+    if invite.name in node.renewal.agents():
         raise StateError(
             f"agent {invite.name!r} already exists on this node",
             hint="ask for an invite under another name",

@@ -37,7 +37,7 @@ async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
         "is_voter": is_voter,
         "uses_postgres": node.postgres is not None,
         "holds_root": ROOT in node.keyring.names(),
-        "is_primary_issuer": node.desk.is_open and not node.store.meta(STANDBY_META),
+        "is_primary_issuer": node.issuer_service.is_open and not node.store.meta(STANDBY_META),
     }
     if dry_run or not heads:
         return report

@@ -56,7 +56,7 @@ async def invite(
     """An invite, kept in the ledger before it is shown; an empty zone or cell binds nobody."""
     if kind not in ("node", "agent"):
         raise ConfigError(f"{kind!r} cannot be invited", hint="node or agent")
-    if not node.whereabouts.doors:
+    if not node.addresses.doors:
         raise StateError(
             "this node is not listening on any address", hint="start it first: `hive up`"
         )
@@ -69,25 +69,25 @@ async def invite(
     wanted = capabilities_of(capabilities)
     if len(wanted) > CAPABILITY_COUNT_MAX:
         raise ConfigError("too many capabilities", hint=f"give at most {CAPABILITY_COUNT_MAX}")
-    if issuer := node.desk.issuer():
+    if issuer := node.issuer_service.issuer():
         require_region(region, issuer[0].record.regions)
         if writer:
             wanted = wanted or without_assertions(issuer[0].record.capabilities)
             wanted = tuple(replace(each, actions=each.actions | ISSUE_AGENT) for each in wanted)
-    text, ledger = node.desk.invite(
+    text, ledger = node.issuer_service.invite(
         kind=kind,
         name=name,
         region=region,
         zone=zone,
         cell=cell,
         capabilities=wanted,
-        addresses=node.whereabouts.doors,
+        addresses=node.addresses.doors,
         hours=hours,
     )
     node.store.apply([ledger])
     if writer:
         text = write_token(WRITER, unarmour(INVITE, text.encode()))
-    addresses = list(node.whereabouts.doors)
+    addresses = list(node.addresses.doors)
     return {
         "invite": text,
         "name": name,
@@ -121,7 +121,7 @@ async def rotate(node: Node, name: str, ssh_key: str = "", custody: str = "") ->
     if key_name in node.keyring.names() and node.keyring.rotations_to(key_name, custody) > 1:
         await _rotate_once(node, name, key_name, ssh_key, custody)
     done = await _rotate_once(node, name, key_name, ssh_key, custody)
-    await node.sessions.renew(node.upkeep.agents())
+    await node.sessions.renew(node.renewal.agents())
     return done
 
 
@@ -160,7 +160,7 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
     node.signers.refresh()
     if name == NODE:
         node.take_up(reply.leaf)
-        if await node.leaf.reissue_in_device():
+        if await node.certificate.reissue_in_device():
             node.present_identity()
     collected: dict[str, CollectedHeads] = {}
     standing = await end_former_generations(node, collected)
@@ -169,7 +169,7 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
         "key": revealed.public.octets.hex(),
         "custody_class": revealed.custody_class,
         "is_old_key_ended": key_name not in standing,
-        **node.heads.report(collected.get(key_name, NOT_COLLECTED)),
+        **node.head_collector.report(collected.get(key_name, NOT_COLLECTED)),
     }
 
 

@@ -66,12 +66,12 @@ async def org_rotate(
     if own is None or own.issuer in revoked_issuers(core.trust):
         raise NotPermitted("this node's issuer was revoked", hint=ENROL_ANEW)
     async with changing_keys(call, custody):
-        node.upkeep.follow_rotations()
+        node.renewal.follow_rotations()
         now_ms = signing.now_ms()
         founded = founded_of(core.federation, lineage(core.trust, core.own.org, now_ms), now_ms)
         records = await signing.in_thread(_rotated, founded, node.keyring, key, custody, now_ms)
         await admit_own(node, records)
-        node.upkeep.follow_rotations()
+        node.renewal.follow_rotations()
     await node.devices.resume()
     return {**device.describe(key, node.keyring.signer(key))}
 

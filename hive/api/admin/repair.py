@@ -37,7 +37,7 @@ async def repair(
     if not 0 <= wait_s <= WAIT_S_MAX:
         raise ConfigError(f"cannot wait for {wait_s} s", hint=f"give 0 to {WAIT_S_MAX}")
     node = call.node
-    has_peers = node.address is not None and bool(call.core.connected or node.acquaintances.greeted)
+    has_peers = node.address is not None and bool(call.core.connected or node.peer_cache.greeted)
     with ExitStack() as stack:
         with blaming_backup():
             source = stack.enter_context(opened_backup(Path(backup))) if backup else None

@@ -76,7 +76,7 @@ async def revoke(
     _require_reason(reason)
     subject = find_member(node, name)
     signer_for(node, subject)  # raises before anybody is asked
-    collected = await node.heads.collect(subject, reason, wait_s, kept)
+    collected = await node.head_collector.collect(subject, reason, wait_s, kept)
     subject = find_member(node, subject.inception.hex())  # it may have rotated meanwhile
     signer, held = signer_for(node, subject)
     seal = seal_of(node.store, _heads_of(node, subject), collected)
@@ -84,7 +84,7 @@ async def revoke(
     shown = {
         **_shown(subject, revocation),
         "stops_here": _what_stops_here(node, subject) + _unseen(node, collected),
-        **node.heads.report(collected),
+        **node.head_collector.report(collected),
     }
     shown["warnings"] += _unreplicated(node, subject, collected)
     if is_dry_run:
@@ -127,7 +127,7 @@ def _what_stops_here(node: Node, subject: AgentRecord | NodeRecord) -> list[str]
     """What this home needs the subject for."""
     if subject.inception == node.peer.core.own.inception:
         stops = ["writes on this node, by any agent"]
-        if node.desk.is_open:
+        if node.issuer_service.is_open:
             stops.append(
                 "issuing and renewing records on this node for the organisation's other nodes"
             )
@@ -140,9 +140,9 @@ def signer_for(
     node: Node, subject: AgentRecord | NodeRecord
 ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], Signer]:
     """Who ends a member here; raises `NotPermitted` where nobody does."""
-    found = node.desk.signer_for(subject)
+    found = node.issuer_service.signer_for(subject)
     if found is None:
-        raise node.desk.closed or NotPermitted(
+        raise node.issuer_service.closed or NotPermitted(
             "this node holds no valid issuer key",
             hint="run this on the node that holds your organisation's issuer key; if there is "
             "none, the keepers can revoke jointly with `hive org revoke`",
@@ -199,7 +199,7 @@ async def propose_after_asking(
     subject, _ = _subject_and_voice(node, name, kind, reason, by)
     collected = NOT_COLLECTED
     if not keep_nothing:
-        collected = await node.heads.collect(subject, reason, wait_s)
+        collected = await node.head_collector.collect(subject, reason, wait_s)
     return propose(node, name, kind, reason, by, keep_nothing=keep_nothing, collected=collected)
 
 
@@ -238,7 +238,7 @@ def propose(
         "proposal": propose_revocation(revocation, voice.keys, evidence).decode("ascii"),
         "signatures_needed": voice.threshold,
         **_shown(subject, revocation),
-        **node.heads.report(collected),
+        **node.head_collector.report(collected),
     }
 
 

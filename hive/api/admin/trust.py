@@ -141,7 +141,7 @@ async def issuer_standby(call: Call, key: str, custody: Custody = "", label: str
         public = require_own_issuer_key(call.core, material)
         if isinstance(material, DeviceKey):
             await signing.in_thread(DeviceSigner(material, node.home.keys).check)
-        node.upkeep.follow_rotations()
+        node.renewal.follow_rotations()
         unused = clocks.entropy(SEED_BYTES)  # the issuer's real successor is not needed here
         if ISSUER not in node.keyring.names():
             await trio.to_thread.run_sync(node.store.apply, [PutMeta(STANDBY_META, b"1")])
@@ -149,7 +149,7 @@ async def issuer_standby(call: Call, key: str, custody: Custody = "", label: str
         elif public != node.keyring.signer(ISSUER).public:
             node.keyring.supplant(ISSUER, material, unused)
     await node.devices.resume()
-    return {"node": call.core.own.name, "issues": node.desk.is_open}
+    return {"node": call.core.own.name, "issues": node.issuer_service.is_open}
 
 
 def _decoded(text: str, what: str) -> bytes:

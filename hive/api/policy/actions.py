@@ -169,7 +169,7 @@ def signing_chain(call: Call) -> Chain:
     """The record under which the caller votes."""
     if call.acts_as_agent:
         return call.chain
-    issuer = call.node.desk.issuer()
+    issuer = call.node.issuer_service.issuer()
     chain = call.core.trust.chain_of(issuer[0].id) if issuer else None
     if chain is None:
         raise NotPermitted(

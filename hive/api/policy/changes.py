@@ -118,7 +118,7 @@ def _grants(call: Call, new: Policy) -> Iterator[str]:
 def _asserted(call: Call, new: Policy) -> Iterator[str]:
     """Release 0.1.0 gave assertions by default, so an agent may pass a rule by accident."""
     holders: dict[str, set[str]] = {}
-    for name, signed in call.node.upkeep.agents().items() if call.caller.is_operator else ():
+    for name, signed in call.node.renewal.agents().items() if call.caller.is_operator else ():
         if call.core.is_known_revoked(signed.id):
             continue
         for capability in signed.record.capabilities:

@@ -19,10 +19,10 @@ from hive.wire.ids import RecordId
 class NodeCertificate:
     """The certificate that streams show."""
 
-    def __init__(self, path: Path, core: Core, desk: IssuerService, log: Log) -> None:
+    def __init__(self, path: Path, core: Core, service: IssuerService, log: Log) -> None:
         self._path = path
         self._core = core
-        self._desk = desk
+        self._issuer_service = service
         self._log = log
 
     def is_own(self, untrusted_der: bytes) -> bool:
@@ -41,17 +41,17 @@ class NodeCertificate:
 
     def _needs_device(self) -> bool:
         found = self._records()
-        return found is not None and self._desk.signs_in_device(found[1].key)
+        return found is not None and self._issuer_service.signs_in_device(found[1].key)
 
     def _made(self) -> bytes:
-        return b"" if self._needs_device() else self._desk.leaf_for(self._core.own.record)
+        return b"" if self._needs_device() else self._issuer_service.leaf_for(self._core.own.record)
 
     async def reissue_in_device(self) -> bool:
         """Makes a missing certificate that `kept_or_made` cannot wait for; True if it did."""
         if not self._needs_device() or self.kept_or_made():
             return False
         try:
-            self.take(await signing.run(self._desk.leaf_for, self._core.own.record))
+            self.take(await signing.run(self._issuer_service.leaf_for, self._core.own.record))
         except (CustodyUnavailable, StoreError) as error:
             self._log.write("error", "leaf_not_kept", reason=str(error))
             return False

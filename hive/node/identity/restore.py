@@ -78,7 +78,7 @@ async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
     old, held = member(node, NODE), node.keyring.signer(NODE)
     if old is None or old.record.key == held.public:
         return True
-    if not is_online and not node.desk.is_open:
+    if not is_online and not node.issuer_service.is_open:
         return False
     make = partial(
         next_generation,
@@ -98,16 +98,16 @@ async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
 
 
 async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> RenewalReply | None:
-    """What the own desk or one of the organisation's nodes says; None where nobody grants."""
+    """The reply of this or another issuer of the organisation; None if none grants it."""
     heard = ["this process is offline; run `hive up`"]
-    if node.desk.is_open:
-        reply, _ = await signing.run(node.desk.renew, letter)
+    if node.issuer_service.is_open:
+        reply, _ = await signing.run(node.issuer_service.renew, letter)
         if not reply.refusal:
             return reply
         heard = [reply.refusal]
     elif is_online:
         granted, errors = await ask_for_renewal(
-            node.kin_addresses(), letter, node.admits, DEADLINE_S
+            node.org_peer_addresses(), letter, node.admits, DEADLINE_S
         )
         if granted is not None:
             return granted

@@ -48,15 +48,15 @@ class Rotating(Protocol):
 
     peer: Peer
     store: LmdbStore
-    desk: IssuerService
+    issuer_service: IssuerService
     driver: Driver
     heads: HeadCollector
     signers: Signers
     sessions: Sessions
-    upkeep: RecordRenewal
+    renewal: RecordRenewal
     log: Log
 
-    def kin_addresses(self) -> list[str]:
+    def org_peer_addresses(self) -> list[str]:
         """Where nodes of this organisation answer streams."""
 
     async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]:
@@ -76,19 +76,19 @@ async def signed_by_issuer(
 
     Raises `NotPermitted` where it is refused, `TransportError` where no issuer is reached.
     """
-    here = node.desk.signer_for(subject)
+    here = node.issuer_service.signer_for(subject)
     if here is not None:
         record = make(here[0].id)
         signers = (here[1],) if isinstance(record, RevocationRecord) else (here[1], key)
         signed = await signing.in_thread(sign_record, record, *signers)
         return RenewalReply((signed.to_bytes(),), b"", "")
-    heard: list[HiveError] = [node.desk.closed] if node.desk.closed else []
+    heard: list[HiveError] = [node.issuer_service.closed] if node.issuer_service.closed else []
     for issuer in _living_issuers(node):
         record = make(issuer)
         letter = await signing.in_thread(_letter, record, key)
         ended = subject if isinstance(record, RevocationRecord) else None
         admits = partial(_admits, node, ended)
-        reply, errors = await ask_for_renewal(node.kin_addresses(), letter, admits)
+        reply, errors = await ask_for_renewal(node.org_peer_addresses(), letter, admits)
         if reply is not None:
             return reply
         heard += errors
@@ -117,7 +117,7 @@ def _living_issuers(node: Rotating) -> list[RecordId]:
 def member(node: Rotating, key_name: str) -> Signed[Member] | None:
     """The newest record of this node, or of an agent whose key lies here."""
     if key_name != NODE:
-        found = node.upkeep.agents().get(key_name.removeprefix(AGENT_PREFIX))
+        found = node.renewal.agents().get(key_name.removeprefix(AGENT_PREFIX))
         return cast("Signed[Member] | None", found)
     own = node.peer.core.trust.signed(node.peer.core.own.record)
     return cast("Signed[Member] | None", own)
@@ -183,7 +183,7 @@ async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> Collect
     if Inception(new.record.inception) in node.peer.record_sync.sessions:
         agent = cast("Signed[AgentRecord]", new)
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)
-    collected = await node.heads.collect(new.record, ROTATED)
+    collected = await node.head_collector.collect(new.record, ROTATED)
     await node.driver.settled()
     seal = seal_of(node.store, heads_signed_by(node.store, new.record), collected)
     now_ms = clocks.read().wall_us // 1_000

@@ -35,13 +35,13 @@ class CopyWatch:
     def __init__(
         self,
         peer: Peer,
-        desk: IssuerService,
+        service: IssuerService,
         admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
         log: Log,
         heads: HeadCollector,
     ) -> None:
         core, self._records = peer.core, peer.record_sync
-        self._core, self._desk, self._admit, self._log = core, desk, admit, log
+        self._core, self._issuer_service, self._admit, self._log = core, service, admit, log
         self._heads = heads
         self._logged = {copy.inception for copy in copies_in(core.trust, core.own.org)}
         self._changed = trio.Event()
@@ -87,7 +87,7 @@ class CopyWatch:
             await self._revoke(copy, cause)
 
     async def _revoke(self, copy: NodeRecord, cause: RevocationRecord) -> None:
-        if (issuer := self._desk.issuer()) is None:
+        if (issuer := self._issuer_service.issuer()) is None:
             return
         core, (signer, key) = self._core, issuer
         collected = await self._heads.collect(copy, cause.reason, kept=tuple(kept_by(cause)))

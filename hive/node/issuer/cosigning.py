@@ -41,25 +41,27 @@ LATE_MS_MAX: Final = 600_000
 
 
 def countersigned(
-    desk: IssuerService, letter: RotationLetter, collected: CollectedHeads = NOT_COLLECTED
+    service: IssuerService, letter: RotationLetter, collected: CollectedHeads = NOT_COLLECTED
 ) -> tuple[RenewalReply, bytes]:
     """The reply, and the new record's envelope where one was made."""
     is_end = label_of_untrusted(letter.body) == RevocationRecord.LABEL
     make = partial(_end_of_former, collected=collected) if is_end else _next_generation
-    return desk.answer(letter.kind, lambda: make(desk, letter))
+    return service.answer(letter.kind, lambda: make(service, letter))
 
 
-def member_to_seal(desk: IssuerService, letter: RotationLetter) -> NodeRecord | AgentRecord | None:
+def member_to_seal(
+    service: IssuerService, letter: RotationLetter
+) -> NodeRecord | AgentRecord | None:
     """The member whose previous generation an authentic letter asks to seal, if it still stands."""
-    if label_of_untrusted(letter.body) != RevocationRecord.LABEL or not desk.is_open:
+    if label_of_untrusted(letter.body) != RevocationRecord.LABEL or not service.is_open:
         return None
-    found = desk.newest_of(letter.key, desk.org)
-    new = desk.trust.recalled(found) if found else None
+    found = service.newest_of(letter.key, service.org)
+    new = service.trust.recalled(found) if found else None
     if new is None or not isinstance(new.record, NodeRecord | AgentRecord):
         return None
     subject = RevocationRecord.id_of(letter.body)
     is_authentic = verify(letter.key, RevocationRecord.LABEL, subject, letter.signature)
-    is_open = new.record.generation > 0 and end_of(desk.trust, new.record) is None
+    is_open = new.record.generation > 0 and end_of(service.trust, new.record) is None
     return new.record if is_authentic and is_open else None
 
 
@@ -76,16 +78,16 @@ def end_of(trust: TrustState, new: NodeRecord | AgentRecord) -> RecordId | None:
     return ended.revocation if ended else None
 
 
-def _next_generation(desk: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
+def _next_generation(service: IssuerService, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
     is_node = label_of_untrusted(letter.body) == NodeRecord.LABEL
     kind: type[NodeRecord] | type[AgentRecord] = NodeRecord if is_node else AgentRecord
     record = kind.from_body_untrusted(letter.body)
     subject = record.id_of(letter.body)
     _require_signed(letter, subject, kind.LABEL)
-    known = desk.newest_of(letter.key, desk.org)
+    known = service.newest_of(letter.key, service.org)
     if known is not None:
-        return RenewalReply(desk.path_to(known), desk.leaf_for(known), ""), b""
-    old = _standing(desk, RecordId(record.previous))
+        return RenewalReply(service.path_to(known), service.leaf_for(known), ""), b""
+    old = _standing(service, RecordId(record.previous))
     _require_successor(letter, record, old)
     now_ms = clocks.read().wall_us // 1_000
     if record.not_before_ms < now_ms - LATE_MS_MAX:
@@ -96,30 +98,30 @@ def _next_generation(desk: IssuerService, letter: RotationLetter) -> tuple[Renew
         raise NotPermitted(
             "the record's start time is in the future", hint="compare the clocks of both nodes"
         )
-    former = desk.trust.chain_of(old.id)
+    former = service.trust.chain_of(old.id)
     is_expired = former is None or former.not_after_ms < now_ms
-    if is_node and is_expired and desk.vouching and desk.vouching.has_policy(now_ms):
+    if is_node and is_expired and service.vouching and service.vouching.has_policy(now_ms):
         # Only a renewal tells the node of the policies that did not wait for it.
         raise NotPermitted("the node's record has expired", hint="run `hive up` to renew it first")
-    desk.allowance.require(record, now_ms, is_rebirth=False)
-    issuer, held = _issuer_of(desk, record)
+    service.allowance.require(record, now_ms, is_rebirth=False)
+    issuer, held = _issuer_of(service, record)
     revealed = Signature(letter.key.digest, letter.signature)
     proposed = Signed(record, letter.body, (revealed,), RecordId(subject))
     made = countersign(proposed, held).to_bytes()
     leaf = b""
     if isinstance(record, NodeRecord):
         leaf = issue_leaf(record, issuer.record, held)
-    return RenewalReply((*desk.path_to(issuer.id), made), leaf, ""), made
+    return RenewalReply((*service.path_to(issuer.id), made), leaf, ""), made
 
 
-def _standing(desk: IssuerService, record: RecordId) -> Signed[Record]:
+def _standing(service: IssuerService, record: RecordId) -> Signed[Record]:
     """A record of this organisation that nobody revoked."""
-    signed, chain = desk.trust.recalled(record), desk.trust.chain_of(record)
+    signed, chain = service.trust.recalled(record), service.trust.chain_of(record)
     if signed is None or chain is None:
         raise StateError("the previous record is unknown to this node")
-    if chain.org != desk.org:
+    if chain.org != service.org:
         raise NotPermitted("the record belongs to another organisation")
-    if desk.trust.is_revoked(chain):
+    if service.trust.is_revoked(chain):
         raise NotPermitted("the record was revoked", hint=REVIVAL_HINT)
     return signed
 
@@ -141,36 +143,36 @@ def _require_successor(
 
 
 def _end_of_former(
-    desk: IssuerService, letter: RotationLetter, collected: CollectedHeads
+    service: IssuerService, letter: RotationLetter, collected: CollectedHeads
 ) -> tuple[RenewalReply, bytes]:
-    found = desk.newest_of(letter.key, desk.org)
-    new = desk.trust.recalled(found) if found else None
+    found = service.newest_of(letter.key, service.org)
+    new = service.trust.recalled(found) if found else None
     if new is None or not isinstance(new.record, NodeRecord | AgentRecord):
         raise StateError("no member of this organisation has this key")
     _require_signed(letter, RevocationRecord.id_of(letter.body), RevocationRecord.LABEL)
-    known = end_of(desk.trust, new.record)
-    before = desk.trust.recalled(known) if known else None
+    known = end_of(service.trust, new.record)
+    before = service.trust.recalled(known) if known else None
     if before is not None:
         return RenewalReply((before.to_bytes(),), b"", ""), b""
     record = RevocationRecord.from_body_untrusted(letter.body)
     signer = RecordId(record.signer_record)
     if record != end_of_former(signer, new.record, record.seal, record.at_ms):
         raise NotPermitted("a rotation may revoke only the previous generation")
-    _, held = _issuer_of(desk, record)
-    seal = _with_what_is_held(desk, new.record, record.seal, collected)
+    _, held = _issuer_of(service, record)
+    seal = _with_what_is_held(service, new.record, record.seal, collected)
     made = sign_record(end_of_former(signer, new.record, seal, record.at_ms), held).to_bytes()
     return RenewalReply((made,), b"", ""), made
 
 
 def _with_what_is_held(
-    desk: IssuerService,
+    service: IssuerService,
     new: NodeRecord | AgentRecord,
     seal: Sequence[SealEntry],
     collected: CollectedHeads,
 ) -> list[SealEntry]:
     """The seal and what others hold beyond it, so that a stolen keyring takes no log away."""
     found = {entry.chain: entry for entry in seal}
-    for entry in seal_of(desk.reader, heads_signed_by(desk.reader, new), collected):
+    for entry in seal_of(service.reader, heads_signed_by(service.reader, new), collected):
         if entry.chain not in found or found[entry.chain].last_sequence < entry.last_sequence:
             found[entry.chain] = entry
     if len(found) > SEAL_ENTRY_COUNT_MAX:
@@ -184,10 +186,10 @@ def _require_signed(letter: RotationLetter, subject: Digest, label: str) -> None
 
 
 def _issuer_of(
-    desk: IssuerService, record: NodeRecord | AgentRecord | RevocationRecord
+    service: IssuerService, record: NodeRecord | AgentRecord | RevocationRecord
 ) -> tuple[Signed[IssuerRecord], StoredKey]:
     """The issuer that a record names, where it lives and its key is here."""
-    found = desk.issuer(signer_id_of(record) or b"")
+    found = service.issuer(signer_id_of(record) or b"")
     if found is None:
         raise NotPermitted("this node does not hold the requested issuer's key")
     return found

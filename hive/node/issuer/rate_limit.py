@@ -20,7 +20,7 @@ MEMBERS_PER_SHARE: Final = 4_096
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IssuanceLimitConfig:
-    """Bounds of one desk; every one is a count of records that begin within a day."""
+    """Bounds of one issuer service; every one is a count of records that begin within a day."""
 
     identity_count_max: int = 24
     """Of one identity. Two are enough; less stops a thief sooner and a hasty operator too. 4–200.
@@ -37,7 +37,7 @@ class IssuanceLimitConfig:
 
 
 class IssuanceLimit:
-    """What one desk may still re-sign today."""
+    """What one issuer service may still re-sign today."""
 
     def __init__(self, trust: TrustState, config: IssuanceLimitConfig) -> None:
         self._trust = trust

@@ -32,11 +32,11 @@ COLLECT_S: Final = 2
 
 
 class IssuerServer:
-    """One desk behind the streams of its node; `admit` takes records through the peer's door."""
+    """Serves the issuer service on streams. `admit` submits trust records to the peer."""
 
     def __init__(
         self,
-        desk: IssuerService,
+        service: IssuerService,
         store: LmdbStore,
         admit: Callable[[Sequence[bytes]], Awaitable[object]],
         log: Log,
@@ -45,7 +45,7 @@ class IssuerServer:
     ) -> None:
         self._heads = heads
         self._answer_other = answer_other
-        self._desk = desk
+        self._issuer_service = service
         self._store = store
         self._admit = admit
         self._log = log
@@ -60,14 +60,18 @@ class IssuerServer:
                     await self._enrol(stream, EnrolmentLetter.from_body_untrusted(untrusted))
                 case RenewalLetter.LABEL:
                     renewal = RenewalLetter.from_body_untrusted(untrusted)
-                    answer = await signing.run(self._desk.renew, renewal, may_be_legacy=True)
+                    answer = await signing.run(
+                        self._issuer_service.renew, renewal, may_be_legacy=True
+                    )
                     await self._reply(stream, *answer)
                 case RenewalWithChain.LABEL:
                     request = RenewalWithChain.from_body_untrusted(untrusted)
                     renewal = RenewalLetter.from_body_untrusted(request.letter)
-                    if self._desk.may_renew(renewal.kind):
+                    if self._issuer_service.may_renew(renewal.kind):
                         await self._admit_chain(request.records)
-                    await self._reply(stream, *await signing.run(self._desk.renew, renewal))
+                    await self._reply(
+                        stream, *await signing.run(self._issuer_service.renew, renewal)
+                    )
                 case RotationLetter.LABEL:
                     rotation = RotationLetter.from_body_untrusted(untrusted)
                     answer = await self._countersign(rotation)
@@ -84,17 +88,17 @@ class IssuerServer:
     async def _countersign(self, letter: RotationLetter) -> tuple[RenewalReply, bytes]:
         """The requester's seal is not trusted to be complete: its keyring may be stolen."""
         collected = NOT_COLLECTED
-        if self._heads and (subject := member_to_seal(self._desk, letter)):
+        if self._heads and (subject := member_to_seal(self._issuer_service, letter)):
             collected = await self._heads.collect(subject, ROTATED, COLLECT_S)
-        return await signing.run(countersigned, self._desk, letter, collected)
+        return await signing.run(countersigned, self._issuer_service, letter, collected)
 
     async def _admit_chain(self, untrusted: Sequence[bytes]) -> None:
         """Stops at the first record that fails, which bounds the work that a stranger can cause."""
         for envelope in untrusted:
             id = parse_untrusted(envelope).id
-            if self._desk.trust.recalled(id) is None:
+            if self._issuer_service.trust.recalled(id) is None:
                 await self._admit([envelope])
-            if self._desk.trust.recalled(id) is None:
+            if self._issuer_service.trust.recalled(id) is None:
                 return
 
     async def _reply(self, stream: FrameStream, reply: RenewalReply, record: bytes) -> None:
@@ -104,7 +108,7 @@ class IssuerServer:
         await stream.send(reply.to_body())
 
     async def _enrol(self, stream: FrameStream, letter: EnrolmentLetter) -> None:
-        reply, ledger, record = await signing.run(self._desk.enrol, letter)
+        reply, ledger, record = await signing.run(self._issuer_service.enrol, letter)
         self._tell_refusals("enrolment_refused")
         if ledger is not None:
             await trio.to_thread.run_sync(self._store.apply, [ledger])
@@ -113,6 +117,6 @@ class IssuerServer:
         await stream.send(reply.to_body())
 
     def _tell_refusals(self, event: str) -> None:
-        for refusal in self._desk.refusals:
+        for refusal in self._issuer_service.refusals:
             self._log.write("warning", event, reason=refusal)
-        self._desk.refusals.clear()
+        self._issuer_service.refusals.clear()

@@ -112,7 +112,7 @@ class IssuerService:
 
     @property
     def org(self) -> Inception:
-        """The organisation that this desk speaks for."""
+        """The organisation that this issuer service speaks for."""
         return self._own.org
 
     # Who issues.
@@ -204,7 +204,7 @@ class IssuerService:
         return deputy if issued_by == deputy[0].record.inception else None
 
     def may_renew(self, kind: str) -> bool:
-        """Whether this desk may answer a letter of its own node."""
+        """Whether this issuer service may answer a letter of its own node."""
         return self.is_open or (kind == RENEW_AGENT and self.deputy() is not None)
 
     def path_to(self, record: RecordId) -> tuple[bytes, ...]:
@@ -212,7 +212,7 @@ class IssuerService:
         return what_rests_under(self.trust, [record])
 
     def leaf_for(self, record: RecordId) -> bytes:
-        """The TLS leaf of a node record that this desk's own issuer signed, else nothing."""
+        """The TLS certificate for a node record that this issuer signed; empty for any other."""
         signed, found = self.trust.signed(record), self.issuer()
         if signed is None or found is None or not isinstance(signed.record, NodeRecord):
             return b""

@@ -60,7 +60,7 @@ def findings(node: Node) -> list[View]:
         if each["error"]
     ]
     found += _expiring_tokens(node)
-    held = node.desk.issuer()
+    held = node.issuer_service.issuer()
     for each in newest(issuers_of(node.peer.core.trust)) if held else ():
         record = each.record
         if held and record.inception == held[0].record.inception and record.key != held[1].public:

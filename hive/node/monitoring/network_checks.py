@@ -31,7 +31,7 @@ def _alone(node: Node) -> list[View]:
     is_online = node.driver.datagrams is not None
     if not (counts and is_online and node.peer.handshakes.is_alone):
         return []
-    greeted = node.acquaintances.greeted
+    greeted = node.peer_cache.greeted
     if not greeted and not _knows_others(node):
         return []
     remedy = (
@@ -64,7 +64,7 @@ def _knows_others(node: Node) -> bool:
 
 
 def _unresolved(node: Node) -> list[View]:
-    if not (reason := node.whereabouts.lookup_error):
+    if not (reason := node.addresses.lookup_error):
         return []
     return [
         {

@@ -88,7 +88,7 @@ def status(node: Node, held: Digest) -> View:
             "record_ends_ms": record.not_after_ms if isinstance(record, NodeRecord) else 0,
             "address": format_address(node.address) if node.address else "",
             "is_copy": node.is_copy,
-            "issues": node.desk.is_open,
+            "issues": node.issuer_service.is_open,
         },
         "federation": {
             "id": core.federation.hex(),
@@ -135,7 +135,7 @@ def status(node: Node, held: Digest) -> View:
         "erasure": erasure.status(node),
         **({"postgres": postgres.status(node)} if node.postgres else {}),
         "policy": policy_status(node.peer, now),
-        "recall": {"row": node.projector.followed_row},
+        "recall": {"row": node.indexer.followed_row},
         "peers": {"connected": len(core.connected), "known": len(node.peer.handshakes.known)},
         "providers": _provided_and_sought(node),
         "forks": len(core.quarantine.proofs()),
@@ -374,7 +374,7 @@ def _agent_findings(node: Node) -> list[View]:
 
 def agent_remedy(node: Node) -> str:
     """How this node comes by an agent: only some may issue."""
-    if node.desk.agent_parent() is not None:
+    if node.issuer_service.agent_parent() is not None:
         return "issue one: `hive agent issue NAME`"
     return (
         "invite one: run `hive invite NAME --kind agent --allow PREFIX=remember,recall -o FILE` on "

@@ -170,7 +170,7 @@ def _silent_issuers(node: Node) -> str:
         who.append(f"an organisation that the root names (its holders: {holders})")
     text = f"node {core.own.name} has not heard from the issuer node of {_listed(who)}"
     # Other nodes' records are not stored until those nodes write, so the names may be incomplete.
-    addresses = node.acquaintances.greeted
+    addresses = node.peer_cache.greeted
     return f"{text}; peer addresses: {_listed(addresses)}" if addresses else text
 
 

@@ -145,10 +145,10 @@ GUESS_COUNT_MAX: Final = 16
 class OrgPeers:
     """Addresses of peers, and of those of them that are our own organisation's."""
 
-    def __init__(self, peer: Peer, reader: StoreReader, acquaintances: PeerCache) -> None:
+    def __init__(self, peer: Peer, reader: StoreReader, peer_cache: PeerCache) -> None:
         self._peer = peer
         self._reader = reader
-        self._acquaintances = acquaintances
+        self._peer_cache = peer_cache
 
     def addresses(self, own: tuple[str, int] | None) -> list[str]:
         """Where to ask for a renewal: this organisation's nodes, then the bootstrap peers."""
@@ -171,7 +171,7 @@ class OrgPeers:
         return [format_address(each) for each in dict.fromkeys(guesses)][:GUESS_COUNT_MAX]
 
     def _confirmed(self, own: tuple[str, int] | None) -> list[str]:
-        seeds = map(format_address, self._acquaintances.seeds)
+        seeds = map(format_address, self._peer_cache.seeds)
         found = dict.fromkeys((*self._known(), *self._lines(KIN_META), *seeds))
         left_out = format_address(own) if own else ""
         return [address for address in found if address != left_out]
@@ -180,9 +180,9 @@ class OrgPeers:
         """The addresses of complete contacts and of our own organisation, for the next start."""
         met = (each.endpoint for each in self._contacts())
         former = self._peer.neighbours.bootstrap.former
-        self._acquaintances.remember((at.host, at.port) for at in (*met, *former))
-        kin = list(dict.fromkeys((*self._known(), *self._confirmed(own))))
-        return [PutMeta(KIN_META, "\n".join(kin[:ADDRESS_COUNT_MAX]).encode())]
+        self._peer_cache.remember((at.host, at.port) for at in (*met, *former))
+        found = list(dict.fromkeys((*self._known(), *self._confirmed(own))))
+        return [PutMeta(KIN_META, "\n".join(found[:ADDRESS_COUNT_MAX]).encode())]
 
     def _known(self) -> list[str]:
         own = self._peer.core.own

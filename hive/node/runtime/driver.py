@@ -89,7 +89,7 @@ class Driver:
         peer: Peer,
         store: WritableStore,
         signers: Signers,
-        projector: Indexer,
+        indexer: Indexer,
         *,
         metrics: Metrics,
         log: Log,
@@ -97,7 +97,7 @@ class Driver:
         self.peer = peer
         self.store = store
         self.signers = signers
-        self.projector = projector
+        self.indexer = indexer
         self.metrics = metrics
         self.log = log
         self.datagrams: Datagrams | None = None
@@ -228,7 +228,7 @@ class Driver:
         self._token = trio.lowlevel.current_trio_token()
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
-            self.projector.begun_by(self._follow_store)
+            self.indexer.begun_by(self._follow_store)
             self.post(Ticked())
             task_status.started()
             del task_status  # it would keep the starter's nursery
@@ -267,7 +267,7 @@ class Driver:
             self._handle(event, now)
             now = clocks.read()
             if isinstance(event, ev.FrameReceived):
-                size, is_behind = len(event.untrusted_payload), self.projector.is_behind
+                size, is_behind = len(event.untrusted_payload), self.indexer.is_behind
                 self._precedence.took_frame(
                     size, now.monotonic_us, is_behind=is_behind, flow=self.inbox.last_flow
                 )
@@ -378,14 +378,14 @@ class Driver:
         self.store_changed(rows)
         self._perform(rest)
         self.post(ev.Stored(effect.token))
-        self.projector.wake()
+        self.indexer.wake()
         if erased is not None:
-            self.projector.erasure_count += 1
+            self.indexer.erasure_count += 1
             self._nursery.start_soon(self._forget, rows)
 
     async def _forget(self, rows: list[int]) -> None:
         try:
-            await self.projector.forget(rows)
+            await self.indexer.forget(rows)
         except HiveError as error:
             self.log.write("error", "projection_not_saved", reason=str(error))
 
@@ -473,7 +473,7 @@ class Driver:
 
     def _follow_store(self) -> None:
         if self._nursery is not None:  # else the node has stopped
-            self._nursery.start_soon(self.projector.run, self._is_awaited)
+            self._nursery.start_soon(self.indexer.run, self._is_awaited)
 
     def _start(self, task: Callable[..., object], *arguments: object) -> None:
         assert self._nursery is not None

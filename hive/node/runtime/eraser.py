@@ -165,7 +165,7 @@ class Eraser:
 
     async def _purge_indexes(self) -> None:
         if not (self._postgres and self._postgres.searches):
-            await self._driver.projector.purge()
+            await self._driver.indexer.purge()
         await self._graph.scrub()
 
     def _place(self, data: Path) -> list[Write]:

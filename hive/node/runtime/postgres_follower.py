@@ -236,7 +236,7 @@ class PostgresFollower:
             await trio.to_thread.run_sync(self.mirror.erase, rows)
             last = rows[-1]
         if self.searches:
-            await self._driver.projector.reopen()
+            await self._driver.indexer.reopen()
         else:
             await trio.to_thread.run_sync(self.mirror.clear_search)
 

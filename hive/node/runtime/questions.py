@@ -74,7 +74,7 @@ class Questions:
         if not job.namespaces or not asked.text.strip():
             return Findings()
         filter = asked.filter(self._hidden(job.namespaces, unpack_time(asked.as_of)))
-        index, folds = self._driver.projector, not filter.include_superseded
+        index, folds = self._driver.indexer, not filter.include_superseded
         hits, _ = await index.rank(
             Query(
                 asked.text,

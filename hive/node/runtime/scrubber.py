@@ -108,7 +108,7 @@ class Scrubber:
         if any(id not in self._known.entries for id in lost):
             rows = await trio.to_thread.run_sync(self._store.erase_unlisted_rows)
             self._driver.store_changed(rows)
-            await self._driver.projector.forget(rows)
+            await self._driver.indexer.forget(rows)
 
     async def progress(self) -> RepairProgress:
         """What is still being fetched."""

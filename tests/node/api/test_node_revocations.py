@@ -104,16 +104,16 @@ def test_doctor_explains_every_refusal_but_of_duplicates(tmp_path: Path) -> None
 
 
 def test_another_organisations_keys_earn_nothing_at_this_desk(tmp_path: Path) -> None:
-    """Attack: who has valid keys of bell asks acme's desk to sign for them."""
+    """Attack: who has valid keys of bell asks acme's service to sign for them."""
     realm = found(tmp_path, ("acme", "bell"))
 
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as (acme, bell):
-            desk, keys = acme.node.desk, bell.node.keyring
+            service, keys = acme.node.issuer_service, bell.node.keyring
             record = bell.node.peer.core.own.record
             known = acme.node.peer.core.trust
             await until(lambda: known.signed(record), "acme knows bell's node")
-            agent = bell.node.upkeep.agents()["me"]
+            agent = bell.node.renewal.agents()["me"]
             await acme.node.admit([agent.to_bytes()])
             await until(lambda: known.signed(agent.id), "acme knows bell's agent")
             letters = [
@@ -123,7 +123,7 @@ def test_another_organisations_keys_earn_nothing_at_this_desk(tmp_path: Path) ->
                 agent_search(bell.node.signers.named("agent-me")),
             ]
             for letter in letters:
-                reply, made = desk.renew(letter)
+                reply, made = service.renew(letter)
                 assert not made
                 assert not reply.records
                 assert "organisation" in reply.refusal
@@ -145,8 +145,8 @@ def test_another_organisations_revocations_of_who_writes_here_do_not_end_the_nod
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as (one, other):
             trust = one.node.peer.core.trust
-            subject = Inception(one.node.upkeep.agents()["me"].record.inception)
-            issuer = other.node.desk.issuer()
+            subject = Inception(one.node.renewal.agents()["me"].record.inception)
+            issuer = other.node.issuer_service.issuer()
             assert issuer is not None
 
             async def write_on() -> None:

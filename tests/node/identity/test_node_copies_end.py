@@ -68,11 +68,11 @@ def test_a_kept_copy_stays_and_one_that_the_revoker_missed_is_ended(tmp_path: Pa
             invite = (await a.call("invite", name="b"))["invite"]
             b = Home(tmp_path / "b")
             await trio.to_thread.run_sync(lambda: join(b.path, invite, listen=address()))
-            core, desk, keyring = a.node.peer.core, a.node.desk, b.open_keyring(None)
+            core, service, keyring = a.node.peer.core, a.node.issuer_service, b.open_keyring(None)
             original = revocations.find_member(a.node, "b")
             record = RecordId(original.id_of(original.to_body()))
             kept, missed = (
-                desk.renew(rebirth(keyring, record, FreshKeys.draw()))[1] for _ in range(2)
+                service.renew(rebirth(keyring, record, FreshKeys.draw()))[1] for _ in range(2)
             )
             await a.node.admit([kept])
             (finding,) = [
@@ -86,10 +86,10 @@ def test_a_kept_copy_stays_and_one_that_the_revoker_missed_is_ended(tmp_path: Pa
             done = await a.call("revoke", name=hint[1], reason="retired", keep=[hint[2]])
             assert (done["copies"], done["sealed_chains"]) == ([], 0)
 
-            async with a.node.copies.lock:
+            async with a.node.copy_watch.lock:
                 await a.node.admit([missed])
                 letter = node_renewal(keyring, parse_untrusted(missed).id)
-                assert "copy of a revoked node" in desk.renew(letter)[0].refusal
+                assert "copy of a revoked node" in service.renew(letter)[0].refusal
             await until(lambda: a.logged("copy_revoked"), "the issuer ends the copy")
             standing = [each.inception for each in copies_in(core.trust, core.own.org)]
             assert standing == [parse_untrusted(kept).record.inception]

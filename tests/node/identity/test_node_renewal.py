@@ -74,7 +74,7 @@ def test_doctor_warns_and_a_renewed_issuer_revives_its_node_at_once(
 
     async def renewed() -> None:
         async with living(home, is_online=False) as node:
-            assert not node.node.desk.is_open
+            assert not node.node.issuer_service.is_open
             first = (await node.call("doctor"))["findings"][0]
             assert (first["code"], first["severity"]) == ("issuer_ending", "error")
             await renew(node, realm)
@@ -285,7 +285,7 @@ def _streams(node: Living) -> list[RecordId]:
 def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """Its records ended meanwhile, and upkeep looks at them once a minute."""
+    """Its records ended meanwhile, and renewal looks at them once a minute."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
@@ -316,7 +316,7 @@ def test_upkeep_looks_at_no_records_of_strangers(tmp_path: Path) -> None:
         async with living(other, is_online=False) as bell, living(home, is_online=False) as acme:
             before = looks(acme)
             for number in range(20):
-                made = bell.node.desk.agent(
+                made = bell.node.issuer_service.agent(
                     name=f"agent-{number}",
                     key=Ed25519Key(bytes([number]) * 32).public,
                     next_key_digest=Digest(bytes(32)),
@@ -341,7 +341,7 @@ def looks(node: Living) -> int:
 
     sys.setprofile(count)
     try:
-        assert node.node.upkeep.agents()
+        assert node.node.renewal.agents()
     finally:
         sys.setprofile(None)
     return calls
@@ -375,15 +375,15 @@ def test_who_comes_back_with_a_record_that_made_room_for_others_is_given_the_new
 
     async def main() -> None:
         async with living(home, is_online=False) as node:
-            trust, upkeep = node.node.peer.core.trust, node.node.upkeep
+            trust, renewal = node.node.peer.core.trust, node.node.renewal
             trust._config = TrustConfig(leaf_count_max=4)
-            first = upkeep.agents()["me"].id
+            first = renewal.agents()["me"].id
             for day in range(1, 5):
                 skew.ms = day * DAY_MS
                 await node.node.renew_what_is_due()
             assert trust.signed(first) is None
             letter = agent_renewal(node.node.signers.named("agent-me"), first)
-            reply, _ = node.node.desk.renew(letter)
-            assert parse_untrusted(reply.records[-1]).id == upkeep.agents()["me"].id
+            reply, _ = node.node.issuer_service.renew(letter)
+            assert parse_untrusted(reply.records[-1]).id == renewal.agents()["me"].id
 
     run(main)

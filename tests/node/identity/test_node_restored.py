@@ -64,9 +64,9 @@ def test_what_a_revocation_took_away_is_not_restored(tmp_path: Path) -> None:
 
     async def revoke_all_of(node: Living, agent: str) -> None:
         """Nothing that it wrote stays good."""
-        issuer = node.node.desk.issuer()
+        issuer = node.node.issuer_service.issuer()
         assert issuer is not None
-        subject = node.node.upkeep.agents()[agent].record
+        subject = node.node.renewal.agents()[agent].record
         word = make_revocation(
             federation=node.node.peer.core.federation,
             org=Inception(subject.org),

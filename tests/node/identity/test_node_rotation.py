@@ -119,17 +119,17 @@ def test_an_old_key_ends_later_where_the_issuer_went_away_meanwhile(
 ) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
-            granting = one.node.desk.answer
+            granting = one.node.issuer_service.answer
 
             def once(kind: str, make: Callable[[], tuple[RenewalReply, bytes]]) -> object:
-                monkeypatch.setattr(one.node.desk, "answer", lambda *_: (refused, b""))
+                monkeypatch.setattr(one.node.issuer_service, "answer", lambda *_: (refused, b""))
                 return granting(kind, make)
 
             refused = RenewalReply((), b"", "later")
-            monkeypatch.setattr(one.node.desk, "answer", once)
+            monkeypatch.setattr(one.node.issuer_service, "answer", once)
             assert not (await two.call("rotate", name="scout"))["is_old_key_ended"]
             assert two.logged("former_key_stands")
-            monkeypatch.setattr(one.node.desk, "answer", granting)
+            monkeypatch.setattr(one.node.issuer_service, "answer", granting)
             await two.node.renew_what_is_due()
             new = member(two.node, "agent-scout")
             assert new is not None
@@ -150,7 +150,7 @@ def test_who_answers_first_with_anothers_revocation_leaves_no_old_key_standing(
             async with living_impostor((word.to_bytes(),)) as impostor:
                 assert one.node.tls_address is not None
                 places = [impostor, format_address(one.node.tls_address)]
-                monkeypatch.setattr(two.node.kin, "addresses", lambda own: places)
+                monkeypatch.setattr(two.node.org_peers, "addresses", lambda own: places)
                 for name in ("scout", "node"):
                     assert (await two.call("rotate", name=name))["is_old_key_ended"]
 
@@ -214,11 +214,11 @@ class Thief:
     """Who holds the whole keyring of the agent `scout`, and writes to the issuer's desk."""
 
     def __init__(self, one: Living, two: Living) -> None:
-        self.desk = one.node.desk
+        self.issuer_service = one.node.issuer_service
         self.ring = two.node.keyring
         self.trust = one.node.peer.core.trust
         old = member(two.node, "agent-scout")
-        issuer = self.desk.issuer()
+        issuer = self.issuer_service.issuer()
         assert old is not None
         assert issuer is not None
         self.old, self.issuer = old, issuer[0].id
@@ -240,7 +240,7 @@ class Thief:
         signature = signer.sign(record.LABEL, record.id_of(body))  # type: ignore[attr-defined]
         letter = RotationLetter(signer.public, body, signature)  # type: ignore[attr-defined]
         assert len(letter.to_body()) <= StreamConfig().anonymous_frame_bytes_max
-        return countersigned(self.desk, letter)
+        return countersigned(self.issuer_service, letter)
 
 
 def test_who_was_revoked_is_not_brought_back_by_the_key_it_committed_to(tmp_path: Path) -> None:
@@ -293,7 +293,7 @@ def test_the_revealed_key_ends_the_generation_before_it_once_and_nobody_else(
         async with invited(tmp_path) as (one, two, _):
             thief = Thief(one, two)
             now_ms = clocks.read().wall_us // 1_000
-            me = one.node.upkeep.agents()["me"].record
+            me = one.node.renewal.agents()["me"].record
             early = end_of_former(thief.issuer, thief.next(), (), now_ms)
             assert "no member" in thief.ask(early)[0].refusal
             await one.node.admit([thief.ask(thief.next())[1]])
@@ -336,8 +336,8 @@ def test_another_organisations_word_on_an_old_key_leaves_no_old_key_standing(
 
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as (one, other):
-            old, trust = one.node.upkeep.agents()["me"], one.node.peer.core.trust
-            found_issuer = other.node.desk.issuer()
+            old, trust = one.node.renewal.agents()["me"], one.node.peer.core.trust
+            found_issuer = other.node.issuer_service.issuer()
             assert found_issuer is not None
             issuer, held = found_issuer
             word = make_revocation(

@@ -165,13 +165,13 @@ def test_only_what_holders_prove_or_witness_is_sealed(tmp_path, monkeypatch):
             assert len((await db.call("log"))["entries"]) == 23
 
     async def check_answers(issuer, web, db):
-        scribe = web.node.upkeep.agents()["scribe"].record
+        scribe = web.node.renewal.agents()["scribe"].record
 
         async def sealed(lie, liars=(db,), reason="compromised"):
             with monkeypatch.context() as patch:
                 for part in (each.node.peer.extensions["seal-heads"] for each in liars):
                     patch.setattr(part, "_page", lambda *a, honest=part._page: lie(honest(*a)))
-                collected = await issuer.node.heads.collect(scribe, reason, 60)
+                collected = await issuer.node.head_collector.collect(scribe, reason, 60)
             seal = seal_of(issuer.node.store, [], collected)
             states = [each.state for each in collected.unanswered]
             return sorted(each.last_sequence for each in seal), states, collected.unconfirmed_count

@@ -26,15 +26,17 @@ def laptop(tmp_path: Path) -> Home:
 
 def bounded(node: Node, **bounds: int) -> None:
     """Gives the desk other bounds."""
-    node.desk.allowance = IssuanceLimit(node.peer.core.trust, IssuanceLimitConfig(**bounds))
+    node.issuer_service.allowance = IssuanceLimit(
+        node.peer.core.trust, IssuanceLimitConfig(**bounds)
+    )
 
 
 async def renewed(node: Node, name: str, times: int) -> tuple[int, str]:
     """How often a thief of the agent's key is given a new record, and why no more."""
-    newest = node.upkeep.agents()[name].id
+    newest = node.renewal.agents()[name].id
     for granted in range(times):
         letter = agent_renewal(node.signers.named(f"agent-{name}"), newest)
-        reply, record = node.desk.renew(letter)
+        reply, record = node.issuer_service.renew(letter)
         if not record:
             return granted, reply.refusal
         await node.admit([record])
@@ -46,7 +48,7 @@ async def copied(node: Node, times: int) -> tuple[int, str]:
     """How many new identities a thief of the node's key is given, and why no more."""
     own = node.peer.core.own.record
     for granted in range(times):
-        reply, record = node.desk.renew(rebirth(node.keyring, own, FreshKeys.draw()))
+        reply, record = node.issuer_service.renew(rebirth(node.keyring, own, FreshKeys.draw()))
         if not record:
             return granted, reply.refusal
         await node.admit([record])
@@ -89,7 +91,7 @@ def test_without_an_allowance_a_stolen_key_is_renewed_for_ever(tmp_path: Path) -
 
     async def main() -> None:
         async with living(home, is_online=False) as one:
-            one.node.desk.allowance = IssuanceLimit(one.node.peer.core.trust, ENDLESS)
+            one.node.issuer_service.allowance = IssuanceLimit(one.node.peer.core.trust, ENDLESS)
             many = 2 * IssuanceLimitConfig().identity_count_max
             assert await renewed(one.node, "me", many) == (many, "")
             many = 4 * IssuanceLimitConfig().rebirth_count_max

@@ -168,14 +168,14 @@ def test_a_node_on_every_interface_with_a_named_seed_announces_the_way_to_it(
     async def main() -> None:
         trio.socket.set_custom_hostname_resolver(names)
         async with living(home, is_online=False, **settings) as one:
-            whereabouts = one.node.whereabouts
-            whereabouts.serve([("0.0.0.0", 7440)], [7440])
-            await whereabouts.tell(one.node.driver.ask)
-            assert len(whereabouts.announced) == 1, "before the name is resolved, the usual way out"
+            addresses = one.node.addresses
+            addresses.serve([("0.0.0.0", 7440)], [7440])
+            await addresses.tell(one.node.driver.ask)
+            assert len(addresses.announced) == 1, "before the name is resolved, the usual way out"
             names.known["seed.example"] = ["127.0.0.9"]
-            await one.node.acquaintances.gather()
-            await whereabouts.tell(one.node.driver.ask)
-            assert whereabouts.udp == ("127.0.0.1", 7440)
+            await one.node.peer_cache.gather()
+            await addresses.tell(one.node.driver.ask)
+            assert addresses.udp == ("127.0.0.1", 7440)
 
     run(main)
 
@@ -212,7 +212,7 @@ def test_who_is_killed_soon_after_its_first_meeting_finds_the_others_again(tmp_p
         async with living(first) as one, living(second) as other:
             await settled([one, other])
             await until(first.peers.exists, "the first node keeps whom it met")
-            assert one.node.acquaintances.remembered() == [other.node.address]
+            assert one.node.peer_cache.remembered() == [other.node.address]
 
     run(main)
 
@@ -260,7 +260,7 @@ def test_who_answered_once_for_a_name_server_does_not_keep_a_node_to_itself(
             assert one.node.peer.core.own.peer in third.node.peer.core.connected
             names.known["seed.example"] = ["127.0.0.1"]
             await settled([one, other, third])
-            assert third.node.acquaintances.seeds == (("127.0.0.5", port),)
+            assert third.node.peer_cache.seeds == (("127.0.0.5", port),)
 
     run(main)
 
@@ -286,8 +286,8 @@ def test_the_peers_of_last_time_are_those_that_live_and_of_every_organisation(
                 known = KnownPeer(PeerId(host.encode()), chain, Endpoint(host, 7440), b"", True)
                 known.record, known.is_dead = record, are_old_ones_dead and host != late[0]
                 peer.handshakes.known.put(chain.org, known.peer, known)
-            one.node.kin.remembered(None)
-            assert late in one.node.acquaintances.remembered()
+            one.node.org_peers.remembered(None)
+            assert late in one.node.peer_cache.remembered()
 
     run(main)
 

@@ -366,7 +366,7 @@ def test_what_is_forgotten_before_the_disk_has_it_leaves_the_index(
 
     async def follow() -> None:
         async with living(Home(tmp_path / "two"), is_online=False) as node:
-            store, following = node.node.store, node.node.projector
+            store, following = node.node.store, node.node.indexer
             submit = store.submit
             monkeypatch.setattr(store, "submit", lambda *batch: held.append(batch))
             for count, bundle in enumerate(brought, 1):
