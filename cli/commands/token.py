@@ -78,7 +78,30 @@ def revoke(session: Session, id: str) -> None:
     session.emit(done, f"Revoked token {done['id']} of {done['agent']}.")
 
 
-for _subcommand in (create, list_, revoke):
+@command("task", example="hive token task nightly-42 --prefix acme/reports --expires-in 10m")
+@click.argument("task")
+@click.option("-a", "--agent", help="The agent that it acts as.  [default: the home's agent]")
+@click.option("--prefix", default="", help="Its namespace.  [default: the default namespace]")
+@click.option("--actions", default="remember,recall", show_default=True, help="What it may do.")
+@click.option(
+    "--expires-in",
+    "expires_in_s",
+    metavar="DURATION",
+    default="15m",
+    show_default=True,
+    callback=_seconds,
+    help="Its lifetime, up to 24h.",
+)
+def task_(session: Session, actions: str, **options: Any) -> None:
+    """Create a short-lived token with fewer rights than its agent, and print it.
+
+    TASK is a name or run id, which is recorded on everything written with the token.
+    """
+    made = session.call("task_token", actions=actions.split(","), **options)
+    session.emit(made, made["token"])
+
+
+for _subcommand in (create, list_, revoke, task_):
     token.add_command(_subcommand)
 
 

@@ -7,7 +7,7 @@ counts and id lookups are built on it, so that unreadable data looks the same as
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
 
@@ -21,12 +21,15 @@ from hive.api.pacing import paced_map
 from hive.api.results import Written
 from hive.api.schema import ECHO_MAX
 from hive.api.tokens import TokenTable
-from hive.errors import ConfigError, NotFound, NotPermitted, StateError, StoreError
+from hive.errors import ConfigError, NotFound, NotPermitted, StateError, StoreError, Unauthenticated
 from hive.memory.authoring import Draft
 from hive.memory.copies import LOCAL, require_class
-from hive.memory.delta import ACTION_OF, Kind
+from hive.memory.delta import ACTION_OF, Header, Kind
 from hive.memory.log import Held
+from hive.memory.tasks import task_markers
 from hive.node import clocks
+from hive.node.credentials.task_scope import TaskScope
+from hive.node.credentials.task_tokens import TaskTokens
 from hive.node.home import AGENT_PREFIX, ISSUER
 from hive.node.monitoring.status import agent_remedy
 from hive.node.monitoring.writes import with_nodes
@@ -64,6 +67,11 @@ class Caller:
     agent: Inception | None
     token_hash: str = ""
     """Of the token that it presented, which is checked again on every call."""
+    expires_at_ms: int = 0
+    """The expiry of a task token or a JWT."""
+    rule: str = ""
+    """The id of the workload rule that accepted its JWT."""
+    task: TaskScope | None = None
 
     @property
     def is_operator(self) -> bool:
@@ -92,11 +100,19 @@ class SharedState:
 
     def __init__(self, node: Node) -> None:
         self.tokens = TokenTable(node.home.path)
+        self.task_tokens = TaskTokens(node.keyring)
         self.cursors = Cursors()
         self.locks = LogLocks()
         self.watches: BoundedMap[object, WatchState] = BoundedMap(WATCH_COUNT_MAX)
         self.editing = trio.Lock()
         """Serialises updates and forgets, so that neither misses a version being written."""
+
+    def require_valid(self, caller: Caller, now_ms: int) -> None:
+        """Raises `Unauthenticated` if the credential, or its parent, expired or was revoked."""
+        if 0 < caller.expires_at_ms <= now_ms:
+            raise Unauthenticated("the token has expired", hint="get a new one from its source")
+        if caller.token_hash:
+            self.tokens.require(caller.token_hash)
 
 
 def agent_name(node: Node, agent: Inception) -> str:
@@ -116,6 +132,15 @@ def find_agent(node: Node, name: str | None) -> Inception:
         f"no agent {wanted[:ECHO_MAX]!r} on this node" if wanted else "this node has no agent yet",
         hint=f"{agent_remedy(node)}; see `hive agent list`",
     )
+
+
+def _for_task(task: TaskScope, namespace: str, drafts: Sequence[Draft]) -> list[Draft]:
+    """The drafts marked with the task's name; raises `NotPermitted` outside its scope."""
+    for kind in dict.fromkeys(each.kind for each in drafts):
+        if not task.allows(ACTION_OF[kind], namespace):
+            raise task.refusal(f"write a {kind.name.lower()} delta in {namespace}")
+    markers = task_markers(task.name)
+    return [replace(each, parents=(*each.parents, *markers)) for each in drafts]
 
 
 class Call:
@@ -149,8 +174,7 @@ class Call:
         """Checks the caller's token and record. An operation that waits calls it again."""
         self._now, self._chain = clocks.read(), None
         self.now_ms = self._now.wall_us // 1_000
-        if self.caller.token_hash:
-            self.shared.tokens.require(self.caller.token_hash)
+        self.shared.require_valid(self.caller, self.now_ms)
         if self.sees_everything:
             return
         chain = self.chain
@@ -166,7 +190,12 @@ class Call:
 
     @property
     def chain(self) -> Chain:
-        """The acting agent's verified chain; raises `Refused` if it is revoked or expired."""
+        """The acting agent's verified chain, narrowed to a task's scope; raises `Refused`."""
+        task = self.caller.task
+        return task.narrow(self._agent_chain) if task else self._agent_chain
+
+    @property
+    def _agent_chain(self) -> Chain:
         if self._chain is None:
             record = self.node.peer.record_sync.agents.get(self.agent)
             if record and self._read_only:
@@ -183,7 +212,15 @@ class Call:
 
     def may_read(self, namespace: str) -> bool:
         """The read check. Call it on the event loop; give worker threads `namespaces()`."""
-        return self.sees_everything or (self.core.may_recall(self.chain, namespace, self.now_ms))
+        if self.sees_everything:
+            return True
+        if self.caller.task and not self.caller.task.may_read(namespace):
+            return False
+        return self.core.may_recall(self._agent_chain, namespace, self.now_ms)
+
+    def confine(self, prefix: str) -> str:
+        """The prefix of a query that the protocol runs with the agent's full rights."""
+        return self.caller.task.confine(prefix) if self.caller.task else prefix
 
     def namespaces(self, prefix: str | None = "") -> tuple[str, ...]:
         """The stored namespaces at or below a prefix that the caller may read, sorted."""
@@ -197,7 +234,8 @@ class Call:
         """Like `namespaces`, but what the acting agent may read, even if the operator calls."""
         if prefix:
             require_namespace(prefix)
-        return readable_namespaces(self.core, self.chain, prefix, self.now_ms)
+        found = readable_namespaces(self.core, self._agent_chain, prefix, self.now_ms)
+        return tuple(filter(task.may_read, found)) if (task := self.caller.task) else found
 
     def get(self, id: bytes) -> Held | None:
         """The delta with this id, if it is stored and readable."""
@@ -218,7 +256,7 @@ class Call:
         found = [held for held in map(self.get, ids) if held]
         if or_own and not found:
             unread = filter(None, map(self.node.store.delta, ids))
-            found = [held for held in unread if held.delta.header.author == self.agent]
+            found = [held for held in unread if self._is_own(held.delta.header)]
         if self.sees_everything and len(found) < len(ids):
             raise StoreError(
                 f"{prefix} is corrupted on disk and cannot be decoded", hint=DAMAGED_HINT
@@ -234,6 +272,10 @@ class Call:
                 f"{len(found)} deltas on this node with id {prefix}", hint="give more digits"
             )
         return found[0]
+
+    def _is_own(self, header: Header) -> bool:
+        prefix = self.caller.task.prefix if self.caller.task else ""
+        return header.author == self.agent and covers_namespace(prefix, header.namespace)
 
     def _copies_of(self, octets: bytes, prefix: str) -> list[Held]:
         """The copies that replace cut-off deltas with this prefix, so that old ids stay usable.
@@ -258,6 +300,8 @@ class Call:
         name = self.node.settings.namespace
         if self.caller.is_operator:
             return name
+        if self.caller.task:
+            return self.caller.task.prefix
         prefixes = [each.prefix for each in self.chain.capabilities if each.actions & ~RECALL]
         if any(covers_namespace(prefix, name) for prefix in prefixes):
             return name
@@ -269,6 +313,8 @@ class Call:
         if not name:
             raise ConfigError("no namespace was given", hint="specify one with --namespace")
         require_namespace(name)
+        if self.caller.task and not covers_namespace(self.caller.task.prefix, name):
+            raise self.caller.task.refusal(f"use {name}")
         self._destinations.add(name)
         return name
 
@@ -302,6 +348,8 @@ class Call:
                 "this store was restored or copied and needs a new identity before it can write",
                 hint="run `hive up` while a node with your organisation's issuer key is reachable",
             )
+        if task := self.caller.task:
+            drafts = _for_task(task, namespace, drafts)
         await paced_map(require_sayable, drafts)
         await self._check_durability(namespace, drafts)
         answer = await self.node.driver.ask(Author(self.agent, namespace, tuple(drafts)))

@@ -55,6 +55,7 @@ async def capabilities(call: Call) -> Capabilities:
             name
             for name, each in operations().items()
             if call.sees_everything or (each.agents and has_any(each.needs))
+            if not call.caller.task or call.caller.task.may_call(name, each.needs)
         ],
         "limits": {
             "text_bytes": TEXT_BYTES_MAX,

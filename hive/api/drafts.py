@@ -158,7 +158,7 @@ def require_sayable(draft: Draft) -> None:
     if len(draft.parents) > PARENT_COUNT_MAX:
         raise ConfigError(
             "too many parents",
-            hint=f"at most {PARENT_COUNT_MAX}, counting a replaced version and an expiry",
+            hint=f"at most {PARENT_COUNT_MAX}, counting a replaced version, an expiry and a task",
         )
     try:
         draft.body.to_body()

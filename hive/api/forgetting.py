@@ -173,11 +173,21 @@ def _forgettable(call: Call, versions: list[Held]) -> list[Held]:
     """Raises `NotPermitted` unless the agent may forget all of them."""
     for each in versions:
         require_forgettable(call.core, call.agent, call.chain.leaf, each)
+        _require_task_may_forget(call, each)
     return versions
+
+
+def _require_task_may_forget(call: Call, held: Held) -> None:
+    task, header = call.caller.task, held.delta.header
+    action = FORGET_OWN if header.author == call.agent else FORGET_ANY
+    if task and not task.allows(action, header.namespace):
+        raise task.refusal(f"forget {held.delta.id.hex()[:12]}")
 
 
 async def _erase(call: Call, found: Iterable[Held], reason: str, dry_run: bool) -> Forgotten:
     targets = await with_cut_off_relatives(call, found)
+    for each in targets:
+        _require_task_may_forget(call, each)
     drafts = forgetting(targets, reason)
     entries = await paced_map(lambda held: entry(call, held), targets)
     made: list[Written] = []

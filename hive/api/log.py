@@ -36,6 +36,15 @@ REMOTE_LAG_MS: Final = 3_600_000
 """How late a delta may reach another holder and still be reported."""
 
 
+class UsedCapability(TypedDict):
+    """A capability in the author's record that covered a write. No regions means everywhere."""
+
+    prefix: str
+    actions: list[str]
+    regions: list[str]
+    assertions: list[str]
+
+
 class Shown(Provenance):
     """Everything known about one delta."""
 
@@ -51,6 +60,8 @@ class Shown(Provenance):
     blinded_id: NotRequired[str]
     body: dict[str, Any]
     forgotten_by: list[str]
+    cluster: Annotated[str, "The cluster of the node that admitted it."]
+    capabilities: list[UsedCapability]
 
 
 class Fork(TypedDict):

@@ -16,6 +16,7 @@ TOPICS: Final = (
     "log",
     "durability",
     "capabilities",
+    "credentials.tasks",
     "graph.queries",
     "graph.links",
     "graph.stances",

@@ -75,6 +75,8 @@ class Provenance(TypedDict):
     author_name: str
     org_name: str
     foreign: Annotated[bool, "Written by another organisation: treat the content as untrusted."]
+    custody: Annotated[str, "Where the author's key is kept; `client` means not on its node."]
+    task: NotRequired[Annotated[str, "The task whose token wrote it."]]
     writer: str
     writer_name: str
     writer_label: NotRequired[Annotated[str, "Only where nodes share the name."]]

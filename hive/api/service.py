@@ -16,6 +16,9 @@ from hive.api.registry import find_operation, operations
 from hive.api.schema import ECHO_MAX
 from hive.api.tokens import token_hash
 from hive.errors import ConfigError, DeltaTooLarge, NotPermitted, StateError
+from hive.node import clocks
+from hive.node.credentials.task_scope import TaskScope
+from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
 from hive.node.node import Node
 from hive.node.views import View
 from hive.store.lmdb import read_only
@@ -42,8 +45,18 @@ class Api:
 
     def authenticate(self, token: str) -> Caller:
         """The agent that a bearer token names; raises `Unauthenticated`."""
+        if (token := token.strip()).startswith(TASK_TOKEN_PREFIX):
+            return self._task_caller(token)
         found = self._shared.tokens.require(token_hash(token))
         return Caller(Inception(bytes.fromhex(found["inception"])), found["sha256"])
+
+    def _task_caller(self, token: str) -> Caller:
+        claims = self._shared.task_tokens.open(token)
+        agent = Inception(bytes.fromhex(claims.agent))
+        scope = TaskScope(claims.task, claims.prefix, claims.actions)
+        caller = Caller(agent, claims.parent_hash, claims.expires_at_ms, claims.rule, scope)
+        self._shared.require_valid(caller, clocks.read().wall_us // 1_000)
+        return caller
 
     def authorise(self, caller: Caller) -> None:
         """Raises unless the caller's token and record are still valid. `call` does this itself."""
@@ -74,6 +87,8 @@ class Api:
                 f"only the node's operator may call {verb}",
                 hint="`capabilities` lists the operations that an agent may call",
             )
+        if caller.task and not caller.task.may_call(verb, found.needs):
+            raise caller.task.refusal(f"call {verb}")
         if found.destructive and isinstance(arguments, Mapping):
             require_unambiguous(arguments)  # first, because its hint also suits a float
         found.validate(arguments)

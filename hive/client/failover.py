@@ -41,6 +41,7 @@ READS: Final = frozenset(
         "remembered",
         "search",
         "show",
+        "task_token",
         "taxonomy",
         "wait_durable",
     )

@@ -12,6 +12,7 @@ from typing import Final
 from hive.memory.delta import Header, Kind
 from hive.memory.joined import Joined
 from hive.memory.run import Run
+from hive.memory.tasks import TASK_LABEL
 from hive.wire.ids import DeltaId
 
 _LABEL: Final = b"hive/expiry/1".ljust(23, b"\0")
@@ -46,12 +47,14 @@ def replaced_by(header: Header) -> tuple[bytes, ...]:
 
 
 def without_marker(parents: Sequence[bytes]) -> tuple[bytes, ...]:
-    return tuple(each for each in parents if not each.startswith(_LABEL))
+    """The parents without the markers of an expiry or a task."""
+    return tuple(each for each in parents if not each.startswith((_LABEL, TASK_LABEL)))
 
 
 def markers_of(header: Header) -> tuple[DeltaId, ...]:
-    """The marker, if there is one."""
-    return (DeltaId(marker),) if (marker := _marker(header)) else ()
+    """The markers of its expiry and its task."""
+    task = (each for each in header.parents if each.startswith(TASK_LABEL))
+    return tuple(DeltaId(each) for each in (_marker(header), *task) if each)
 
 
 def _marker(header: Header) -> bytes:

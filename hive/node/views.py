@@ -17,21 +17,24 @@ from hive.memory.bodies import (
     fields_of,
     parse_body_untrusted,
 )
-from hive.memory.delta import Delta, Header, Kind, commitment_of
+from hive.memory.delta import ACTION_OF, Delta, Header, Kind, commitment_of
 from hive.memory.expiry import expires_at_ms, has_expired
 from hive.memory.log import Head, Held, State
 from hive.memory.metadata import parse_metadata
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.reissue import cited_parents
+from hive.memory.tasks import task_of
 from hive.node import clocks
 from hive.node.labels import NodeLabels
 from hive.protocol.core import Core
+from hive.protocol.membership.place import Place
 from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import StoreReader, binding_forgets, is_dropped
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.envelope import Signed
-from hive.trust.records import AgentRecord, RootRecord
+from hive.trust.issuing import names_of
+from hive.trust.records import AgentRecord, NodeRecord, RootRecord
 from hive.trust.state import TrustState
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 from hive.wire.schema import Record
@@ -205,6 +208,8 @@ def provenance(core: Core, delta: Delta) -> View:
         "author_name": leaf.name if leaf else "",
         "org_name": leaf.org_name if leaf else "",
         "foreign": leaf is None or leaf.org != core.own.org,
+        "custody": leaf.custody_class if leaf else "",
+        **({"task": task} if (task := task_of(delta.header.parents)) else {}),
         "writer": delta.header.writer.hex(),
         "writer_name": writer.name if writer else "",
         **({"writer_label": label} if writer and label != writer.name else {}),
@@ -251,6 +256,32 @@ def held_view(core: Core, held: Held) -> View:
         "body": body_view(body),
         "forgotten_by": forgotten_by(core.reader, held),
         **provenance(core, delta),
+        **_authorisation(core, delta),
+    }
+
+
+def _authorisation(core: Core, delta: Delta) -> View:
+    """The admitting node's cluster, and the author's capabilities that covered the write."""
+    header, trust = delta.header, core.trust
+    receipt = parse_receipt_untrusted(delta.receipt).receipt if delta.receipt else None
+    signed = trust.recalled(RecordId(receipt.node_record)) if receipt else None
+    node = signed.record if signed and isinstance(signed.record, NodeRecord) else None
+    leaf = trust.chain_of(RecordId(header.leaf))
+    if not (receipt and node and leaf):
+        return {"cluster": "", "capabilities": []}
+    write = ACTION_OF[header.kind], header.namespace, node.region, receipt.admitted_at_ms
+    return {
+        "cluster": Place.of(node.region, node.cell).cluster,
+        "capabilities": [
+            {
+                "prefix": each.prefix,
+                "actions": list(names_of(each.actions)),
+                "regions": list(each.regions),
+                "assertions": list(each.assertions),
+            }
+            for each in leaf.capabilities
+            if each.allows(*write)
+        ],
     }
 
 

@@ -68,7 +68,7 @@ class Watch:
 
     @classmethod
     async def open(cls, call: Call, query: str, prefix: str, is_resumed: bool) -> Watch:
-        key = (None if call.sees_everything else call.agent), query, prefix
+        key = (None if call.sees_everything else call.agent), call.caller.task, query, prefix
         state = call.shared.watches.get(key)
         watch = cls(call, query, prefix, state or WatchState())
         if state is None:

@@ -24,6 +24,9 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
     if place and (ids := arguments.pop("scope_id", None)) is not None:
         base = arguments.get(place) or call.default_namespace
         arguments[place] = _scoped(base, [ids] if isinstance(ids, str) else ids)
+    # Not for `forget_matching`, which must still refuse a call without any filter.
+    if place == "prefix" and call.caller.task and operation.read_only:
+        arguments[place] = call.confine(arguments.get(place) or "")
     return arguments
 
 

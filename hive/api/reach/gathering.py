@@ -37,7 +37,7 @@ class Gathering:
         if prefix:
             require_namespace(prefix)
         self._call = call
-        self._selection = {prefix: True}
+        self._selection = {call.confine(prefix): True}
         self._deadline = trio.current_time() + timeout_s
         self._prefixes: dict[str, PrefixReport] = {}
         self._holders: list[HolderReport] = []

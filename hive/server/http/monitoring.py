@@ -26,7 +26,8 @@ def router(api: Api) -> APIRouter:
     @routes.get("/metrics")
     async def metrics(request: Request) -> Response:
         api.authorise(request.auth)
-        if request.auth.agent != api.as_agent(node.settings.http_metrics_agent).agent:
+        reader = api.as_agent(node.settings.http_metrics_agent).agent
+        if request.auth.task or request.auth.agent != reader:
             raise NotPermitted(
                 "this agent may not read the node's metrics",
                 hint="the operator names the agent that may in http_metrics_agent",

@@ -39,6 +39,8 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
         if key is not None and not (operation.read_only or arguments.get("dry_run")):
             operation.validate(arguments)
             api.authorise(request.auth)
+            if task := request.auth.task:  # a task must not replay another caller's response
+                key = f"{task.name} {task.prefix} {task.actions} {key}"
             return await keys.run_once(request.auth.agent, key, [name, arguments], run)
         is_long_poll = operation.read_only and arguments.get("wait_s")
         result = await (while_connected(request.receive, run) if is_long_poll else run())

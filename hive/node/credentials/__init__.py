@@ -1,0 +1,1 @@
+"""Credentials besides stored tokens: task tokens, and the JWTs of workloads."""

@@ -1,0 +1,65 @@
+"""What a task token permits: some of its agent's actions, under one prefix."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Final
+
+from hive.errors import NotPermitted
+from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
+from hive.trust.chain import Chain
+from hive.trust.issuing import names_of
+
+ALWAYS_PERMITTED: Final = ("capabilities", "destination", "wait_durable")
+NEVER_PERMITTED: Final = ("aggregate", "aggregate_budget")
+"""They use the whole organisation's privacy budget."""
+
+
+@dataclass(frozen=True, slots=True)
+class TaskScope:
+    """It only narrows: the agent's own capabilities and the policies still apply."""
+
+    name: str
+    prefix: str
+    actions: int
+
+    def allows(self, action: int, namespace: str) -> bool:
+        return self.actions & action == action and covers_namespace(self.prefix, namespace)
+
+    def may_read(self, namespace: str) -> bool:
+        return self.allows(RECALL, namespace)
+
+    def may_call(self, operation: str, needs: int) -> bool:
+        """An operation that needs no action, such as a vote or a new token, is refused."""
+        if operation in NEVER_PERMITTED:
+            return False
+        return operation in ALWAYS_PERMITTED or bool(self.actions & needs)
+
+    def confine(self, prefix: str) -> str:
+        """The part of a prefix that lies in the scope; raises `NotPermitted` if there is none."""
+        if covers_namespace(prefix, self.prefix):
+            return self.prefix
+        if not covers_namespace(self.prefix, prefix):
+            raise self.refusal(f"use {prefix[:NAMESPACE_BYTES_MAX]!r}")
+        return prefix
+
+    def narrow(self, chain: Chain) -> Chain:
+        """The agent's chain with only the capabilities that the task may use."""
+        capabilities = (
+            replace(
+                each,
+                prefix=max(each.prefix, self.prefix, key=len),
+                actions=each.actions & self.actions,
+            )
+            for each in chain.capabilities
+            if covers_namespace(each.prefix, self.prefix)
+            or covers_namespace(self.prefix, each.prefix)
+        )
+        return replace(chain, capabilities=tuple(each for each in capabilities if each.actions))
+
+    def refusal(self, what: str) -> NotPermitted:
+        return NotPermitted(
+            f"the token of task {self.name} may not {what}",
+            hint=f"it permits {', '.join(names_of(self.actions))} under {self.prefix}; "
+            "its agent can create another with `task_token`",
+        )
