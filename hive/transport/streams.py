@@ -28,7 +28,7 @@ from typing import Final, TypeAlias
 import trio
 
 from hive.errors import ConfigError, HiveError, MalformedFrame, RemoteError, TransportError
-from hive.protocol.limits.rate_limits import TokenBuckets
+from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.transport.addresses import Address, format_address, subnet_of
 from hive.transport.contexts import ALPN_PREFIX, TlsContexts
 from hive.transport.frames import FrameStream, StreamPeer, seconds

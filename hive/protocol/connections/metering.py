@@ -31,7 +31,7 @@ from hive.protocol.events import (
 )
 from hive.protocol.ingress.verdicts import LACKS
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.limits.rate_limits import TokenBuckets
+from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.protocol.machine import Token, Verified, Verify
 from hive.protocol.messages import (
     IDS_PER_CHECK,

@@ -10,8 +10,7 @@ lower it and time restores it. A fault counts one tenth against the organisation
 health stays above a quarter so that one bad peer cannot starve the others. A peer below the minimum
 health is shunned: its streams are closed for a while, then it is on probation.
 
-Full, healthy accounts are dropped, so idle contacts cost no memory. `TokenBuckets` limits things
-that have no size, such as accusations.
+Full, healthy accounts are dropped, so idle contacts cost no memory.
 """
 
 from __future__ import annotations
@@ -21,9 +20,10 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from enum import Enum
 from functools import lru_cache
-from typing import Any, Final, Generic, NamedTuple, Protocol, Self, TypeVar
+from typing import Final, NamedTuple, Self
 
 from hive.errors import ConfigError
+from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import Inception, PeerId
 
@@ -31,8 +31,6 @@ FULL_HEALTH: Final = 1_000
 _GROUP_FAULT_DIVISOR: Final = 10
 _GROUP_HEALTH_MIN: Final = 250
 _REFILL_US_MIN: Final = 1_000
-_TOKEN: Final = FULL_HEALTH * SECOND_US
-"""Accounts count in such parts of a token: nothing is lost however often one is refilled."""
 
 
 class Lack(Enum):
@@ -107,17 +105,20 @@ class BudgetConfig:
 
 
 class _Account:
+    """The four buckets of one peer, organisation or subnet, scaled by its health."""
+
     __slots__ = (
+        "_buckets",
         "_config",
         "_multiple",
         "_regained",
-        "bytes_left",
         "health",
-        "requests_left",
-        "served_left",
+        "received",
+        "requests",
+        "served",
         "shunned_until",
         "updated_at",
-        "verifications_left",
+        "verifications",
     )
 
     def __init__(self, config: BudgetConfig, multiple: int, now: MonotonicUs) -> None:
@@ -127,11 +128,11 @@ class _Account:
         self.health = FULL_HEALTH
         self.updated_at = now
         self.shunned_until = 0
-        full = _full(config, FULL_HEALTH * multiple)
-        self.bytes_left, self.verifications_left, self.requests_left, self.served_left = full
+        self._buckets = [TokenBucket(rate, now) for rate in _rates(config, multiple, FULL_HEALTH)]
+        self.received, self.verifications, self.requests, self.served = self._buckets
 
     def refill(self, now: MonotonicUs) -> None:
-        """Tokens and health for the time that went by."""
+        """Restores health and tokens, at most once a millisecond."""
         elapsed = now - self.updated_at
         if elapsed < _REFILL_US_MIN:
             return
@@ -139,75 +140,66 @@ class _Account:
         if self.health < FULL_HEALTH:
             since = self._regained + elapsed * self._config.recovery_permille_per_second
             regained, self._regained = divmod(since, SECOND_US)
-            self.health = min(FULL_HEALTH, self.health + regained)
-        self._fill(elapsed)
+            self._set_health(min(FULL_HEALTH, self.health + regained))
+        else:
+            for bucket in self._buckets:
+                bucket.refill(now)
 
-    def _fill(self, elapsed_us: int) -> None:
-        config, worth = self._config, self.health * self._multiple
-        gain, full = elapsed_us * worth, _full(config, worth)
-        gained = config.bytes_per_second * gain
-        self.bytes_left = min(full[0], self.bytes_left + gained)
-        gained = config.verifications_per_second * gain
-        self.verifications_left = min(full[1], self.verifications_left + gained)
-        gained = config.requests_per_second * gain
-        self.requests_left = min(full[2], self.requests_left + gained)
-        gained = config.served_bytes_per_second * gain
-        self.served_left = min(full[3], self.served_left + gained)
+    def _set_health(self, health: int) -> None:
+        self.health = health
+        rates = _rates(self._config, self._multiple, health)
+        for bucket, rate in zip(self._buckets, rates, strict=True):
+            bucket.rate = rate
+            bucket.refill(self.updated_at)
 
     def left_permille(self, now: MonotonicUs) -> int:
-        """Of the scarcest kind of token, how much is left of a full bucket in full health."""
+        """The level of the emptiest bucket, relative to a full one at full health."""
         self.refill(now)
-        config = self._config
-        left = (
-            (self.bytes_left, config.bytes_per_second),
-            (self.verifications_left, config.verifications_per_second),
-            (self.requests_left, config.requests_per_second),
-            (self.served_left, config.served_bytes_per_second),
-        )
-        full = config.burst_seconds * SECOND_US * self._multiple
-        return min(tokens // (rate * full) for tokens, rate in left)
+        rates = _rates(self._config, self._multiple, FULL_HEALTH)
+        return min(map(TokenBucket.permille_of, self._buckets, rates))
 
-    def is_quiet(self, now: MonotonicUs) -> bool:
-        """Whether nobody used it for as long as an empty one takes to fill."""
+    def is_idle(self, now: MonotonicUs) -> bool:
+        """True if it has been unused for as long as an empty bucket takes to fill."""
         return now - self.updated_at >= self._config.burst_seconds * SECOND_US
 
-    def is_whole(self, now: MonotonicUs) -> bool:
-        """Whether it says what a new one would."""
+    def is_evictable(self, now: MonotonicUs) -> bool:
+        """True if all buckets and the health are full and no ban is active."""
         is_full = self.left_permille(now) >= FULL_HEALTH
         return is_full and self.health == FULL_HEALTH and self.shunned_until <= now
 
     def can_pay(self, bytes_count: int, verifications: int, requests: int) -> bool:
-        """Whether every kind of token suffices; who asks must not be in debt for answers."""
+        """True if every bucket has enough. A request also needs no debt for bytes served."""
         return (
-            self.bytes_left >= bytes_count * _TOKEN
-            and self.verifications_left >= verifications * _TOKEN
-            and self.requests_left >= requests * _TOKEN
-            and (self.served_left >= 0 or not requests)
+            self.received.has(bytes_count)
+            and self.verifications.has(verifications)
+            and self.requests.has(requests)
+            and (not requests or self.served.has(0))
         )
 
     def take(self, bytes_count: int, verifications: int, requests: int) -> None:
-        """Spends."""
-        self.bytes_left -= bytes_count * _TOKEN
+        self.received.spend(bytes_count)
         if verifications:
-            self.verifications_left -= verifications * _TOKEN
+            self.verifications.spend(verifications)
         if requests:
-            self.requests_left -= requests * _TOKEN
+            self.requests.spend(requests)
 
     def weaken(self, cost_permille: int, health_min: int) -> None:
-        """A fault: less health, and at once no more to spend than that allows."""
-        self.health = max(health_min, self.health - cost_permille)
-        self._fill(0)
+        """Lowers the health, and at once caps the buckets at what that allows."""
+        self._set_health(max(health_min, self.health - cost_permille))
 
 
 @lru_cache(maxsize=256)
-def _full(config: BudgetConfig, worth: int) -> tuple[int, int, int, int]:
-    """What full buckets hold; of each kind one number that all full accounts share."""
-    most = config.burst_seconds * SECOND_US * worth
-    return (
-        config.bytes_per_second * most,
-        config.verifications_per_second * most,
-        config.requests_per_second * most,
-        config.served_bytes_per_second * most,
+def _rates(config: BudgetConfig, multiple: int, health: int) -> tuple[Rate, ...]:
+    """The rates of an account's buckets. They are cached, so that accounts share them."""
+    per_second = (
+        config.bytes_per_second,
+        config.verifications_per_second,
+        config.requests_per_second,
+        config.served_bytes_per_second,
+    )
+    return tuple(
+        Rate.of(count, burst=count * config.burst_seconds).scaled(multiple * health)
+        for count in per_second
     )
 
 
@@ -244,9 +236,9 @@ class _Accounts:
         """The longest unused one, where it is at rest; where it lacks something it has another turn
         when all others had theirs."""
         oldest = next(iter(self._by_name), None)
-        if oldest is None or not self._by_name[oldest].is_quiet(now):
+        if oldest is None or not self._by_name[oldest].is_idle(now):
             return
-        if self._by_name[oldest].is_whole(now):
+        if self._by_name[oldest].is_evictable(now):
             del self._by_name[oldest]
         else:
             self._by_name.move_to_end(oldest)
@@ -357,7 +349,7 @@ class Budgets:
     def repay(self, peer: PeerId, verifications: int) -> None:
         """Gives back what was taken in advance; the next refill caps it."""
         for account in self._open_of(peer):
-            account.verifications_left += verifications * _TOKEN
+            account.verifications.spend(-verifications)
 
     def served(self, peer: PeerId, bytes_count: int, now: MonotonicUs) -> None:
         """An answer of so many bytes goes to the peer; it may leave its accounts in debt."""
@@ -365,7 +357,7 @@ class Budgets:
             return
         for account in (self._peers.of(peer, now), *self._shared_by(peer, now)):
             account.refill(now)
-            account.served_left -= bytes_count * _TOKEN
+            account.served.spend(bytes_count)
 
     # Faults.
 
@@ -418,40 +410,3 @@ class Budgets:
         if home is not None:
             found += [self._orgs.get(home.org), self._subnets.get(home.subnet)]
         return [account for account in found if account is not None]
-
-
-class _Ordered(Protocol):
-    def __lt__(self, other: Any, /) -> bool: ...
-
-    def __hash__(self) -> int: ...
-
-
-N = TypeVar("N", bound=_Ordered)
-
-
-class TokenBuckets(Generic[N]):
-    """`burst` tokens a name, one more every `refill_us`; remembers at most `names_max` names.
-
-    A bucket is the moment at which it will be full again (the generic cell rate algorithm).
-    """
-
-    def __init__(self, burst: int, refill_us: int, names_max: int) -> None:
-        self._burst = burst
-        self._refill_us = refill_us
-        self._names_max = names_max
-        self._full_at: dict[N, int] = {}
-
-    def take(self, name: N, now_us: int) -> bool:
-        """Takes a token, or says that none is left."""
-        full_at = max(self._full_at.get(name, now_us), now_us) + self._refill_us
-        if full_at - now_us > self._burst * self._refill_us:
-            return False
-        if name not in self._full_at and len(self._full_at) >= self._names_max:
-            self._make_room(now_us)
-        self._full_at[name] = full_at
-        return True
-
-    def _make_room(self, now_us: int) -> None:
-        self._full_at = {name: at for name, at in self._full_at.items() if at > now_us}
-        if len(self._full_at) >= self._names_max:
-            del self._full_at[min(self._full_at, key=lambda name: (self._full_at[name], name))]

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hive.protocol.limits.rate_limits import TokenBuckets
+from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.protocol.machine import Sign, Token
 from hive.protocol.membership.cell import Cell
 from hive.protocol.membership.events import Introduction

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields
 
-from hive.protocol.limits.rate_limits import TokenBuckets
+from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.protocol.machine import Send, Token
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.damping import Damping

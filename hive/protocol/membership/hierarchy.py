@@ -10,7 +10,7 @@ from typing import Final, assert_never
 
 from hive.errors import MalformedFrame
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.limits.rate_limits import TokenBuckets
+from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.protocol.machine import Received, Send, SignatureMade, Ticked, Verified, earliest
 from hive.protocol.membership.election import elect
 from hive.protocol.membership.events import (

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.wire.clock import SECOND_US, MonotonicUs
+from hive.wire.clock import MonotonicUs
 
 _THOUSAND = 1_000
 
@@ -41,25 +42,23 @@ class Pace:
 
 
 class Allowance:
-    """A token bucket over the asks of all peers: half a second's worth at once."""
+    """Limits the deltas requested from all peers together, with a burst of half a second."""
 
     def __init__(self, config: ReconciliationConfig) -> None:
-        self._per_s = config.fetch_deltas_per_s
-        self._burst_us = SECOND_US // 2
-        self._spent_until = 0
-        self._least_us = config.ask_deltas_first * SECOND_US // self._per_s
+        per_s = config.fetch_deltas_per_s
+        self._bucket = TokenBucket(Rate.of(per_s, burst=per_s // 2))
+        self._count_min = config.ask_deltas_first
 
     @property
     def ready_at(self) -> MonotonicUs:
-        """When an ask may go out at the earliest."""
-        return MonotonicUs(max(0, self._spent_until - self._burst_us + self._least_us))
+        """The earliest time for the next request."""
+        return MonotonicUs(max(0, self._bucket.ready_at(self._count_min)))
 
     def take(self, wanted: int, now_us: MonotonicUs) -> int:
-        """How many of the deltas wanted may be asked for now."""
+        """How many of the `wanted` deltas may be requested now."""
         if now_us < self.ready_at:
             return 0
-        self._spent_until = max(self._spent_until, now_us)
-        free_us = now_us + self._burst_us - self._spent_until
-        count = max(1, min(wanted, free_us * self._per_s // SECOND_US))
-        self._spent_until += count * SECOND_US // self._per_s
+        self._bucket.refill(now_us)
+        count = max(1, min(wanted, self._bucket.tokens))
+        self._bucket.spend(count)
         return count

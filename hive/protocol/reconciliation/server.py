@@ -8,23 +8,18 @@ from typing import Final
 
 from hive.memory.delta import Delta
 from hive.memory.log import Held, State
+from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas, WantDeltas
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.messages import ChainRange, Pull, Served, WantChains
 from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.parcel import Parcel
 from hive.protocol.reconciliation.replica import Replica
-from hive.wire.clock import SECOND_US, MonotonicUs
+from hive.wire.clock import MonotonicUs
 from hive.wire.ids import DeltaId, Digest, PeerId
 
 _PAGE_FIRST: Final = 32
 """Deltas of a chain read at first, then twice as many: who may draw little has little read."""
-
-
-@dataclass(slots=True)
-class _Budget:
-    bytes_left: int
-    at: MonotonicUs
 
 
 @dataclass(slots=True)
@@ -42,12 +37,13 @@ class Server:
     def __init__(self, config: ReconciliationConfig, replica: Replica) -> None:
         self._config = config
         self._replica = replica
-        self._budgets: dict[PeerId, _Budget] = {}
+        self._rate = Rate.of(config.serve_refill_bytes_per_s, burst=config.serve_burst_bytes)
+        self._buckets: dict[PeerId, TokenBucket] = {}
         self.throttled_count = 0
 
     def forget(self, peer: PeerId) -> None:
         """Drops the budget of a peer that is gone."""
-        self._budgets.pop(peer, None)
+        self._buckets.pop(peer, None)
 
     def answer_chains(self, peer: PeerId, want: WantChains, now_us: MonotonicUs) -> Answer:
         """The deltas of the asked ranges as far as the bounds reach, then how far they reached."""
@@ -151,15 +147,12 @@ class Server:
         yield held
 
     def _allowance(self, peer: PeerId, now_us: MonotonicUs) -> int:
-        """What the peer may draw now, in bytes."""
-        config = self._config
-        budget = self._budgets.setdefault(peer, _Budget(config.serve_burst_bytes, now_us))
-        refill = (now_us - budget.at) * config.serve_refill_bytes_per_s // SECOND_US
-        budget.bytes_left = min(config.serve_burst_bytes, budget.bytes_left + refill)
-        budget.at = now_us
-        return min(config.serve_ask_bytes, budget.bytes_left)
+        """The bytes that one answer to the peer may have now."""
+        bucket = self._buckets.setdefault(peer, TokenBucket(self._rate, now_us))
+        bucket.refill(now_us)
+        return min(self._config.serve_ask_bytes, bucket.tokens)
 
     def _close(self, peer: PeerId, parcel: Parcel) -> Answer:
         messages: list[Deltas | Served] = list(parcel.close())
-        self._budgets[peer].bytes_left -= parcel.bytes_used
+        self._buckets[peer].spend(parcel.bytes_used)
         return Answer(messages, parcel.counts, parcel.forgotten)

@@ -28,7 +28,7 @@ from hive.errors import (
     TransportError,
     Unauthenticated,
 )
-from hive.protocol.limits.rate_limits import TokenBuckets
+from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
 from hive.server.http.problems import Rejected, problem
 

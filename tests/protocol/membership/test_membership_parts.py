@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from membership_network import Identity
 
-from hive.protocol.limits.rate_limits import TokenBuckets
+from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.protocol.membership.gossip_queue import GossipQueue
 from hive.protocol.membership.health import LocalHealth
 from hive.protocol.membership.messages import Signed, Standing

@@ -1,0 +1,29 @@
+"""The token bucket that every rate limit uses."""
+
+from hive.protocol.limits.token_bucket import Rate, TokenBucket, TokenBuckets
+from hive.wire.clock import SECOND_US
+
+
+def test_frequent_refills_lose_no_fraction_of_a_token():
+    bucket = TokenBucket(Rate.of(3, burst=2))
+    assert sum(bucket.take(now_us) for now_us in range(0, 10 * SECOND_US + 1, 1_000)) == 2 + 30
+
+
+def test_a_refused_take_spends_nothing_and_succeeds_at_ready_at():
+    bucket = TokenBucket(Rate.of(3, burst=5))
+    assert bucket.take(0, 4)
+    at = bucket.ready_at(2)
+    assert (bucket.take(at - 1, 2), bucket.take(at, 2)) == (False, True)
+
+
+def test_debt_is_repaid_before_the_next_token():
+    bucket = TokenBucket(Rate.of(1, burst=1))
+    bucket.spend(3)
+    assert (bucket.tokens, bucket.has(0), bucket.ready_at()) == (-2, False, 3 * SECOND_US)
+
+
+def test_new_names_evict_the_fullest_bucket():
+    buckets = TokenBuckets(burst=2, refill_us=10, names_max=2)
+    assert buckets.take("heavy", 0, 2)
+    assert all(buckets.take(name, 0) for name in "abc")
+    assert (buckets.take("heavy", 0), buckets.ready_at("heavy")) == (False, 10)
