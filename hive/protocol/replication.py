@@ -250,7 +250,7 @@ class Replication:
 
     def _speakers(self) -> dict[PeerId, None]:
         """Who speaks for the cells that want something that ours does, as far as is known."""
-        places = filter(self._hierarchy.is_kindred, self._hierarchy.places())
+        places = filter(self._hierarchy.shares_interest, self._hierarchy.places())
         return {peer: None for place in places for peer in self._hierarchy.super_peers(place)}
 
     def _meet(self, peer: PeerId, layer: int, now: Now) -> Effects:

@@ -37,7 +37,7 @@ def add_statement(c: Cell, author: Any, about: Any, says: Any, at: Any) -> Any:
 
 @compiled
 def put(c: Cell, i: Any, about: Any, says: Any, at: Any, to: Any, sequence: Any) -> Any:
-    """`Author._put`: whether the statement waits to be signed."""
+    """`Author._enqueue`: whether the statement waits to be signed."""
     due, count = c.due[i], c.m[i, t.DUE_COUNT]
     if about == i:
         kept = 0
@@ -62,7 +62,7 @@ def put(c: Cell, i: Any, about: Any, says: Any, at: Any, to: Any, sequence: Any)
 
 @compiled
 def say_alive(c: Cell, i: Any) -> None:
-    """`Author.say_alive`."""
+    """`Author.announce_alive`."""
     put(c, i, i, t.SAYS_ALIVE, c.m[i, t.INCARNATION], t.NONE, 0)
 
 

@@ -32,7 +32,7 @@ def start_exchange(c: Cell, i: Any) -> None:
 
 @compiled
 def ask_again(c: Cell, i: Any) -> None:
-    """`DigestExchange.ask_again`: the suspected, and of each somebody else."""
+    """`DigestExchange.recheck_suspects`: the suspected, and of each somebody else."""
     due, picked = c.ranks[1], c.ranks[3]
     for k in range(min(take_asks(c, i, due), ASKED_AT_ONCE)):
         peer = due[k]
@@ -78,7 +78,7 @@ def _offer(c: Cell, i: Any, j: Any) -> None:
 
 @compiled
 def offered(c: Cell, i: Any, sender: Any, at: Any) -> None:
-    """`DigestExchange.offered`."""
+    """`DigestExchange.on_offer`."""
     make_root(c, i)
     is_equal = True
     for k in range(4):
@@ -97,7 +97,7 @@ def _differs(c: Cell, i: Any, at: Any, bucket: Any) -> Any:
 
 @compiled
 def compare(c: Cell, i: Any, sender: Any, at: Any) -> None:
-    """`DigestExchange.compare`: summaries of the runs of buckets that differ."""
+    """`DigestExchange.on_buckets`: summaries of the runs of buckets that differ."""
     make_buckets(c, i)
     bucket = 0
     while bucket < t.BUCKETS:
@@ -167,7 +167,7 @@ def _say_all(c: Cell, i: Any, j: Any, rows: Any, count: Any) -> None:
 
 @compiled
 def summarised(c: Cell, i: Any, sender: Any, at: Any) -> None:
-    """`DigestExchange.summarised`: sends what is newer here, pulls what is newer there."""
+    """`DigestExchange.on_summary`: sends what is newer here, pulls what is newer there."""
     if not may_answer(c, i, sender):
         return
     low, high = c.arena[at], c.arena[at + 1]
@@ -199,7 +199,7 @@ def _pull(c: Cell, i: Any, j: Any, pulled: Any, count: Any) -> None:
 
 @compiled
 def pulled(c: Cell, i: Any, sender: Any, at: Any) -> None:
-    """`DigestExchange.pulled`."""
+    """`DigestExchange.on_pull`."""
     if not may_answer(c, i, sender):
         return
     rows, count = c.ranks[1], 0

@@ -91,7 +91,7 @@ def _publish_death(c: Cell, i: Any, row: Any) -> None:
 
 @compiled
 def is_news(c: Cell, i: Any, row: Any) -> Any:
-    """`StatementHandler._is_news`."""
+    """`StatementHandler._changes_view`."""
     about, says, at = c.pool[row, t.ABOUT], c.pool[row, t.SAYS], c.pool[row, t.AT]
     author = c.pool[row, t.AUTHOR]
     is_accusation = says == t.SAYS_SUSPECT or says == t.SAYS_DEAD
@@ -273,7 +273,7 @@ def _refute(c: Cell, i: Any, row: Any) -> None:
 
 @compiled
 def tell(c: Cell, i: Any, kind: Any, subject: Any, incarnation: Any, accuser: Any) -> None:
-    """`Cell.tell_of`: news of a member, unless it flaps."""
+    """`Cell.emit_change`: news of a member, unless it flaps."""
     if not c.pair[i, subject, t.F_SUPPRESSED]:
         note(c, i, kind, subject, incarnation, accuser)
 
@@ -294,8 +294,8 @@ def _renew(c: Cell, i: Any, row: Any) -> None:
 
 
 @compiled
-def _weight(c: Cell, i: Any, subject: Any) -> Any:
-    """`StatementHandler._weight`: of each organisation no more than its share."""
+def _accuser_count(c: Cell, i: Any, subject: Any) -> Any:
+    """`StatementHandler._accuser_count`: of each organisation no more than its share."""
     wanted, weight = c.s[t.S_CONFIRMATIONS] + 1, 0
     orgs = max(1, c.m[i, t.ORGS_LIVE])
     share = max(c.s[t.S_PER_ORG], (wanted + orgs - 1) // orgs)
@@ -317,7 +317,7 @@ def _suspect(c: Cell, i: Any, row: Any) -> None:
         said = c.pool[c.pair[i, about, t.ACCUSATION + k], t.SAYS]
         is_first_dead = is_first_dead and said != t.SAYS_DEAD
     accuse_row(c, i, about, row)
-    confirmed = _weight(c, i, about) - 1
+    confirmed = _accuser_count(c, i, about) - 1
     if c.pair[i, about, t.STANDING] == t.SAYS_ALIVE:
         _begin(c, i, row)
         stand(c, i, about, t.SAYS_SUSPECT, c.pair[i, about, t.SEEN])

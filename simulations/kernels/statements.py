@@ -97,7 +97,7 @@ def take(c: Cell, i: Any, room: Any, rows: Any, first: Any) -> Any:
 
 @compiled
 def _may_answer(c: Cell, i: Any, org: Any) -> Any:
-    """`Cell._may_answer`: each organisation has its bucket."""
+    """`Cell._may_attach_gossip`: each organisation has its bucket."""
     burst, refill, now = c.s[t.S_ANSWERS_BURST], c.s[t.S_ANSWER_REFILL], c.g[t.G_NOW]
     full_at = max(np.int64(c.answers[i, org]), now) + refill
     if full_at - now > burst * refill:
@@ -235,7 +235,7 @@ def hold_timers(c: Cell, i: Any, until_us: Any) -> None:
 
 @compiled
 def take_asks(c: Cell, i: Any, due: Any) -> Any:
-    """`Suspicions.take_asks` into `due`; gives how many."""
+    """`Suspicions.take_rechecks` into `due`; gives how many."""
     now, found = c.g[t.G_NOW], 0
     if c.m[i, t.SUSPICION_AT] == t.NONE or now < c.m[i, t.SUSPICION_AT]:
         return 0

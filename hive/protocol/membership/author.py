@@ -1,9 +1,8 @@
-"""What this node itself states: one signature a gossip tick over all that waits.
+"""Signs this node's membership statements, with one signature per gossip interval.
 
-The first statement after a quiet tick is signed at once, so nothing waits where little is said;
-in a storm at most `BATCH_MAX` statements share the root that is signed (RFC 6962), and each then
-travels alone with its path. A helper's nack would be late at the next tick: it is signed at once,
-with what waits.
+The first statement after an idle interval is signed immediately. Under load, up to `BATCH_MAX`
+statements share one signed Merkle root (RFC 6962), and each is sent with its own inclusion path. A
+nack cannot wait for the next interval, so it triggers signing immediately.
 """
 
 from __future__ import annotations
@@ -29,74 +28,80 @@ from hive.wire.ids import PeerId
 
 
 @dataclass(frozen=True, slots=True)
-class _Signing:
-    """A statement to be signed; with `nack_to` it goes to that requester only."""
+class _PendingStatement:
+    """A statement to sign. If `nack_to` is set, it is sent only to that requester, in a nack."""
 
     statement: Statement
     nack_to: tuple[PeerId, int] | None = None
 
 
 class Author:
-    """Asks for signatures under our own key, and knows what each is for."""
+    """Queues this node's statements and tracks their outstanding signature requests."""
 
     def __init__(self, cell: Cell) -> None:
         self._cell = cell
-        self._due: list[_Signing] = []
-        self._signing: dict[Token, tuple[_Signing, ...]] = {}
+        self._queued: list[_PendingStatement] = []
+        self._signing: dict[Token, tuple[_PendingStatement, ...]] = {}
         self._signs_at = 0
         self._is_urgent = False
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When what waits is signed."""
-        return MonotonicUs(self._signs_at) if self._due else None
+        """When the queued statements will be signed."""
+        return MonotonicUs(self._signs_at) if self._queued else None
 
-    def say_alive(self) -> None:
-        """We are alive at our incarnation."""
-        self._put(_Signing(self._about_us(Standing.ALIVE)))
+    def announce_alive(self) -> None:
+        """Queues an `alive` statement at the current incarnation."""
+        self._enqueue(_PendingStatement(self._own_statement(Standing.ALIVE)))
 
-    def take_up(self, own: Introduction) -> None:
-        """We sign by another key: whoever meets us from now on knows no other, and could not
-        verify that we are alive by what the old one signed."""
+    def rotate_key(self, own: Introduction) -> None:
+        """Switches to a new signing key and announces a new incarnation.
+
+        Peers that join later know only the new key, so they could not verify the old `alive`.
+        """
         cell = self._cell
         if own == cell.own:
             return
         cell.own = own
         if not cell.is_leaving:
             cell.incarnation += 1
-            self.say_alive()
+            self.announce_alive()
 
-    def say_left(self) -> None:
-        """We leave; from now on nothing is refuted."""
+    def announce_left(self) -> None:
+        """Queues a `left` statement. The node refutes no accusations after this."""
         self._cell.is_leaving = True
-        self._put(_Signing(self._about_us(Standing.LEFT)))
+        self._enqueue(_PendingStatement(self._own_statement(Standing.LEFT)))
 
     def accuse(self, subject: PeerId) -> None:
-        """We suspect a live member, unless we said so or accused too many."""
+        """Queues a `suspect` statement, unless it is a repeat or the rate limit is exhausted."""
         cell = self._cell
         if (statement := self._suspicion(subject, cell.accusers, cell.own.peer)) is not None:
-            self._put(_Signing(statement))
+            self._enqueue(_PendingStatement(statement))
 
     def nack(self, requester: PeerId, sequence: int, subject: PeerId) -> None:
-        """The subject does not answer us either: said to the requester, signed where we may."""
+        """Reports a failed indirect ping, with a signed suspicion if the limits allow one."""
         statement = self._suspicion(subject, self._cell.nacks, requester)
-        if statement is None or not self._put(_Signing(statement, (requester, sequence))):
+        if statement is None or not self._enqueue(
+            _PendingStatement(statement, (requester, sequence))
+        ):
             self._cell.send(requester, Nack(sequence, subject, ()))
         else:
             self._is_urgent = True
 
     def declare_dead(self, member: Member) -> None:
-        """Our verdict: evidence for whoever missed the accusations."""
-        self._put(_Signing(self._statement(member.peer, Standing.DEAD, member.incarnation)))
+        """Queues a `dead` statement, as evidence for members that missed the accusations."""
+        self._enqueue(
+            _PendingStatement(self._statement(member.peer, Standing.DEAD, member.incarnation))
+        )
 
     def sign(self) -> None:
-        """Asks for the signature of this tick, where something waits and it is time."""
+        """Requests a signature over the next batch, if one is due."""
         cell = self._cell
-        if not self._due or (cell.now_us < self._signs_at and not self._is_urgent):
+        if not self._queued or (cell.now_us < self._signs_at and not self._is_urgent):
             return
         self._is_urgent = False
-        self._due.sort(key=lambda signing: signing.nack_to is None)
-        batch, self._due = tuple(self._due[:BATCH_MAX]), self._due[BATCH_MAX:]
+        self._queued.sort(key=lambda signing: signing.nack_to is None)
+        batch, self._queued = tuple(self._queued[:BATCH_MAX]), self._queued[BATCH_MAX:]
         self._signs_at = cell.now_us + cell.config.gossip_interval_us
         token = cell.next_token()
         self._signing[token] = batch
@@ -104,7 +109,7 @@ class Author:
         cell.tell(Sign(token, SIGNED_LABEL, root))
 
     def signed(self, token: Token, signature: bytes) -> list[Signed]:
-        """The statements of a token, to be published; nacks go to their requesters."""
+        """Completes a batch: sends its nacks and returns the other statements for publishing."""
         batch = self._signing.pop(token, ())
         _, paths = merkle.proofs([signing.statement.to_body() for signing in batch])
         published = []
@@ -121,7 +126,7 @@ class Author:
         cell = self._cell
         return Statement.of(cell.scope, cell.own.peer, subject, standing, incarnation)
 
-    def _about_us(self, standing: Standing) -> Statement:
+    def _own_statement(self, standing: Standing) -> Statement:
         return self._statement(self._cell.own.peer, standing, self._cell.incarnation)
 
     def _suspicion(
@@ -138,16 +143,21 @@ class Author:
             return None
         return self._statement(subject, Standing.SUSPECT, member.incarnation)
 
-    def _put(self, signing: _Signing) -> bool:
-        """Lets a statement wait for its tick; one about ourselves goes first, in any case."""
+    def _enqueue(self, signing: _PendingStatement) -> bool:
+        """Queues a statement, or returns False if the queue is full.
+
+        A statement about this node replaces the previous one, goes first and is never refused.
+        """
         cell = self._cell
         if signing.statement.subject == cell.own.peer:
-            self._due = [each for each in self._due if each.statement.subject != cell.own.peer]
-            self._due.insert(0, signing)
+            self._queued = [
+                each for each in self._queued if each.statement.subject != cell.own.peer
+            ]
+            self._queued.insert(0, signing)
             return True
-        waiting = len(self._due) + sum(len(batch) for batch in self._signing.values())
+        waiting = len(self._queued) + sum(len(batch) for batch in self._signing.values())
         if waiting >= cell.config.signatures_max:
             cell.tally.over_capacity += 1
             return False
-        self._due.append(signing)
+        self._queued.append(signing)
         return True

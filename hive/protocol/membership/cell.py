@@ -1,4 +1,4 @@
-"""What the parts of the machine share: view, queue, budgets, random stream and outbox."""
+"""State shared by the parts of `Swim`: view, gossip queue, rate limits, random stream, outbox."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from hive.wire.randomness import Stream
 
 @dataclass(slots=True)
 class Tally:
-    """What was dropped, and why; each only counts up."""
+    """Monotonic counters of dropped input and local stalls."""
 
     malformed_messages: int = 0
     bad_signatures: int = 0
@@ -43,7 +43,7 @@ class Tally:
 
 
 class Cell:
-    """One node's knowledge of its cell and the effects of the event being handled."""
+    """One node's state for one SWIM group, and the effects of the event being handled."""
 
     def __init__(
         self,
@@ -69,8 +69,9 @@ class Cell:
         self.nacks: TokenBuckets[PeerId] = TokenBuckets(
             config.accusations_burst, config.accusation_refill_us, config.members_max
         )
-        """Suspicions signed for each requester: whoever asks for pings in vain again and again uses
-        up its own, and not what we may accuse."""
+        """Limits the suspicions signed in nacks, per requester. It is separate from `accusers` so
+        that a requester cannot use up this node's own accusation budget.
+        """
         self.exchanges: TokenBuckets[PeerId] = TokenBuckets(
             config.exchange_burst, config.exchange_refill_us, config.members_max
         )
@@ -83,59 +84,60 @@ class Cell:
         self.now_us = MonotonicUs(0)
         self.wall_us = WallUs(0)
         self.heard_at = MonotonicUs(0)
-        """When a member last said anything."""
+        """When the last message from any member arrived."""
         self.renewed: list[PeerId] = []
-        """Members that came to life in this event: they are to be probed."""
+        """Members that became alive during this event and must be handed to the prober."""
         self._outbox: list[Effect] = []
         self._counter = 0
 
     def send(self, receiver: PeerId, message: Message) -> None:
-        """Says a message to one member."""
         self._outbox.append(Send(receiver, message.to_body()))
 
     def tell(self, effect: Effect) -> None:
-        """Hands an effect or news to the driver."""
+        """Appends an effect or notification to the outbox."""
         self._outbox.append(effect)
 
     def take_outbox(self) -> tuple[Effect, ...]:
-        """The effects of this event, in order."""
+        """Returns the effects of this event, in order, and empties the outbox."""
         effects, self._outbox = tuple(self._outbox), []
         return effects
 
     def next_token(self) -> Token:
-        """A number not used before: tokens and probe sequences are drawn from one counter."""
+        """Returns a new number. Tokens and probe sequence numbers share this counter."""
         self._counter += 1
         return Token(self._counter)
 
     def incarnation_known(self, peer: PeerId) -> int:
-        """The newest incarnation of the peer that we can prove; 0 where none."""
+        """The peer's highest verified incarnation, or 0 if it is unknown."""
         member = self.view.get(peer)
         return 0 if member is None else member.incarnation
 
     def statements_for(
         self, receiver: Member, *, is_behind: bool = False, is_asked: bool = False
     ) -> tuple[Signed, ...]:
-        """What rides along to a member: its own accusation first (buddy system), our newer
-        incarnation where it `is_behind`, then what waits to be said.
+        """Selects the statements to piggyback on a message to `receiver`.
 
-        Each statement is said so many times and no more: whoever asks without end would hear them
-        all, and nobody else any, so what is given to those who ask has a budget.
+        First comes any accusation against the receiver (Lifeguard's buddy system), then this node's
+        latest incarnation if the receiver `is_behind`, then queued gossip.
+
+        A statement is sent a limited number of times, so a member that pings constantly could use
+        up all of them. Gossip in replies (`is_asked`) is therefore rate limited per organisation.
         """
         first = receiver.accusations[-1:]
         own = self.view.get(self.own.peer)
         if is_behind and own is not None and own.proof is not None:
             first += (own.proof,)
-        if is_asked and len(self.queue) and not self._may_answer(receiver):
+        if is_asked and len(self.queue) and not self._may_attach_gossip(receiver):
             return first
         room = STATEMENTS_BYTES_MAX - sum(signed.size for signed in first)
         sends = sends_max(self.view.live_count, self.config.gossip_multiplier)
         return first + tuple(self.queue.take(room, sends))
 
-    def _may_answer(self, asker: Member) -> bool:
+    def _may_attach_gossip(self, asker: Member) -> bool:
         return self.answers.take(asker.introduction.org, self.now_us)
 
     def send_statements(self, receiver: PeerId, statements: list[Signed]) -> None:
-        """Says statements to one member at once, in as many messages as they need."""
+        """Sends statements to one member now, split over as many messages as needed."""
         packed: list[Signed] = []
         for signed in statements:
             if sum(each.size for each in packed) + signed.size > STATEMENTS_BYTES_MAX:
@@ -145,12 +147,12 @@ class Cell:
         if packed:
             self.send(receiver, Gossip(tuple(packed)))
 
-    def tell_of(self, news: MemberAlive | MemberSuspected | MemberDied | MemberLeft) -> None:
-        """Tells news of a member, unless it is suppressed for flapping."""
+    def emit_change(self, news: MemberAlive | MemberSuspected | MemberDied | MemberLeft) -> None:
+        """Emits a member's state change, unless flap damping suppresses it."""
         if not self.damping.is_suppressed(news.peer):
             self.tell(news)
 
 
 def scope_of(name: str) -> Digest:
-    """What stands for a group of this name in the statements made there."""
+    """The digest that binds a signed statement to the group called `name`."""
     return digest("hive/membership-scope", name.encode())

@@ -1,4 +1,4 @@
-"""Every interval and bound of the membership machine."""
+"""Intervals and limits of the SWIM state machine."""
 
 from __future__ import annotations
 
@@ -10,84 +10,102 @@ from hive.wire.clock import HOUR_US, MILLISECOND_US, SECOND_US
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class SwimConfig:
-    """The settings of one cell; all members of a cell should use the same."""
+    """The settings of one cell. All members of a cell should use the same values."""
 
     probe_interval_us: int = 1_200 * MILLISECOND_US
-    """One member is probed in each; less finds failures sooner and sends more (a ping and an ack
-    are 340 B on the wire). 0.2–5 s."""
+    """Time between probes. Lower values detect failures sooner and send more traffic (a ping and
+    its ack take 340 B on the wire). 0.2–5 s.
+    """
     ping_timeout_us: int = 500 * MILLISECOND_US
-    """When helpers are asked; above the 99th percentile of a round trip. Not scaled by health."""
+    """Time until indirect pings are requested. Keep it above the 99th percentile of the round-trip
+    time. Local health does not scale it.
+    """
     ping_retry_us: int = 150 * MILLISECOND_US
-    """Between direct pings of one probe; less survives bursts of loss at more bytes."""
+    """Time between the direct pings of one probe. Lower values cost more traffic."""
     ping_attempts: int = 3
-    """Direct pings before helpers are asked; all must fit in `ping_timeout_us`. 1–4."""
+    """Direct pings per probe. All must fit in `ping_timeout_us`. 1–4."""
     helpers: int = 3
-    """Members asked for an indirect ping; more costs bytes only when a probe fails. 1–5."""
+    """Members asked for an indirect ping when the direct pings go unanswered. 1–5."""
     nack_timeout_us: int = 350 * MILLISECOND_US
-    """How long a helper waits for the ack; a nack must be back before the probe ends."""
+    """How long a helper waits for an ack before it sends a nack. The nack must arrive before the
+    probe ends.
+    """
     health_max: int = 7
-    """Local health at its worst: probes then take `health_max + 1` intervals. 0–8."""
+    """The worst local health score. At this score a probe takes `health_max + 1` intervals. 0–8."""
 
     suspicion_multiplier_milli: int = 750
-    """Shortest suspicion in thousandths of log10(n) probe intervals; less is rasher."""
+    """The shortest suspicion timeout, in thousandths of log10(n) probe intervals."""
     suspicion_floor_us: int = 3_500 * MILLISECOND_US
-    """No suspicion is shorter, however small the cell: at least twice the dissemination time, and
-    with the probe before it longer than two standstills of 2 s with hardly a word between."""
+    """Lower bound on the suspicion timeout in any cell. It should be at least twice the
+    dissemination time and, together with the preceding probe, outlast two back-to-back pauses of 2
+    s.
+    """
     suspicion_maximum_factor: int = 6
-    """An unconfirmed suspicion waits this many times the shortest. 1–10."""
+    """An unconfirmed suspicion lasts this many times the shortest timeout. 1–10."""
     confirmations: int = 3
-    """Further accusers that bring a suspicion to its shortest; `helpers` may nack at once. 0–5."""
+    """Additional accusers needed to reduce a suspicion to the shortest timeout. The nacks of one
+    probe can supply `helpers` of them. 0–5.
+    """
     accusers_per_org_max: int = 1
-    """Accusers of one org that count, or its even share of all that count where few orgs are
-    live. More lets one org hurry a suspicion alone. 1–6."""
+    """Accusers that count per organisation. With few live organisations, each gets an even share of
+    the accusers needed instead. Higher values let one organisation shorten a suspicion alone. 1–6.
+    """
     accusations_burst: int = 16
-    """Accusations one accuser (or we) may make at once before the refill limits it."""
+    """Burst size of the accusation rate limit, per accuser (including this node)."""
     accusation_refill_us: int = 4 * SECOND_US
-    """Time for one further accusation; more lets a half-connected node start fewer storms."""
+    """Time to earn one more accusation. Higher values limit false accusations by a badly connected
+    node.
+    """
     flap_half_life_us: int = 60 * SECOND_US
-    """In which the penalty for coming back from the dead halves; more forgives later."""
+    """Half-life of the penalty that a member gets for returning after it died or left."""
     flap_limit_milli: int = 2_500
-    """Penalty from which on news of a member are withheld; each return costs 1,000."""
+    """Penalty at which a member's state changes are suppressed. Each return adds 1,000."""
     flap_reuse_milli: int = 1_000
-    """Penalty below which they are told again; below the limit."""
+    """Penalty below which suppression ends. Must be below `flap_limit_milli`."""
     flap_ceiling_milli: int = 8_000
-    """No penalty is higher: nobody is suppressed for more than three half-lives of quiet."""
+    """The highest penalty. By default, suppression ends within three half-lives of the last flap.
+    """
 
     gossip_interval_us: int = 200 * MILLISECOND_US
-    """Between gossip rounds while there is something to say; less spreads faster."""
+    """Time between gossip rounds while statements are queued."""
     gossip_fanout: int = 3
-    """Members told in one round. 2–5."""
+    """Members contacted in one gossip round. 2–5."""
     gossip_multiplier: int = 4
-    """A statement is sent this often times the decimal digits of n. 2–6."""
+    """A statement is sent `gossip_multiplier * ceil(log10(n + 1))` times. 2–6."""
     answers_burst: int = 4
-    """Answers to pings of one org that carry what waits to be said, before the refill limits them:
-    below the times that a statement is said, or whoever asks hears it alone."""
+    """Burst size, per organisation, for acks that carry queued gossip. Keep it below the number of
+    times a statement is sent, or one member's pings could consume every copy.
+    """
     answer_refill_us: int = 300 * MILLISECOND_US
-    """Time for one further such answer; a whole cell pings a member about once an interval."""
+    """Time to earn one more such ack. A member normally gets about one ping per probe interval."""
     queue_max: int = 1_024
-    """Statements waiting to be said; beyond it the most often said goes first."""
+    """Size of the gossip queue. When it is full, the most often sent statement is dropped."""
 
     digest_interval_us: int = 15 * SECOND_US
-    """Between digest offers to a random member; less heals sooner, 190 B each."""
+    """Time between digest offers to a random member. An offer takes 190 B."""
     exchange_burst: int = 128
-    """Anti-entropy messages one peer may cause at once (512 members in 18 pages of summary)."""
+    """Burst size for anti-entropy replies to one peer. A view of 512 members takes 18 pages."""
     exchange_refill_us: int = 250 * MILLISECOND_US
-    """Time for one further anti-entropy message of one peer."""
+    """Time to earn one more anti-entropy reply."""
 
     members_max: int = 512
-    """Members kept, the dead included; a full cell refuses further introductions."""
+    """Members kept, including dead ones. A full cell evicts a dead or departed member, or refuses
+    the new one.
+    """
     reap_after_us: int = HOUR_US
-    """How long the dead and the left are kept, and the dead sought again after a partition."""
+    """How long dead and departed members are kept. Dead members are contacted during this time, so
+    that partitions heal.
+    """
     unknown_max: int = 512
-    """Unknown peers remembered while their records are fetched, one statement each."""
+    """Unknown peers remembered while their records are fetched, with one statement each."""
     unknown_retry_us: int = 10 * SECOND_US
-    """After which an unknown peer is reported again."""
+    """Time before the same unknown peer is reported again."""
     verifications_max: int = 256
-    """Messages whose signatures are being verified; further ones are dropped and counted."""
+    """Messages awaiting signature verification. Further ones are dropped and counted."""
     signatures_max: int = 64
-    """Own statements being signed; further ones are dropped and counted."""
+    """This node's statements awaiting a signature. Further ones are dropped and counted."""
     relays_max: int = 64
-    """Pings under way for others; further requests are dropped and counted."""
+    """Indirect pings in progress for other members. Further requests are dropped and counted."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -103,12 +121,12 @@ class SwimConfig:
 
     @classmethod
     def for_lan(cls) -> SwimConfig:
-        """One site: a killed process is declared dead after 4–7 s."""
+        """For one site. A killed process is declared dead after 4–7 s."""
         return cls()
 
     @classmethod
     def for_internet(cls) -> SwimConfig:
-        """Round trips up to 300 ms, orgs that do not trust each other: death after 4–12 s."""
+        """For round trips of up to 300 ms. A killed process is declared dead after 4–12 s."""
         return cls(
             probe_interval_us=1_200 * MILLISECOND_US,
             ping_timeout_us=450 * MILLISECOND_US,
@@ -122,5 +140,5 @@ class SwimConfig:
 
     @classmethod
     def for_simulation(cls) -> SwimConfig:
-        """As on a LAN, with a day's memory of the dead so that long partitions heal."""
+        """The LAN settings, but dead members are kept for a day so that long partitions heal."""
         return cls(reap_after_us=24 * HOUR_US)

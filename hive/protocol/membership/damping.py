@@ -1,8 +1,9 @@
-"""Flap damping (RFC 2439 in spirit): who dies and returns again and again is not told of.
+"""Flap damping, after RFC 2439: suppresses the state changes of a member that keeps failing.
 
-Each return adds a penalty that halves with time. Above the limit a member is suppressed: the cell
-goes on judging it, but the last news told of it stand, it is no helper and holds no seat. Below
-the reuse level its present state is told. All in integers, so that every twin agrees.
+Each return from dead or left adds a penalty that decays exponentially. At the limit the member is
+suppressed: the cell still tracks its state but does not report changes, ask it for indirect pings
+or elect it. When the penalty falls below the reuse level, its current state is reported. The
+arithmetic is in integers so that it is the same on every platform.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from hive.protocol.membership.config import SwimConfig
 from hive.wire.ids import PeerId
 
 FLAP_MILLI: Final = 1_000
-"""The penalty of one return."""
+"""The penalty added by one return."""
 
 
 @dataclass(slots=True)
@@ -25,9 +26,9 @@ class _Penalty:
 
 
 class Damping:
-    """The penalties of members that returned lately; at most one a member.
+    """Flap penalties, one per member that returned recently.
 
-    `version` moves whenever another set of members is suppressed.
+    `version` increases whenever the set of suppressed members changes.
     """
 
     def __init__(self, config: SwimConfig) -> None:
@@ -36,7 +37,7 @@ class Damping:
         self.version = 0
 
     def flapped(self, peer: PeerId, now_us: int) -> None:
-        """The member came back from the dead."""
+        """Adds the penalty for a member that became alive after it died or left."""
         config = self._config
         penalty = self._penalties.setdefault(peer, _Penalty(0, now_us))
         milli = self._decayed(penalty, now_us) + FLAP_MILLI
@@ -46,12 +47,12 @@ class Damping:
             self.version += 1
 
     def is_suppressed(self, peer: PeerId) -> bool:
-        """Whether news of the member are withheld."""
+        """Whether the member's state changes are suppressed."""
         penalty = self._penalties.get(peer)
         return penalty is not None and penalty.is_suppressed
 
     def release(self, now_us: int) -> list[PeerId]:
-        """Forgets decayed penalties; gives those that were suppressed until now, by peer id."""
+        """Drops decayed penalties and returns the members whose suppression ended, by peer id."""
         released = []
         for peer in sorted(self._penalties):
             penalty = self._penalties[peer]
@@ -65,7 +66,7 @@ class Damping:
         return released
 
     def forget(self, peer: PeerId) -> None:
-        """The member is reaped."""
+        """Drops the penalty of a member that was removed from the view."""
         penalty = self._penalties.pop(peer, None)
         if penalty is not None and penalty.is_suppressed:
             self.version += 1

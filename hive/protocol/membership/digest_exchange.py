@@ -1,10 +1,10 @@
-"""Anti-entropy between two views: offer, buckets, summary, then statements and pulls.
+"""Anti-entropy for membership views: offer, buckets, summary, then statements and pulls.
 
-Every interval a 32-byte digest goes to one member, every second time to one that is dead or
-was only introduced, so that partitions heal. An equal view says nothing. A different one
-answers with short digests of its buckets; the offerer then sends summaries of the ranges that
-differ; whoever holds the newer statement sends it. What arrives here is only a hint: nothing
-changes but by signed statements.
+Every interval, a node offers the 32-byte digest of its view to one member. Every second offer goes
+to a dead or newly introduced member, so that partitions heal. A receiver with an equal view does
+not reply; any other replies with a short digest per bucket. The first node then sends summaries of
+the ranges that differ, and the side with the newer statement sends it. Digests and summaries are
+only hints: only signed statements change a view.
 """
 
 from __future__ import annotations
@@ -29,55 +29,58 @@ from hive.protocol.membership.view import Member, bucket_range
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 
-ASKED_AT_ONCE = 32
-"""Suspected members asked once more in one moment; a crowd that dies together is not asked."""
+RECHECKS_MAX = 32
+"""The most suspects rechecked in one tick, which bounds traffic during a mass failure."""
 _LIVE = (Standing.ALIVE, Standing.SUSPECT)
 
 
 class DigestExchange:
-    """Offers on a timer and answers; every answer is within the peer's budget."""
+    """Sends periodic digest offers, and replies to each peer within its rate limit."""
 
-    def __init__(self, cell: Cell, judge: StatementHandler) -> None:
+    def __init__(self, cell: Cell, handler: StatementHandler) -> None:
         self._cell = cell
-        self._judge = judge
+        self._statements = handler
         self._offers = 0
-        self._met_again: dict[PeerId, None] = {}
+        self._reconnected: dict[PeerId, None] = {}
         self._offers_at: int | None = None
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the next offer goes out."""
+        """When the next offer is sent."""
         return None if self._offers_at is None else MonotonicUs(self._offers_at)
 
     def start(self) -> None:
-        """Begins the offers at a random phase."""
+        """Schedules the first offer at a random phase."""
         if self._offers_at is None:
             phase = self._cell.stream.below(self._cell.config.digest_interval_us)
             self._offers_at = self._cell.now_us + phase
 
     def delay(self, by_us: int) -> None:
-        """Moves the next offer: we were not listening for that long."""
+        """Postpones the next offer after a local stall of `by_us`."""
         if self._offers_at is not None:
             self._offers_at += by_us
 
     def tick(self) -> None:
-        """Offers our digest to one member, when it is time."""
+        """Reaps old members and sends a digest offer, if one is due."""
         cell = self._cell
         if self._offers_at is None or cell.now_us < self._offers_at:
             return
         self._offers_at = cell.now_us + cell.config.digest_interval_us
         self._offers += 1
-        self._judge.reap()
-        sought = self._pick_sought() if self._offers % 2 else None
+        self._statements.reap()
+        sought = self._pick_unreachable() if self._offers % 2 else None
         picked = [sought] if sought is not None else cell.view.pick_live(cell.stream, 1)
         for peer in picked:
             self.offer(peer)
 
-    def ask_again(self) -> None:
-        """Asks whose suspicion is about to run out, and of somebody else what we missed of it: a
-        refutation reaches nearly everybody, and whom it passed by would declare the living dead."""
+    def recheck_suspects(self) -> None:
+        """Pings each suspect whose timer is about to expire, and asks another member about it.
+
+        Gossip can miss a node, and a node that missed the refutation would declare a live member
+        dead.
+        """
         cell = self._cell
-        for peer in cell.suspicions.take_asks(cell.now_us)[:ASKED_AT_ONCE]:
+        for peer in cell.suspicions.take_rechecks(cell.now_us)[:RECHECKS_MAX]:
             if (member := cell.view.get(peer)) is None:
                 continue
             statements = cell.statements_for(member)
@@ -85,33 +88,36 @@ class DigestExchange:
             for other in cell.view.pick_live(cell.stream, 1, (peer,)):
                 cell.send(other, Summary(peer, peer, tuple(cell.view.entries_between(peer, peer))))
 
-    def seek(self, peer: PeerId) -> None:
-        """Somebody held dead was reached: it is offered our digest before all other dead."""
+    def prioritise(self, peer: PeerId) -> None:
+        """Gives a dead member that was just contacted priority for the next digest offer."""
         member = self._cell.view.get(peer)
         if member is not None and member.standing == Standing.DEAD:
-            self._met_again[peer] = None
+            self._reconnected[peer] = None
 
-    def _pick_sought(self) -> PeerId | None:
-        """Once each who was reached again: where many died for good, chance would take long."""
+    def _pick_unreachable(self) -> PeerId | None:
+        """Picks a dead or newly introduced member, preferring those passed to `prioritise`.
+
+        With many dead members, a random choice would take long to find the one that is back.
+        """
         view = self._cell.view
-        while self._met_again:
-            peer = next(iter(self._met_again))
-            del self._met_again[peer]
+        while self._reconnected:
+            peer = next(iter(self._reconnected))
+            del self._reconnected[peer]
             member = view.get(peer)
             if member is not None and member.standing == Standing.DEAD:
                 return peer
-        return view.pick_sought(self._cell.stream)
+        return view.pick_unreachable(self._cell.stream)
 
     def offer(self, peer: PeerId) -> None:
-        """Says the digest of our view."""
+        """Sends the digest of this node's view to `peer`."""
         self._cell.send(peer, DigestOffer(self._cell.view.root()))
 
-    def offered(self, sender: PeerId, offer: DigestOffer) -> None:
-        """Answers only a different view."""
+    def on_offer(self, sender: PeerId, offer: DigestOffer) -> None:
+        """Replies with bucket digests if the offered digest differs from ours."""
         if offer.root != self._cell.view.root() and self._may_answer(sender):
             self._cell.send(sender, Buckets(self._cell.view.bucket_digests()))
 
-    def compare(self, sender: PeerId, buckets: Buckets) -> None:
+    def on_buckets(self, sender: PeerId, buckets: Buckets) -> None:
         """Sends summaries of the ranges whose digests differ."""
         ours = self._cell.view.bucket_digests()
         for first, last in _differing(ours, buckets.digests):
@@ -120,21 +126,21 @@ class DigestExchange:
                     return
                 self._cell.send(sender, page)
 
-    def summarised(self, sender: PeerId, summary: Summary) -> None:
-        """Sends what is newer here and pulls what is newer there."""
+    def on_summary(self, sender: PeerId, summary: Summary) -> None:
+        """Sends the statements that the sender lacks, and pulls those that this node lacks."""
         if not self._may_answer(sender):
             return
         theirs = {entry.peer: entry for entry in summary.entries}
         newer: list[Signed] = []
         for member in self._cell.view.between(summary.low, summary.high):
-            newer += _newer_here(member, theirs.get(member.peer))
+            newer += _missing_statements(member, theirs.get(member.peer))
         self._cell.send_statements(sender, newer)
         pulled = [entry.peer for entry in summary.entries if self._is_newer_there(sender, entry)]
         if pulled:
             self._cell.send(sender, Pull(tuple(pulled[:SUBJECTS_MAX])))
 
-    def pulled(self, sender: PeerId, pull: Pull) -> None:
-        """Sends what we can prove of the subjects."""
+    def on_pull(self, sender: PeerId, pull: Pull) -> None:
+        """Replies with the signed evidence held for each requested member."""
         if not self._may_answer(sender):
             return
         found = [self._cell.view.get(subject) for subject in pull.subjects]
@@ -159,7 +165,7 @@ class DigestExchange:
                 and entry.standing not in _LIVE
             )
         if entry.standing in _LIVE:
-            self._judge.stranger(entry.peer, sender)
+            self._statements.report_unknown(entry.peer, sender)
         return entry.standing in _LIVE
 
     def _may_answer(self, sender: PeerId) -> bool:
@@ -170,7 +176,7 @@ class DigestExchange:
 
 
 def _differing(ours: bytes, theirs: bytes) -> list[tuple[int, int]]:
-    """The runs of neighbouring buckets that differ, as (first, last)."""
+    """The runs of adjacent buckets that differ, as (first, last)."""
     runs: list[tuple[int, int]] = []
     for bucket in range(BUCKETS):
         part = slice(bucket * BUCKET_DIGEST_BYTES, (bucket + 1) * BUCKET_DIGEST_BYTES)
@@ -183,8 +189,8 @@ def _differing(ours: bytes, theirs: bytes) -> list[tuple[int, int]]:
     return runs
 
 
-def _newer_here(member: Member, theirs: Entry | None) -> tuple[Signed, ...]:
-    """What the other lacks of a member: a newer proof, or the evidence that it is gone."""
+def _missing_statements(member: Member, theirs: Entry | None) -> tuple[Signed, ...]:
+    """The statements about `member` that the peer with entry `theirs` lacks."""
     if member.proof is None:
         return ()
     if theirs is None:
@@ -198,6 +204,6 @@ def _newer_here(member: Member, theirs: Entry | None) -> tuple[Signed, ...]:
 
 
 def _successor(peer: PeerId) -> PeerId:
-    """The next peer id; of the highest, itself."""
+    """The next higher peer id, saturating at the highest."""
     highest = (1 << 8 * len(peer)) - 1
     return PeerId(min(int.from_bytes(peer, "big") + 1, highest).to_bytes(len(peer), "big"))

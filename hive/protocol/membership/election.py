@@ -1,8 +1,8 @@
-"""Who speaks for a group: rendezvous hashing over its live members, one seat an organisation.
+"""Elects a group's representatives by rendezvous hashing (Thaler and Ravishankar 1998).
 
-Everybody who sees the same live members names the same ones, without a message; one that dies or
-leaves moves one seat only (Thaler and Ravishankar 1998). Ids could be ground until they rank high,
-so an organisation gets a second seat only where there are fewer organisations than seats.
+Nodes that see the same live members elect the same ones without exchanging messages, and a
+departure changes only one seat. An organisation could generate ids until they rank first, so it
+gets a second seat only if there are fewer organisations than seats.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from functools import lru_cache
 from hive.wire.ids import Inception, PeerId
 
 RANKS_KEPT = 65_536
-"""Ranks remembered over all scopes, some 250 B each; an election only sorts."""
+"""Ranks cached across all scopes, about 250 B each, so that an election only has to sort."""
 
 
 @lru_cache(maxsize=RANKS_KEPT)
 def rank(scope: str, peer: PeerId) -> bytes:
-    """The place of a peer in the order of a scope; the lowest speaks first."""
+    """The peer's sort key in the elections of `scope`. The lowest wins."""
     return hashlib.sha256(f"hive/election/{scope}".encode() + b"\0" + peer).digest()
 
 
 def elect(
     scope: str, candidates: Iterable[tuple[PeerId, Inception]], seats: int
 ) -> tuple[PeerId, ...]:
-    """The speakers in order of rank: the best of each organisation first, then the next best."""
+    """Fills `seats` with each organisation's best peer, then the best others; sorted by rank."""
     order = sorted(candidates, key=lambda candidate: rank(scope, candidate[0]))
     firsts: dict[Inception, PeerId] = {}
     for peer, org in order:

@@ -1,4 +1,4 @@
-"""What enters the membership machine beside the shared events, and the news that leaves it."""
+"""The input events and output notifications of the SWIM state machine."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hive.wire.ids import Inception, PeerId
 
 @dataclass(frozen=True, slots=True)
 class Introduction:
-    """A peer whose record chain was verified: what its statements are checked with."""
+    """A peer whose trust chain was verified, with the key that verifies its statements."""
 
     peer: PeerId
     algorithm: int
@@ -23,26 +23,26 @@ class Introduction:
 
 @dataclass(frozen=True, slots=True)
 class Joined:
-    """A verified record introduces a peer, or a known peer with a new key: we may be that one."""
+    """A verified record introduced a peer, or changed the key of a known peer or of this node."""
 
     peer: Introduction
 
 
 @dataclass(frozen=True, slots=True)
 class LeaveRequested:
-    """This node wants to go; `MemberLeft` about itself says that the others were told."""
+    """Asks this node to leave. It emits `MemberLeft` for itself once that has been gossiped."""
 
 
 @dataclass(frozen=True, slots=True)
 class Retired:
-    """The peer's record ended or was revoked: it is forgotten at once."""
+    """The peer's record expired or was revoked, so the peer is removed immediately."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class MemberAlive:
-    """The member signed that it is alive, for the first time or at a newer incarnation."""
+    """The member signed an `alive` statement, for the first time or at a higher incarnation."""
 
     peer: PeerId
     incarnation: int
@@ -50,7 +50,7 @@ class MemberAlive:
 
 @dataclass(frozen=True, slots=True)
 class MemberSuspected:
-    """Somebody could not reach the member; it still counts as live."""
+    """`accuser` could not reach the member, which still counts as live."""
 
     peer: PeerId
     incarnation: int
@@ -59,7 +59,7 @@ class MemberSuspected:
 
 @dataclass(frozen=True, slots=True)
 class MemberDied:
-    """The suspicion ran out without a refutation."""
+    """The member's suspicion timed out without a refutation."""
 
     peer: PeerId
     incarnation: int
@@ -67,7 +67,7 @@ class MemberDied:
 
 @dataclass(frozen=True, slots=True)
 class MemberLeft:
-    """The member said goodbye; about ourselves: the goodbye has been spread."""
+    """The member announced that it left. For this node: the announcement has been gossiped."""
 
     peer: PeerId
     incarnation: int
@@ -75,21 +75,21 @@ class MemberLeft:
 
 @dataclass(frozen=True, slots=True)
 class MemberReaped:
-    """The member is forgotten: long dead or gone, or retired."""
+    """The member was removed from the view: it was retired, or dead or departed for long."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class SelfRefuted:
-    """We were accused and answered with this newer incarnation."""
+    """This node refuted a statement about itself by moving to `incarnation`."""
 
     incarnation: int
 
 
 @dataclass(frozen=True, slots=True)
 class PeerUnknown:
-    """A peer was named that nobody introduced; `told_by` may have its records."""
+    """A message named a peer that was never introduced. `told_by` may have its records."""
 
     peer: PeerId
     told_by: PeerId
@@ -97,7 +97,7 @@ class PeerUnknown:
 
 @dataclass(frozen=True, slots=True)
 class MemberAstray:
-    """The member answered `told_by` and not us: it may be elsewhere than we think."""
+    """The member answered an indirect ping by `told_by` but no direct one. It may have moved."""
 
     peer: PeerId
     told_by: PeerId

@@ -1,6 +1,6 @@
-"""Which statement is said next: the least often said first, the newer among equals.
+"""The queue of statements to gossip: the least often sent first, and the newest among equals.
 
-This order is part of the specification: a twin that keeps it gives the same trace.
+Simulation traces depend on this order.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class _Waiting:
 
 
 class GossipQueue:
-    """At most one statement for each subject and author, at most `count_max` together."""
+    """Holds one statement per subject and author, and at most `count_max` in total."""
 
     def __init__(self, count_max: int) -> None:
         self._count_max = count_max
@@ -33,12 +33,12 @@ class GossipQueue:
         return len(self._waiting)
 
     def holds(self, signed: Signed) -> bool:
-        """Whether this statement still waits to be said again."""
+        """Whether this exact statement is still queued."""
         waiting = self._waiting.get((signed.subject, signed.author))
         return waiting is not None and waiting.signed == signed
 
     def push(self, signed: Signed) -> None:
-        """Adds a statement; what its author said of the subject before is dropped."""
+        """Adds a statement, replacing its author's previous one about the same subject."""
         key = (signed.subject, signed.author)
         self._drop(key)
         if len(self._waiting) >= self._count_max:
@@ -47,12 +47,12 @@ class GossipQueue:
         self._levels.setdefault(0, {})[key] = None
 
     def invalidate(self, subject: PeerId) -> None:
-        """Drops everything about `subject`: something newer holds."""
+        """Drops all statements about `subject`, because a newer one supersedes them."""
         for key in [key for key in self._waiting if key[0] == subject]:
             self._drop(key)
 
     def take(self, bytes_max: int, sends_max: int) -> list[Signed]:
-        """The next statements that fit, counted as sent; what reached `sends_max` is dropped."""
+        """Returns the next statements that fit, and drops those now sent `sends_max` times."""
         taken: list[_Key] = []
         for key in self._in_order():
             bytes_max -= self._waiting[key].signed.size

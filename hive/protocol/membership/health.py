@@ -1,23 +1,22 @@
-"""Lifeguard's local health: who hears little is probably slow itself (section IV.A)."""
+"""Lifeguard's local health (section IV.A): a node that misses replies may itself be slow."""
 
 from __future__ import annotations
 
 
 class LocalHealth:
-    """A score from 0 (well) to `score_max`; probes take score + 1 intervals."""
+    """A score from 0 (healthy) to `score_max`. A probe takes `score + 1` intervals."""
 
     def __init__(self, score_max: int) -> None:
         self._score_max = score_max
         self.score = 0
 
     def worsen(self, by: int = 1) -> None:
-        """A nack was missing, we had to refute, or we woke late."""
+        """Raises the score after a missed nack, a refutation or a local stall."""
         self.score = min(self._score_max, self.score + by)
 
     def improve(self) -> None:
-        """A probe was answered."""
+        """Lowers the score after a successful probe."""
         self.score = max(0, self.score - 1)
 
     def scaled(self, interval_us: int) -> int:
-        """The interval, stretched by the score."""
         return interval_us * (self.score + 1)

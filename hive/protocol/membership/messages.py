@@ -1,9 +1,9 @@
-"""What members say to each other, and the statements they sign.
+"""SWIM messages, and the signed statements that they carry.
 
-The hop authenticates sender and receiver, so no message names where an answer goes; only
-statements are signed, because only they are repeated by others. A statement counts on its
-own: alive and left are signed by their subject, suspect and dead by their accuser. What an author
-says within one tick hangs on one signed Merkle root; each statement carries its path.
+The transport authenticates sender and receiver, so no message has a reply address. Only statements
+are signed, because only they are forwarded. `alive` and `left` are signed by their subject,
+`suspect` and `dead` by the accuser. An author signs one Merkle root over a batch of statements, and
+each statement carries its inclusion path so that it can be verified alone.
 """
 
 from __future__ import annotations
@@ -19,21 +19,21 @@ from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, PeerId
 from hive.wire.schema import Many, Part, Record, part, record
 
 PAYLOAD_BYTES_MAX: Final = 1_094
-"""What a sealed datagram carries at most."""
+"""The largest payload of an encrypted datagram."""
 STATEMENTS_MAX: Final = 7
 """Signed statements in one message."""
 STATEMENTS_BYTES_MAX: Final = 980
-"""Bytes of the signed statements of one message: fewer of them fit where paths are long."""
+"""Bytes of signed statements in one message. Fewer statements fit if their paths are long."""
 BATCH_MAX: Final = 8
 """Statements under one signature."""
 PATH_MAX: Final = 3
-"""Hashes from a statement to the root of such a batch."""
+"""Hashes in the Merkle path of a statement in a full batch."""
 SIGNED_LABEL: Final = "statements"
-"""The label under which roots of statements are signed."""
+"""The signature label for the Merkle root of a batch."""
 ENTRIES_MAX: Final = 30
 """Entries in one page of a summary."""
 SUBJECTS_MAX: Final = 40
-"""Subjects of one pull."""
+"""Peers requested in one `Pull`."""
 BUCKETS: Final = 32
 BUCKET_DIGEST_BYTES: Final = 16
 INCARNATION_MAX: Final = 2**64 - 1
@@ -43,32 +43,32 @@ _COUNTER = Integer()
 
 
 class Standing(IntEnum):
-    """Where a member stands; the first four are also what a statement says."""
+    """A member's state. A statement can assert any of the first four."""
 
     ALIVE = 0
     SUSPECT = 1
     DEAD = 2
     LEFT = 3
     INTRODUCED = 4
-    """Known by its record only: it has not signed an incarnation yet."""
+    """Known only from its record: no statement signed by it has arrived yet."""
 
 
-_SAID = Integer(Standing.ALIVE, Standing.LEFT)
+_STATED_STANDING = Integer(Standing.ALIVE, Standing.LEFT)
 
 
 @record("statement", 2, bytes_max=160)
 @dataclass(frozen=True, slots=True)
 class Statement(Record):
-    """`author` says that `subject` is in `standing` at `incarnation` within the group `scope`.
+    """`author` asserts that `subject` is in state `standing` at `incarnation`, in group `scope`.
 
-    The scope does not travel: whoever hears a statement puts its own group in, so that nothing
-    said in one group can be repeated in another.
+    The scope is signed but not sent. The receiver fills in its own group, so a statement cannot be
+    replayed in another group.
     """
 
     scope: Annotated[Digest, Octets(DIGEST_BYTES, DIGEST_BYTES)]
     author: Annotated[PeerId, _PEER]
     subject: Annotated[PeerId, _PEER]
-    standing: Annotated[int, _SAID]
+    standing: Annotated[int, _STATED_STANDING]
     incarnation: Annotated[int, Integer(1, INCARNATION_MAX)]
 
     @classmethod
@@ -80,18 +80,18 @@ class Statement(Record):
         standing: Standing,
         incarnation: int,
     ) -> Statement:
-        """The statement, its standing as the plain integer that the wire knows."""
+        """Builds a statement, converting `standing` to a plain integer for the wire."""
         return cls(scope, author, subject, int(standing), incarnation)
 
 
 @part
 @dataclass(frozen=True, slots=True)
 class Signed(Part):
-    """A statement as it travels: with its author's signature of a root, and the path to it."""
+    """A statement as sent: its fields, the signature over its batch and its Merkle path."""
 
     author: Annotated[PeerId, _PEER]
     subject: Annotated[PeerId, _PEER]
-    standing: Annotated[int, _SAID]
+    standing: Annotated[int, _STATED_STANDING]
     incarnation: Annotated[int, Integer(1, INCARNATION_MAX)]
     signature: Annotated[bytes, Octets(64, 72)]
     index: Annotated[int, Integer(0, BATCH_MAX - 1)] = 0
@@ -107,18 +107,18 @@ class Signed(Part):
         count: int = 1,
         path: tuple[Digest, ...] = (),
     ) -> Signed:
-        """The statement, number `index` of `count` under one signature."""
+        """Wraps the statement at position `index` of a signed batch of `count`."""
         said = (statement.author, statement.subject, statement.standing, statement.incarnation)
         return cls(*said, signature, index, count, path)
 
     def root(self, scope: Digest) -> Digest | None:
-        """What its author signed, had it been said in this scope; None where the path is none."""
+        """The Merkle root that the path implies in `scope`, or None if the path is invalid."""
         said = Statement(scope, self.author, self.subject, self.standing, self.incarnation)
         return merkle.root_from_proof(said.to_body(), self.index, self.count, self.path)
 
     @property
     def size(self) -> int:
-        """Its bytes on the wire, at most."""
+        """An upper bound on the encoded size, in bytes."""
         return 140 + 34 * len(self.path)
 
     @property
@@ -129,17 +129,17 @@ class Signed(Part):
 @part
 @dataclass(frozen=True, slots=True)
 class Entry(Part):
-    """One line of a view: the newest incarnation its holder can prove, and the standing there."""
+    """One member in a `Summary`: its highest verified incarnation and its state."""
 
     peer: Annotated[PeerId, _PEER]
     incarnation: Annotated[int, _COUNTER]
-    standing: Annotated[int, _SAID]
+    standing: Annotated[int, _STATED_STANDING]
 
 
 @record("ping", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Ping(Record):
-    """Are you there? `incarnation_known` is what the sender holds of the receiver."""
+    """A probe. `incarnation_known` is the receiver's incarnation as the sender knows it."""
 
     sequence: Annotated[int, _COUNTER]
     incarnation_known: Annotated[int, _COUNTER]
@@ -149,7 +149,7 @@ class Ping(Record):
 @record("ping_request", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class PingRequest(Record):
-    """Ping `subject` for me; the answer comes to me, the sender, and to nobody else."""
+    """Asks the receiver to ping `subject` and report the result to the sender."""
 
     sequence: Annotated[int, _COUNTER]
     subject: Annotated[PeerId, _PEER]
@@ -158,7 +158,7 @@ class PingRequest(Record):
 @record("ack", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Ack(Record):
-    """`subject` (the sender, or whom it pinged for us) answered."""
+    """Reports that `subject` answered: either the sender, or the target of its indirect ping."""
 
     sequence: Annotated[int, _COUNTER]
     subject: Annotated[PeerId, _PEER]
@@ -169,7 +169,7 @@ class Ack(Record):
 @record("nack", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Nack(Record):
-    """`subject` did not answer the helper, who may sign its own suspicion of it."""
+    """Reports that `subject` did not answer an indirect ping. May carry the sender's suspicion."""
 
     sequence: Annotated[int, _COUNTER]
     subject: Annotated[PeerId, _PEER]
@@ -179,7 +179,7 @@ class Nack(Record):
 @record("gossip", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Gossip(Record):
-    """Statements and nothing else."""
+    """Carries statements without a probe."""
 
     statements: Annotated[tuple[Signed, ...], Many(STATEMENTS_MAX)]
 
@@ -187,7 +187,7 @@ class Gossip(Record):
 @record("digest_offer", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class DigestOffer(Record):
-    """The digest of the sender's view; silence means that ours is equal."""
+    """The digest of the sender's view. A receiver with the same digest does not reply."""
 
     root: Annotated[Digest, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 
@@ -195,7 +195,7 @@ class DigestOffer(Record):
 @record("buckets", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Buckets(Record):
-    """The view differs: `BUCKETS` short digests by the first five bits of the peer id."""
+    """The reply to a differing offer: `BUCKETS` short digests, by the peer id's first five bits."""
 
     digests: Annotated[bytes, Octets(BUCKETS * BUCKET_DIGEST_BYTES, BUCKETS * BUCKET_DIGEST_BYTES)]
 
@@ -203,7 +203,7 @@ class Buckets(Record):
 @record("summary", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Summary(Record):
-    """All that the sender holds of the peers from `low` to `high`, both included."""
+    """The sender's entries for peer ids from `low` to `high`, inclusive."""
 
     low: Annotated[PeerId, _PEER]
     high: Annotated[PeerId, _PEER]
@@ -213,7 +213,7 @@ class Summary(Record):
 @record("pull", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Pull(Record):
-    """Send me what you hold of these peers."""
+    """Requests the receiver's signed statements about these peers."""
 
     subjects: Annotated[tuple[PeerId, ...], Array(_PEER, SUBJECTS_MAX)]
 
@@ -229,7 +229,7 @@ _BY_LABEL: dict[str, type[Message]] = {
 
 
 class _Labelled:
-    """Any array that starts with the label of a message; its own shape is checked then."""
+    """A shape check that selects the message's shape by the label in its first element."""
 
     def check(self, value: object) -> None:
         if type(value) is not tuple or not value or type(value[0]) is not str:
@@ -243,7 +243,7 @@ _LABELLED = _Labelled()
 
 
 def message_from_untrusted(untrusted: bytes) -> Message:
-    """The message of canonical bytes; raises `MalformedFrame` and nothing else."""
+    """Decodes a canonically encoded message. Raises only `MalformedFrame`."""
     plain = decode_typed(untrusted, _LABELLED, bytes_max=PAYLOAD_BYTES_MAX)
     if not is_canonical(untrusted, plain):
         raise MalformedFrame("a message is not canonically encoded")

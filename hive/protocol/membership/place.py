@@ -1,4 +1,4 @@
-"""Where a peer belongs, by its verified record: region, cluster and cell."""
+"""A peer's region, cluster and cell, taken from its verified record."""
 
 from __future__ import annotations
 
@@ -9,23 +9,23 @@ from hive.wire.interning import interned
 
 
 class Level(IntEnum):
-    """The groups that a datagram of membership can belong to."""
+    """The group to which a membership datagram belongs."""
 
     CELL = 0
     CLUSTER = 1
-    """The ring of the super-peers of a cluster."""
+    """The ring of a cluster's super-peers."""
     REGION = 2
-    """The ring of all regions."""
+    """The ring of the representatives of all clusters, in all regions."""
     ASIDE = 3
-    """What super-peers tell each other beside SWIM."""
+    """Not a group: marks the non-SWIM messages in `ring_messages`."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Place:
-    """A cell of a cluster of a region.
+    """A cell within a cluster within a region.
 
-    A record names its cell as `cluster/cell`; without a stroke it names a cluster of one cell. The
-    zone of a record is where it fails together with others: a cell may span zones, and should.
+    A record names its cell as `cluster/cell`; a name without a slash is a cluster of one cell. A
+    record's zone is its failure domain and is separate from its place. Cells should span zones.
     """
 
     region: str = ""
@@ -34,22 +34,22 @@ class Place:
 
     @classmethod
     def of(cls, region: str, cell: str) -> Place:
-        """The place that a record's region and cell name."""
+        """Parses the region and cell fields of a record."""
         cluster, _, inner = cell.partition("/")
         return interned(cls(region, cluster, inner))
 
     def shares_cluster(self, other: Place) -> bool:
-        """Whether both cells lie in one cluster."""
+        """Whether both cells are in the same cluster."""
         return (self.region, self.cluster) == (other.region, other.cluster)
 
     @property
     def cell_scope(self) -> str:
-        """The name of the cell, as its elections and statements carry it."""
+        """The cell's unique name, used in its elections and statements."""
         return _joined("cell", self.region, self.cluster, self.cell)
 
     @property
     def cluster_scope(self) -> str:
-        """The name of the cluster."""
+        """The cluster's unique name, used in its elections and statements."""
         return _joined("cluster", self.region, self.cluster)
 
 

@@ -1,16 +1,17 @@
-"""One probe an interval (SWIM section 3.1): direct pings with retries, then helpers, then a verdict
-at the end of the interval, stretched by local health.
+"""The failure detector (SWIM section 3.1): one probe per interval.
 
-Whom a member probes follows from the time on the wall: all probe the one who stands equally far
-behind them in the order of peer ids. So each member is probed by one other in every interval, and
-where nobody is late a death is met within two; where each draws its own order, as in the paper, the
-unluckiest hundredth waits for more than four. The distance moves by the golden section of the
-cell, which comes by everybody within two rounds. Who has another clock, or sees other members,
-probes somebody else than it should, as if it had drawn.
+A probe sends direct pings, then asks helpers for indirect pings, and ends with the interval, which
+local health stretches.
 
-So it is known as well whom the subject of a probe itself probed in the last turns, and these are
-asked for help. Behind a NAT a member hears nobody but whom it spoke to lately: of others in a large
-cell none would reach it, and the cell would doubt it again and again.
+The wall clock selects the target: in each interval, every member probes the member at the same
+offset from itself in peer id order. Each member is thus probed once per interval, and a failure is
+noticed within two. With the paper's independent random orders, the slowest 1% take more than four.
+The offset advances by the golden ratio of the cell size, which visits every member within two
+rounds. Clock skew or a different view only makes a member's choice look random.
+
+The schedule also shows which members the target probed recently, and these become the helpers. A
+member behind a NAT receives only from peers that it contacted recently, so random helpers in a
+large cell would not reach it and it would be suspected repeatedly.
 """
 
 from __future__ import annotations
@@ -26,12 +27,12 @@ from hive.wire.clock import MonotonicUs
 from hive.wire.ids import Inception, PeerId
 
 _TURNS_PER_HELPER = 4
-"""Members looked at for each helper wanted, so that different orgs are found."""
+"""Candidates examined per helper, to find helpers from different organisations."""
 _QUIET_INTERVALS = 4
-"""After so many without a word from anybody a member may be the last one."""
+"""After this many intervals without any message, a member may be the only one still alive."""
 _GOLDEN = 0x9E3779B9
-"""The golden section of 2^32."""
-_WHOLE = (1 << 32) - 1
+"""2^32 divided by the golden ratio."""
+_MASK_32 = (1 << 32) - 1
 
 
 @dataclass(slots=True)
@@ -48,11 +49,11 @@ class _Probe:
 
 
 class Prober:
-    """Whose turn it is, and the probe under way."""
+    """Selects probe targets and runs the current probe."""
 
-    def __init__(self, cell: Cell, judge: StatementHandler, author: Author) -> None:
+    def __init__(self, cell: Cell, handler: StatementHandler, author: Author) -> None:
         self._cell = cell
-        self._judge = judge
+        self._statements = handler
         self._author = author
         self._newcomers: list[PeerId] = []
         self._since_newcomer = 1
@@ -61,7 +62,7 @@ class Prober:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the probe under way takes its next step, or the next one starts."""
+        """When the current probe takes its next step, or the next probe starts."""
         if (probe := self._probe) is None:
             return None if self._starts_at is None else MonotonicUs(self._starts_at)
         config = self._cell.config
@@ -72,8 +73,7 @@ class Prober:
         return MonotonicUs(probe.started_at + config.ping_timeout_us)
 
     def insert(self, peer: PeerId) -> None:
-        """Somebody is to be probed from now on; the first one starts the rounds at a random
-        phase."""
+        """Registers a member for probing. The first one starts the probes at a random phase."""
         member = self._cell.view.get(peer)
         if member is not None and not member.is_live and peer not in self._newcomers:
             self._newcomers.append(peer)
@@ -82,7 +82,7 @@ class Prober:
             self._starts_at = self._cell.now_us + phase
 
     def delay(self, by_us: int) -> None:
-        """Moves the probe under way: we were not listening for that long."""
+        """Postpones the current or next probe after a local stall of `by_us`."""
         if self._starts_at is not None:
             self._starts_at += by_us
         if self._probe is not None:
@@ -91,7 +91,7 @@ class Prober:
             self._probe.ends_at += by_us
 
     def acked(self, sender: PeerId, ack: Ack) -> None:
-        """Takes an answer, from the subject or from a helper that we asked."""
+        """Handles an ack from the target or from one of the probe's helpers."""
         probe = self._probe
         if probe is None or probe.is_acked or ack.sequence != probe.sequence:
             return
@@ -103,7 +103,7 @@ class Prober:
                 self._cell.tell(MemberAstray(probe.subject, sender))
 
     def nacked(self, sender: PeerId, nack: Nack) -> None:
-        """Takes a helper's word that it is well and the subject silent; kept until the verdict."""
+        """Records a helper's nack. Its statements are applied only if the probe fails."""
         probe = self._probe
         if probe is None or probe.helpers is None or nack.sequence != probe.sequence:
             return
@@ -117,7 +117,7 @@ class Prober:
             )
 
     def tick(self) -> None:
-        """Takes every step that is due."""
+        """Runs every step that is due."""
         while (due := self.deadline) is not None and due <= self._cell.now_us:
             if self._probe is None:
                 self._begin()
@@ -154,7 +154,10 @@ class Prober:
             cell.send(helper, PingRequest(probe.sequence, probe.subject))
 
     def _pick_helpers(self, subject: PeerId) -> tuple[PeerId, ...]:
-        """Whom the subject probed last, of different orgs first: their nacks confirm each other."""
+        """Picks members that the target probed recently.
+
+        Different organisations come first, because their nacks count as separate confirmations.
+        """
         cell, count = self._cell, self._cell.config.helpers
         turns = range(1, _TURNS_PER_HELPER * count + 1)
         probed = dict.fromkeys(cell.view.following(subject, self._turn(ago)) for ago in turns)
@@ -172,10 +175,11 @@ class Prober:
         return tuple([*first, *others][:count])
 
     def _end(self, probe: _Probe) -> None:
-        """The verdict; the next probe starts at the end of the interval.
+        """Ends the probe, and accuses the target if it failed.
 
-        Who heard neither ack nor nack, but others, probably loses what it sends, and accuses
-        nobody; who hears nobody at all accuses, for it may be the last one.
+        A node that got no ack or nack but still receives other messages is probably losing its
+        outgoing packets, so it does not accuse. A node that receives nothing does accuse, because
+        it may be the only member left.
         """
         self._probe = None
         self._starts_at = max(self._cell.now_us, probe.ends_at)
@@ -190,11 +194,14 @@ class Prober:
             return
         self._author.accuse(probe.subject)
         for helper in helpers:
-            self._judge.receive(helper, probe.nacks.get(helper, ()))
+            self._statements.receive(helper, probe.nacks.get(helper, ()))
 
     def _pick(self) -> PeerId | None:
-        """Whose turn it is; who was introduced and never spoke is probed about as often as anybody
-        else, and never twice in a row: it may never speak."""
+        """Picks the next target.
+
+        Members that were introduced but have sent no statement may never answer. They are probed
+        about as often as others, but not in consecutive turns while a live member exists.
+        """
         cell = self._cell
         following = cell.view.following(cell.own.peer, self._turn())
         self._since_newcomer += 1
@@ -208,10 +215,9 @@ class Prober:
         return following
 
     def _turn(self, ago: int = 0) -> int:
-        """How far from themselves all members probe now, or did so many turns ago, as a part of
-        2^32 of the whole cell."""
+        """The probe offset of `ago` intervals ago, as a fraction of the cell in units of 2^-32."""
         cell = self._cell
-        return (cell.wall_us // cell.config.probe_interval_us - ago) * _GOLDEN & _WHOLE
+        return (cell.wall_us // cell.config.probe_interval_us - ago) * _GOLDEN & _MASK_32
 
     def _is_new(self, peer: PeerId) -> bool:
         member = self._cell.view.get(peer)

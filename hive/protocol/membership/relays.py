@@ -1,4 +1,4 @@
-"""Pings made for others (SWIM section 3.1): the answer goes to the requester only."""
+"""Indirect pings made for other members (SWIM section 3.1). Only the requester gets the result."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 
 RETRIES = 2
-"""Pings of a helper beside its first one: a lossy way to the subject must not look like death."""
+"""Retries of an indirect ping, so that packet loss is not mistaken for a failure."""
 
 PER_REQUESTER_MAX = 4
-"""Pings under way for one member: an honest one has one probe at a time. More lets fewer liars take
-all places, and whoever gets no help accuses nobody."""
+"""Indirect pings in progress per requester. An honest member runs one probe at a time. The limit
+stops a few members from taking every slot, which would keep others from detecting failures.
+"""
 
 
 @dataclass(slots=True)
@@ -29,7 +30,7 @@ class _Relay:
 
 
 class Relays:
-    """Indirect pings under way, by our own sequence."""
+    """The indirect pings in progress, keyed by this node's sequence number."""
 
     def __init__(self, cell: Cell, author: Author) -> None:
         self._cell = cell
@@ -38,7 +39,7 @@ class Relays:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the first relay retries or gives up."""
+        """When the next retry or nack is due."""
         if not self._relays:
             return None
         times = [
@@ -48,7 +49,7 @@ class Relays:
         return MonotonicUs(min(times))
 
     def request(self, requester: PeerId, request: PingRequest) -> None:
-        """Pings the subject for the requester, or nacks at once where that is not possible."""
+        """Pings the subject for the requester. Nacks at once if it is unknown or is this node."""
         cell, wait = self._cell, self._cell.config.nack_timeout_us
         own = sum(1 for relay in self._relays.values() if relay.requester == requester)
         if own >= PER_REQUESTER_MAX or len(self._relays) >= cell.config.relays_max:
@@ -69,7 +70,7 @@ class Relays:
         self._ping(sequence, request.subject)
 
     def acked(self, sender: PeerId, ack: Ack) -> bool:
-        """Passes an answer on; whether the ack belonged to a relay."""
+        """Forwards an ack to its requester. Returns False if it matches no indirect ping."""
         relay = self._relays.get(ack.sequence)
         if relay is None or sender != relay.subject:
             return False
@@ -79,13 +80,13 @@ class Relays:
         return True
 
     def delay(self, by_us: int) -> None:
-        """Moves every relay: we were not listening for that long."""
+        """Postpones all indirect pings after a local stall of `by_us`."""
         for relay in self._relays.values():
             relay.nack_at += by_us
             relay.retry_at += by_us
 
     def tick(self) -> None:
-        """Retries, then nacks."""
+        """Sends the retries and nacks that are due."""
         cell, now = self._cell, self._cell.now_us
         for sequence, relay in list(self._relays.items()):
             if now >= relay.nack_at:

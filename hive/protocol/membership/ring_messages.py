@@ -1,7 +1,7 @@
-"""What super-peers say to each other beside SWIM: who speaks for a group, and its outline.
+"""Non-SWIM messages of the hierarchy: representatives, group summaries and interests.
 
-All of it travels on the authenticated hop and says only what its sender may speak of, so nothing
-here is signed or passed on.
+The transport authenticates the sender, which reports only on itself or its own group. These
+messages are therefore neither signed nor forwarded.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from hive.wire.schema import Record, label_of_untrusted, record
 
 SPEAKERS_MAX: Final = 3
 TOKENS_MAX: Final = 32
-"""Interest tokens of one outline; a group that wants more says that it wants everything."""
+"""Interest tokens in one summary. A group with more interests sets `wants_all` instead."""
 TOKEN_BYTES: Final = 16
 
 _LEVEL = Integer(Level.CLUSTER, Level.REGION)
@@ -29,7 +29,7 @@ _TOKENS = Array(Octets(TOKEN_BYTES, TOKEN_BYTES), TOKENS_MAX)
 @record("speakers_wanted", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class SpeakersWanted(Record):
-    """Who speaks for your cell in the ring of its cluster, or for your cluster above it?"""
+    """Asks who represents the receiver's cell (level `CLUSTER`) or cluster (level `REGION`)."""
 
     level: Annotated[int, _LEVEL]
 
@@ -37,7 +37,7 @@ class SpeakersWanted(Record):
 @record("speakers", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Speakers(Record):
-    """The sender's own group as it sees it; a hint, for everybody introduces himself."""
+    """The representatives of the sender's group. Only a hint: each needs a verified record."""
 
     level: Annotated[int, _LEVEL]
     peers: Annotated[tuple[PeerId, ...], _PEERS]
@@ -46,10 +46,10 @@ class Speakers(Record):
 @record("outline", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Outline(Record):
-    """The sender's cell, told in its cluster, or its cluster, told in the ring above.
+    """A summary of the sender's cell for the cluster ring, or of its cluster for the region ring.
 
-    `root` is the digest of the view (of a cluster: of what it holds of all its cells);
-    `wants_all` says that its members want more than the `tokens` name.
+    `root` is the digest of the cell's view, or for a cluster the digest of its cells' roots.
+    `wants_all` means that the group is interested in every namespace, not only in `tokens`.
     """
 
     level: Annotated[int, _LEVEL]
@@ -63,7 +63,7 @@ class Outline(Record):
 @record("interest_told", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class InterestTold(Record):
-    """What a member wants, told to the super-peers of its cell only."""
+    """A member's namespace interests, sent only to the super-peers of its cell."""
 
     wants_all: Annotated[int, Integer(0, 1)]
     tokens: Annotated[tuple[bytes, ...], _TOKENS]
@@ -77,7 +77,7 @@ _BY_LABEL: dict[str, type[RingMessage]] = {
 
 
 def ring_message_from_untrusted(untrusted: bytes) -> RingMessage:
-    """The message of canonical bytes; raises `MalformedFrame` and nothing else."""
+    """Decodes a canonically encoded ring message. Raises only `MalformedFrame`."""
     kind = _BY_LABEL.get(label_of_untrusted(untrusted))
     if kind is None:
         raise MalformedFrame("unknown message type")

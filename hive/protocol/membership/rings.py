@@ -1,18 +1,18 @@
-"""Rings above the cell: super-peers run the same SWIM among themselves.
+"""The rings above the cell, in which elected representatives run SWIM among themselves.
 
-Theory of operation. Every node runs SWIM in its cell. Who is elected to speak for its cell
-(`election`) also runs it in the ring of its cluster, as soon as it knows of another cell there;
-who is elected from that ring to speak for the cluster also runs it in the ring of all regions, as
-soon as it knows of another cluster. Each ring is a group of its own: its statements hold in no
-other. Who is no longer elected leaves its ring with a goodbye, said again to whoever missed it and
-still asks. Whether it left more than the ring is found out by greeting it again.
+Every node runs SWIM in its cell. A node elected to represent its cell (see `election`) also joins
+the cluster ring, once it knows of another cell in the cluster. A node elected from that ring to
+represent the cluster also joins the region ring, once it knows of another cluster. Each ring is a
+separate group, and its statements are valid in no other. A node that loses its seat leaves the ring
+with a `left` statement, and repeats it to any member that still contacts it. Other members
+reconnect to learn whether it left only the ring or also the network.
 
-Everybody elects alike from what it sees, so a speaker that dies is replaced when its death is
-declared: the next one starts the ring machine, joins through the speakers of its own group, which
-are in it already, and learns the others by digest exchange. A speaker asks contacts of groups
-from which nobody is in the ring who speaks for them (`Speakers`); what they answer is a hint, and
-membership still needs the peer's own verified record. Rings take only peers whose record puts
-them there; of those of one group the elected ones count, whoever else came in.
+Every node computes the election from its own view, so a representative is replaced as soon as it is
+declared dead. The successor joins through the other representatives of its group and learns the
+remaining members by digest exchange. If a known group has no member in a ring, a representative
+asks a contact in that group who represents it (`Speakers`). The reply is only a hint: a ring admits
+a peer only if its verified record places it there. Among the admitted peers of a group, only the
+elected ones count as its representatives.
 """
 
 from __future__ import annotations
@@ -61,29 +61,33 @@ LEVELS = len(Level)
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class HierarchyConfig:
-    """The groups of one node."""
+    """Settings for a node's rings."""
 
     cluster: SwimConfig
-    """SWIM in the ring of a cluster."""
+    """SWIM settings for the cluster ring."""
     region: SwimConfig
-    """SWIM in the ring of all regions."""
+    """SWIM settings for the region ring."""
     contacts_max: int = 4_096
-    """Contacts of other cells remembered; the oldest goes first."""
+    """Contacts remembered from other cells. The oldest is evicted first."""
     seek_interval_us: int = 5 * SECOND_US
-    """Between two questions to groups from which nobody is in a ring. 1–60 s."""
+    """Longest delay from a membership change to the next search for groups missing from a ring.
+    1–60 s.
+    """
     outline_interval_us: int = 10 * SECOND_US
-    """Between two outlines of a group that changed. More: staler counts, less traffic. 1–60 s."""
+    """Shortest time between two summaries of a group that changed. 1–60 s."""
     outline_repeat_us: int = 60 * SECOND_US
-    """An outline that did not change is told again, and so is what a member wants. 10–600 s."""
+    """Time between repeats of an unchanged summary, and of a member's interests. 10–600 s."""
     settle_us: int = SECOND_US
-    """Who is new in its cell, or in the ring of its cluster, enters no ring above until it met
-    nobody for so long (`settling`). Less brings a cell of one into its ring sooner. 0–10 s."""
+    """A node that is new in its cell or cluster ring joins the ring above only after this long
+    without meeting a new member (see `settling`). 0–10 s.
+    """
     silent_after_us: int = 30 * SECOND_US
-    """After which somebody who never spoke in a ring is taken out of it. 10–300 s."""
+    """Time after which a peer that never sent a statement in a ring is removed from it. 10–300 s.
+    """
     answers_burst: int = 8
-    """Questions of one peer answered at once."""
+    """Burst size for `Speakers` replies to one peer."""
     answers_refill_us: int = SECOND_US
-    """Time for one further answer."""
+    """Time to earn one more such reply."""
 
     def __post_init__(self) -> None:
         if not SECOND_US <= self.seek_interval_us <= self.silent_after_us <= HOUR_US:
@@ -100,23 +104,23 @@ class HierarchyConfig:
 
     @classmethod
     def for_lan(cls) -> HierarchyConfig:
-        """Clusters on one site each; regions anywhere."""
+        """For clusters that each stay within one site. Regions may be anywhere."""
         return cls(cluster=SwimConfig.for_lan(), region=SwimConfig.for_internet())
 
     @classmethod
     def for_internet(cls) -> HierarchyConfig:
-        """The cells of a cluster lie as far apart as regions do."""
+        """For clusters whose cells are as far apart as regions."""
         return cls(cluster=SwimConfig.for_internet(), region=SwimConfig.for_internet())
 
 
 class Rings:
-    """The SWIM machines of one node: its cell always, the rings while it is elected."""
+    """A node's SWIM machines: one for its cell, and one for each ring that it is elected to."""
 
     __slots__ = (
         "_configs",
-        "_goodbyes",
         "_incarnation",
         "_leaving",
+        "_left_statements",
         "_own",
         "_seed",
         "is_dirty",
@@ -137,7 +141,7 @@ class Rings:
         self._seed = seed
         self._incarnation = incarnation
         self._leaving: dict[Level, None] = {}
-        self._goodbyes: dict[Level, Signed] = {}
+        self._left_statements: dict[Level, Signed] = {}
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -145,29 +149,29 @@ class Rings:
         return earliest(*[swim.deadline for swim in self.swims.values()])
 
     def is_running(self, level: Level) -> bool:
-        """Whether we take part there and do not mean to leave."""
+        """Whether this node is in the group and is not leaving it."""
         return level in self.swims and level not in self._leaving
 
     def is_gone(self, level: Level) -> bool:
-        """Whether no machine runs there, not even one that says goodbye."""
+        """Whether the group has no machine here, not even one that is still leaving."""
         return level not in self.swims
 
-    def goodbye(self, level: Level, receiver: PeerId) -> Effects:
-        """What answers whoever missed that we left a ring, so that nobody takes it for a death."""
-        said = self._goodbyes.get(level)
+    def repeat_left(self, level: Level, receiver: PeerId) -> Effects:
+        """Repeats this node's `left` statement, so that the receiver does not declare it dead."""
+        said = self._left_statements.get(level)
         return [] if said is None else [(level, Send(receiver, Gossip((said,)).to_body()))]
 
     def members(self, level: Level) -> list[Member]:
-        """The live members of a group; none where we take no part."""
+        """The group's live members. Empty if this node is not in the group."""
         swim = self.swims.get(level)
         return [] if swim is None else list(swim.view.live())
 
     def start(self, level: Level, now: Now) -> Effects:
-        """Enters a ring."""
+        """Starts a SWIM machine for the ring, at a new incarnation."""
         if level == Level.CLUSTER:
             self.settling.begin(now.monotonic_us)
         self._incarnation += 1
-        self._goodbyes.pop(level, None)
+        self._left_statements.pop(level, None)
         scope = self._own.place.cluster_scope if level == Level.CLUSTER else "regions"
         self.swims[level] = Swim(
             self._configs[level],
@@ -178,14 +182,17 @@ class Rings:
         )
         return self.tell(level, Ticked(), now)
 
-    def take_up(self, own: Introduction, now: Now) -> Effects:
-        """This node signs by another key from now on, in every group."""
+    def rotate_key(self, own: Introduction, now: Now) -> Effects:
+        """Switches to this node's new signing key in every group."""
         self._own = own
         return [pair for level in list(self.swims) for pair in self.tell(level, Joined(own), now)]
 
     def renew(self, introduction: Introduction, now: Now) -> Effects:
-        """A newer record of somebody in our groups: under another key it speaks on there, and from
-        another place it has to come anew, or it would keep its seat where it is no more."""
+        """Applies a member's new record in every group that contains the member.
+
+        A new key is updated in place. A member with a new place is removed and must rejoin, or it
+        would keep a seat for a group that it has left.
+        """
         found: Effects = []
         for level, swim in list(self.swims.items()):
             member = swim.view.get(introduction.peer)
@@ -198,34 +205,37 @@ class Rings:
         return found
 
     def leave(self, level: Level, now: Now) -> Effects:
-        """Says goodbye to a ring; its machine ends when that was told."""
+        """Starts leaving a ring. Its machine is removed once `left` has been gossiped."""
         self._leaving[level] = None
         return self.tell(level, LeaveRequested(), now)
 
     def join(self, level: Level, introduction: Introduction, now: Now) -> Effects:
-        """Somebody with a verified record that puts it there."""
+        """Adds a peer to a ring. The caller has checked that its record places it there."""
         if not self.is_running(level) or introduction.peer in self.swims[level].view:
             return []
         self.settling.met(now.monotonic_us, is_of_group=level == Level.CLUSTER)
         return self.tell(level, Joined(introduction), now)
 
     def ticked(self, now: Now) -> Effects:
-        """Time passes in every group whose time has come."""
+        """Ticks every group whose deadline has passed."""
         due = [level for level, swim in self.swims.items() if is_due(swim.deadline, now)]
         return [pair for level in due for pair in self.tell(level, Ticked(), now)]
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
-        """An answer of the driver finds its group by its token."""
+        """Routes verification results to the group encoded in the token."""
         inner, level = divmod(token, LEVELS)
         return self.tell(Level(level), Verified(Token(inner), verdicts), now)
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
-        """As `verified`."""
+        """Routes a signature to the group encoded in the token."""
         inner, level = divmod(token, LEVELS)
         return self.tell(Level(level), SignatureMade(Token(inner), signature), now)
 
     def tell(self, level: Level, event: Event, now: Now) -> Effects:
-        """An event for one group; its effects, tokens made distinct, news sifted."""
+        """Passes an event to one group and returns its effects.
+
+        Tokens are tagged with the level, and a ring's notifications are filtered.
+        """
         swim = self.swims.get(level)
         if swim is None:
             return []
@@ -235,27 +245,30 @@ class Rings:
                 case Send():
                     found.append((level, effect))
                 case Verify(token, checks):
-                    found.append((level, Verify(_outer(token, level), checks)))
+                    found.append((level, Verify(_tag_token(token, level), checks)))
                 case Sign(token, label, digest):
-                    found.append((level, Sign(_outer(token, level), label, digest)))
+                    found.append((level, Sign(_tag_token(token, level), label, digest)))
                 case PeerUnknown() if level != Level.CELL:
                     self.unknown.append((level, effect))
                 case MemberAstray():
                     found.append((level, effect))
                 case _:
                     self.is_dirty = True
-                    if level == Level.CELL or self._concerns_others(level, effect):
+                    if level == Level.CELL or self._should_emit(level, effect):
                         found.append((level, effect))
         return found
 
-    def _concerns_others(self, level: Level, news: Effect) -> bool:
-        """Of a ring only peers outside the cell are news; a goodbye may be to more than it."""
+    def _should_emit(self, level: Level, news: Effect) -> bool:
+        """Whether a ring's notification is about a peer outside this cell and should be emitted.
+
+        Also removes the ring's machine when this node has finished leaving it.
+        """
         match news:
             case MemberLeft(peer) if peer == self._own.peer and level in self._leaving:
                 ended = self.swims.pop(level)
                 own = ended.view.get(peer)
                 if own is not None and own.proof is not None:
-                    self._goodbyes[level] = own.proof
+                    self._left_statements[level] = own.proof
                 self._incarnation = max(self._incarnation, ended.incarnation)
                 self._leaving.pop(level, None)
                 return False
@@ -265,11 +278,11 @@ class Rings:
                 return False
 
     def retire(self, peer: PeerId, now: Now) -> Effects:
-        """The peer's record ended or was revoked."""
+        """Removes a peer from every group, because its record expired or was revoked."""
         return [pair for level in list(self.swims) for pair in self.tell(level, Retired(peer), now)]
 
     def silent(self, level: Level, before_us: int) -> list[PeerId]:
-        """Who was put into a ring and never spoke there."""
+        """The peers added to the ring before `before_us` that have sent no statement in it."""
         swim = self.swims.get(level)
         if swim is None:
             return []
@@ -282,9 +295,9 @@ class Rings:
 
 
 def belongs(level: Level, own: Place, place: Place) -> bool:
-    """Whether a ring of ours may take a peer of that place."""
+    """Whether a node at `own` may admit a peer at `place` to its ring at `level`."""
     return level == Level.REGION or own.shares_cluster(place)
 
 
-def _outer(token: Token, level: Level) -> Token:
+def _tag_token(token: Token, level: Level) -> Token:
     return Token(token * LEVELS + level)

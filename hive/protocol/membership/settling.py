@@ -1,8 +1,8 @@
-"""Who is still meeting a group does not speak for it.
+"""Delays joining a ring until a node has learnt its own group.
 
-A node elects from those whom it knows. A newcomer to a cell, or to the ring of a cluster, would so
-take itself for a speaker, enter the ring above, be met by everybody there, and say goodbye a moment
-later. It waits instead until it has met nobody new for a while.
+A node elects from the members that it knows. A newcomer to a cell or cluster ring would elect
+itself, join the ring above, connect to its members and leave again a moment later. It waits instead
+until no new member has appeared for a while.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ from __future__ import annotations
 from typing import Final
 
 WAITS_MAX: Final = 10
-"""So many waits at most: whoever brings members without end keeps nobody out of a ring."""
+"""The total delay is at most this many waits, so a stream of new members cannot block a node."""
 
 
 class Settling:
-    """From when on a node may enter a ring; times in monotonic microseconds."""
+    """The earliest time at which a node may join a ring, in monotonic microseconds."""
 
     __slots__ = ("_latest_at", "_wait_us", "ends_at")
 
@@ -25,17 +25,17 @@ class Settling:
         """None before the first contact."""
 
     def begin(self, now_us: int) -> None:
-        """This node is new in a group."""
+        """Starts the wait, because this node is new in a group."""
         self.ends_at = now_us + self._wait_us
         self._latest_at = now_us + WAITS_MAX * self._wait_us
 
     def met(self, now_us: int, *, is_of_group: bool) -> None:
-        """The first contact begins the wait; one of its cell or cluster ring prolongs it."""
+        """The first contact starts the wait. A new member of the node's own group extends it."""
         if self.ends_at is None:
             self.begin(now_us)
         elif is_of_group and now_us < self.ends_at:
             self.ends_at = min(now_us + self._wait_us, self._latest_at)
 
     def is_over(self, now_us: int) -> bool:
-        """Whether its elections may be acted on."""
+        """Whether the node may act on its election results."""
         return self.ends_at is not None and self.ends_at <= now_us

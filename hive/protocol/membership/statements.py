@@ -33,7 +33,7 @@ from hive.wire.ids import Inception, PeerId
 from hive.wire.interning import interned
 
 ACCUSATIONS_KEPT = 8
-"""Accusations kept of one member: those that count, and one more that says dead."""
+"""Accusations kept per member: enough for the confirmations and one `dead` statement."""
 _GONE: dict[Standing, type[MemberDied | MemberLeft]] = {
     Standing.DEAD: MemberDied,
     Standing.LEFT: MemberLeft,
@@ -41,44 +41,44 @@ _GONE: dict[Standing, type[MemberDied | MemberLeft]] = {
 
 
 class StatementHandler:
-    """Turns verified statements into standings, timers, gossip and news."""
+    """Turns verified statements into member states, timers, gossip and notifications."""
 
     def __init__(self, cell: Cell, author: Author) -> None:
         self._cell = cell
         self._author = author
-        self._strangers = UnknownPeers(cell)
+        self._unknown_peers = UnknownPeers(cell)
         self._verifier = Verifier(cell)
 
-    # what comes in
+    # Input.
 
     def receive(self, sender: PeerId, untrusted: tuple[Signed, ...]) -> None:
-        """Asks to verify what would be news; the rest of a message costs nothing."""
+        """Verifies the statements that would change the view, and skips the others."""
         fresh: list[Signed] = []
         for signed in untrusted:
             if self._verifier.is_waiting(signed) or not self._is_introduced(sender, signed):
                 continue
-            if self._is_news(signed) or _is_proven_by(fresh, signed):
+            if self._changes_view(signed) or _is_proven_by(fresh, signed):
                 fresh.append(signed)
             elif signed.is_accusation:
                 self._ask_for_proof(sender, signed)
-        self._hold(self._verifier.ask(tuple(fresh)))
+        self._apply_verified(self._verifier.ask(tuple(fresh)))
 
     def verified(self, token: Token, verdicts: tuple[bool, ...]) -> None:
-        """Applies what is genuine, if it still is news."""
-        self._hold(self._verifier.verified(token, verdicts))
+        """Applies the verified statements that would still change the view."""
+        self._apply_verified(self._verifier.verified(token, verdicts))
 
     def signed(self, token: Token, signature: bytes) -> None:
-        """Publishes statements of ours, those that still are true."""
+        """Publishes this node's newly signed statements, except those that are now out of date."""
         for own in self._author.signed(token, signature):
             if own.subject == self._cell.own.peer:
                 self._publish_self(own)
-            elif self._is_news(own):
+            elif self._changes_view(own):
                 self._apply(own)
             else:
                 self._publish_death(own)
 
     def introduce(self, introduction: Introduction) -> bool:
-        """Takes a peer in; whether it is new and said nothing yet that we remember."""
+        """Adds or updates a peer. True if it was added and no statement from it was buffered."""
         cell, known = self._cell, self._cell.view.get(introduction.peer)
         if known is not None:
             cell.view.put(replace(known, introduction=introduction))
@@ -87,19 +87,19 @@ class StatementHandler:
             cell.tally.over_capacity += 1
             return False
         cell.view.put(Member.introduced(introduction, cell.now_us))
-        remembered = self._strangers.take(introduction.peer)
+        remembered = self._unknown_peers.take(introduction.peer)
         if remembered is not None:
-            self._hold(self._verifier.ask((remembered,)))
+            self._apply_verified(self._verifier.ask((remembered,)))
         return remembered is None
 
-    def stranger(self, peer: PeerId, told_by: PeerId) -> None:
-        """Reports a peer that nobody introduced."""
-        self._strangers.report(peer, told_by)
+    def report_unknown(self, peer: PeerId, told_by: PeerId) -> None:
+        """Reports a peer that was never introduced."""
+        self._unknown_peers.report(peer, told_by)
 
-    # what time does
+    # Timers.
 
     def expire(self) -> None:
-        """Declares dead whom nobody cleared in time."""
+        """Declares members dead whose suspicion has timed out."""
         cell = self._cell
         for peer in cell.suspicions.take_due(cell.now_us):
             member = cell.view.get(peer)
@@ -107,13 +107,15 @@ class StatementHandler:
                 continue
             dead = replace(member, standing=Standing.DEAD, changed_at=cell.now_us)
             cell.view.put(dead)
-            cell.tell_of(MemberDied(peer, member.incarnation))
+            cell.emit_change(MemberDied(peer, member.incarnation))
             if not any(said.standing == Standing.DEAD for said in member.accusations):
                 self._author.declare_dead(dead)
 
     def release(self) -> None:
-        """Tells how members stand that were suppressed for flapping and have been quiet since: who
-        came back and died untold would else be a neighbour for ever."""
+        """Reports the current state of members whose flap suppression has ended.
+
+        Otherwise, a member that died while suppressed would remain an overlay neighbour forever.
+        """
         cell = self._cell
         for peer in cell.damping.release(cell.now_us):
             member = cell.view.get(peer)
@@ -122,7 +124,7 @@ class StatementHandler:
                 cell.tell(news(peer, member.incarnation))
 
     def reap(self) -> None:
-        """Forgets who has been gone for long."""
+        """Removes members that have not been live for `reap_after_us`."""
         cell = self._cell
         before = cell.now_us - cell.config.reap_after_us
         for member in [member for member in cell.view if not member.is_live]:
@@ -130,7 +132,7 @@ class StatementHandler:
                 self.forget(member.peer)
 
     def forget(self, peer: PeerId) -> None:
-        """Removes every trace of a member."""
+        """Removes a member with its timer, penalty and queued statements."""
         cell = self._cell
         if peer == cell.own.peer or peer not in cell.view:
             return
@@ -140,20 +142,20 @@ class StatementHandler:
         cell.queue.invalidate(peer)
         cell.tell(MemberReaped(peer))
 
-    # the rules
+    # Rules.
 
     def _is_introduced(self, sender: PeerId, signed: Signed) -> bool:
         view = self._cell.view
         if signed.subject not in view:
-            self._strangers.remember(signed, sender)
+            self._unknown_peers.remember(signed, sender)
             return False
         if signed.author not in view:
-            self._strangers.report(signed.author, sender)
+            self._unknown_peers.report(signed.author, sender)
             return False
         return True
 
     def _ask_for_proof(self, sender: PeerId, signed: Signed) -> None:
-        """An accusation above the incarnation that we can prove: the sender may prove it."""
+        """Pulls the subject's `alive` if an accusation names an incarnation not yet verified."""
         cell = self._cell
         is_about_us = signed.subject == cell.own.peer
         if is_about_us or signed.incarnation <= cell.incarnation_known(signed.subject):
@@ -162,13 +164,13 @@ class StatementHandler:
         if cell.exchanges.take(sender, cell.now_us):
             cell.send(sender, Pull((signed.subject,)))
 
-    def _is_news(self, signed: Signed) -> bool:
-        """Whether the statement would change anything, were its signature good."""
+    def _changes_view(self, signed: Signed) -> bool:
+        """Whether the statement would change the view if its signature were valid."""
         member = self._cell.view.get(signed.subject)
         if member is None or signed.is_accusation == (signed.author == signed.subject):
             return False
         if signed.subject == self._cell.own.peer:
-            return self._is_news_about_us(signed, published=member.incarnation)
+            return self._needs_refutation(signed, published=member.incarnation)
         if signed.standing == Standing.ALIVE:
             return signed.incarnation > member.incarnation
         if signed.standing == Standing.LEFT:
@@ -181,8 +183,12 @@ class StatementHandler:
             and all(signed.author != said.author for said in member.accusations)
         )
 
-    def _is_news_about_us(self, signed: Signed, published: int) -> bool:
-        """An accusation counts at a published incarnation only: none can be signed ahead."""
+    def _needs_refutation(self, signed: Signed, published: int) -> bool:
+        """Whether this node must refute the statement.
+
+        An accusation counts only at an incarnation that this node has already published, so an
+        accuser cannot sign one in advance.
+        """
         ours = self._cell.incarnation
         if self._cell.is_leaving:
             return False
@@ -192,11 +198,10 @@ class StatementHandler:
             return signed.incarnation >= ours
         return signed.incarnation == ours == published
 
-    def _hold(self, genuine: tuple[Signed, ...]) -> None:
-        """Applies what still is news, by those who still are members: some left while the
-        signature was looked at."""
+    def _apply_verified(self, genuine: tuple[Signed, ...]) -> None:
+        """Applies verified statements, rechecking each because the view may have changed."""
         for signed in genuine:
-            if signed.author in self._cell.view and self._is_news(signed):
+            if signed.author in self._cell.view and self._changes_view(signed):
                 self._apply_within_budget(signed)
 
     def _apply_within_budget(self, signed: Signed) -> None:
@@ -207,16 +212,16 @@ class StatementHandler:
         self._apply(signed)
 
     def _apply(self, signed: Signed) -> None:
-        """The statement is verified and news."""
+        """Applies a statement that is verified and changes the view."""
         if signed.subject == self._cell.own.peer:
             self._refute(signed)
         elif signed.is_accusation:
             self._suspect(signed)
         else:
-            self._renew(signed)
+            self._apply_self_statement(signed)
 
-    def _renew(self, signed: Signed) -> None:
-        """The subject itself says that it is alive, or that it left."""
+    def _apply_self_statement(self, signed: Signed) -> None:
+        """Applies a member's own `alive` or `left` statement."""
         cell, member = self._cell, self._cell.view.get(signed.subject)
         assert member is not None
         signed = interned(signed)
@@ -231,9 +236,9 @@ class StatementHandler:
         cell.queue.push(signed)
         if standing == Standing.ALIVE:
             cell.renewed.append(signed.subject)
-            cell.tell_of(MemberAlive(signed.subject, signed.incarnation))
+            cell.emit_change(MemberAlive(signed.subject, signed.incarnation))
         else:
-            cell.tell_of(MemberLeft(signed.subject, signed.incarnation))
+            cell.emit_change(MemberLeft(signed.subject, signed.incarnation))
 
     def _suspect(self, signed: Signed) -> None:
         cell, member = self._cell, self._cell.view.get(signed.subject)
@@ -242,16 +247,16 @@ class StatementHandler:
             said.standing == Standing.DEAD for said in member.accusations
         )
         accused = replace(member, accusations=(*member.accusations, signed))
-        confirmed = self._weight(accused) - 1
+        confirmed = self._accuser_count(accused) - 1
         if member.standing == Standing.ALIVE:
             accused = replace(accused, standing=Standing.SUSPECT, changed_at=cell.now_us)
-            self._begin(signed)
+            self._start_suspicion(signed)
         cell.view.put(accused)
         if is_first_dead or confirmed <= cell.suspicions.wanted(signed.subject):
             cell.queue.push(signed)
         cell.suspicions.confirm(signed.subject, confirmed)
 
-    def _begin(self, signed: Signed) -> None:
+    def _start_suspicion(self, signed: Signed) -> None:
         cell, config = self._cell, self._cell.config
         count = cell.view.live_count
         shortest = max(
@@ -262,10 +267,10 @@ class StatementHandler:
         cell.suspicions.begin(
             signed.subject, cell.now_us, shortest, config.suspicion_maximum_factor, wanted
         )
-        cell.tell_of(MemberSuspected(signed.subject, signed.incarnation, signed.author))
+        cell.emit_change(MemberSuspected(signed.subject, signed.incarnation, signed.author))
 
-    def _weight(self, member: Member) -> int:
-        """How many accusers count: of each org no more than its share."""
+    def _accuser_count(self, member: Member) -> int:
+        """The number of accusers that count, after the cap per organisation."""
         per_org: dict[Inception, int] = {}
         for said in member.accusations:
             if (accuser := self._cell.view.get(said.author)) is not None:
@@ -277,14 +282,14 @@ class StatementHandler:
         return sum(min(count, share) for count in per_org.values())
 
     def _refute(self, signed: Signed) -> None:
-        """Answers with a newer incarnation; an accusation also says that we may be slow."""
+        """Announces a higher incarnation. Being accused also worsens local health."""
         cell = self._cell
         if signed.incarnation >= INCARNATION_MAX:
             return
         cell.incarnation = signed.incarnation + 1
         if signed.is_accusation:
             cell.health.worsen()
-        self._author.say_alive()
+        self._author.announce_alive()
         cell.tell(SelfRefuted(cell.incarnation))
 
     def _publish_self(self, own: Signed) -> None:
@@ -298,7 +303,7 @@ class StatementHandler:
         cell.queue.push(own)
 
     def _publish_death(self, own: Signed) -> None:
-        """Our death verdict: evidence for whoever missed it, while nothing newer holds."""
+        """Gossips this node's `dead` statement, unless the member's state has changed since."""
         cell, member = self._cell, self._cell.view.get(own.subject)
         if (
             member is None
@@ -311,7 +316,7 @@ class StatementHandler:
         cell.queue.push(own)
 
     def _make_room(self) -> bool:
-        """Forgets the one that has been gone longest, if anybody is gone."""
+        """Evicts the member that died or left earliest. Returns False if there is none."""
         gone = [m for m in self._cell.view if m.standing in (Standing.DEAD, Standing.LEFT)]
         if not gone:
             return False
@@ -320,7 +325,7 @@ class StatementHandler:
 
 
 def _is_proven_by(fresh: list[Signed], accusation: Signed) -> bool:
-    """Whether the subject's own statement stands before the accusation in the same message."""
+    """Whether the same message holds an earlier `alive` for the accused incarnation."""
     return accusation.is_accusation and any(
         signed.subject == accusation.subject
         and signed.standing == Standing.ALIVE

@@ -1,9 +1,11 @@
-"""How long a suspicion waits: Lifeguard (arXiv 1707.00788) section IV.B, in integers.
+"""Suspicion timeouts, after Lifeguard (arXiv 1707.00788) section IV.B.
 
-shortest = multiplier · max(1, log10 n) · probe interval, never below the floor;
-longest = factor · shortest; with C of k wanted confirmations beside the first accuser
-timeout = max(shortest, longest − (longest − shortest) · log(C + 1) / log(k + 1)).
-Logarithms are fixed-point, so that every machine and every twin waits the same microsecond.
+- shortest = multiplier · max(1, log10 n) · probe interval, and at least the configured floor
+- longest = factor · shortest
+- timeout = max(shortest, longest − (longest − shortest) · log(C + 1) / log(k + 1))
+
+C is the number of accusers after the first, and k the number of confirmations wanted. The
+logarithms are fixed-point, so every platform computes the same timeout.
 """
 
 from __future__ import annotations
@@ -34,18 +36,18 @@ def log2_fixed(number: int) -> int:
 
 
 def shortest_us(live_count: int, multiplier_milli: int, probe_interval_us: int) -> int:
-    """The suspicion of a fully confirmed accusation among `live_count` members."""
+    """The timeout of a fully confirmed suspicion among `live_count` members."""
     ten = log2_fixed(10)
     return probe_interval_us * multiplier_milli * max(ten, log2_fixed(live_count)) // (1_000 * ten)
 
 
 def confirmations_wanted(live_count: int, confirmations: int) -> int:
-    """k: none where fewer than k members besides subject and accuser exist."""
+    """Lifeguard's k, or 0 if fewer than k members exist besides the subject and the accuser."""
     return confirmations if live_count - 2 >= confirmations else 0
 
 
 def timeout_us(shortest: int, factor: int, wanted: int, confirmed: int) -> int:
-    """The wait after `confirmed` accusers beside the first, `wanted` of them being enough."""
+    """The suspicion timeout with `confirmed` of the `wanted` confirmations."""
     if confirmed >= wanted:
         return shortest
     longest = factor * shortest
@@ -58,8 +60,8 @@ def sends_max(live_count: int, multiplier: int) -> int:
     return multiplier * len(str(live_count))
 
 
-ASKS = 2
-"""Times that a suspected member is asked once more before its timer runs out."""
+RECHECKS = 2
+"""How often a suspect is rechecked shortly before its timer expires."""
 
 
 @dataclass(slots=True)
@@ -69,15 +71,15 @@ class _Timer:
     factor: int
     wanted: int
     deadline: int
-    asks_left: int = ASKS
+    asks_left: int = RECHECKS
 
     def due_at(self, ask_us: int) -> int:
-        """When the subject is asked again, or the timer runs out."""
+        """When the next recheck is due or, with none left, when the timer expires."""
         return self.deadline - self.asks_left * ask_us
 
 
 class Suspicions:
-    """The running timers, at most one a member; `ask_us` lies between the last asks and the end."""
+    """Suspicion timers, one per suspect. Rechecks are `ask_us` apart and precede the expiry."""
 
     def __init__(self, ask_us: int = 0) -> None:
         self._ask_us = ask_us
@@ -86,41 +88,40 @@ class Suspicions:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the first of them runs out, or its subject is to be asked once more."""
+        """When the next recheck or expiry is due."""
         return None if self._deadline is None else MonotonicUs(self._deadline)
 
     def wanted(self, subject: PeerId) -> int:
-        """The confirmations that the suspicion of `subject` still may use; 0 where none runs."""
+        """The confirmations wanted for the suspicion of `subject`, or 0 if it has no timer."""
         timer = self._timers.get(subject)
         return 0 if timer is None else timer.wanted
 
     def begin(self, subject: PeerId, now_us: int, shortest: int, factor: int, wanted: int) -> None:
-        """Starts the timer with its first accuser."""
+        """Starts the timer for a first accusation."""
         deadline = now_us + timeout_us(shortest, factor, wanted, 0)
         self._timers[subject] = _Timer(now_us, shortest, factor, wanted, deadline)
-        self._settle()
+        self._update_deadline()
 
     def confirm(self, subject: PeerId, confirmed: int) -> None:
-        """Shortens the timer, counted from its start."""
+        """Shortens the timeout for `confirmed` confirmations, measured from the timer's start."""
         if (timer := self._timers.get(subject)) is not None:
             wait = timeout_us(timer.shortest, timer.factor, timer.wanted, confirmed)
             timer.deadline = min(timer.deadline, timer.started_at + wait)
-            self._settle()
+            self._update_deadline()
 
     def cancel(self, subject: PeerId) -> None:
-        """Forgets the timer, if one runs."""
         if self._timers.pop(subject, None) is not None:
-            self._settle()
+            self._update_deadline()
 
     def delay(self, by_us: int) -> None:
-        """Moves every timer: we were not listening for that long."""
+        """Postpones all timers after a local stall of `by_us`."""
         for timer in self._timers.values():
             timer.started_at += by_us
             timer.deadline += by_us
-        self._settle()
+        self._update_deadline()
 
-    def take_asks(self, now_us: int) -> list[PeerId]:
-        """The subjects to be asked now, in order of peer id; none beyond its end."""
+    def take_rechecks(self, now_us: int) -> list[PeerId]:
+        """Returns the suspects due for a recheck, sorted by peer id. Expired ones are left out."""
         if self._deadline is None or now_us < self._deadline:
             return []
         due = []
@@ -130,25 +131,25 @@ class Suspicions:
                 timer.asks_left -= 1
                 if timer.deadline > now_us:
                     due.append(peer)
-        self._settle()
+        self._update_deadline()
         return due
 
     def hold(self, until_us: int) -> None:
-        """Lets none run out before then."""
+        """Extends every timer to at least `until_us`."""
         for timer in self._timers.values():
             timer.deadline = max(timer.deadline, until_us)
-        self._settle()
+        self._update_deadline()
 
     def take_due(self, now_us: int) -> list[PeerId]:
-        """Removes the timers that ran out and gives their subjects, in order of peer id."""
+        """Removes the expired timers and returns their subjects, sorted by peer id."""
         if self._deadline is None or now_us < self._deadline:
             return []
         due = sorted(peer for peer, timer in self._timers.items() if timer.deadline <= now_us)
         for peer in due:
             del self._timers[peer]
-        self._settle()
+        self._update_deadline()
         return due
 
-    def _settle(self) -> None:
+    def _update_deadline(self) -> None:
         due = (timer.due_at(self._ask_us) for timer in self._timers.values())
         self._deadline = min(due, default=None)

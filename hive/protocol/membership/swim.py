@@ -1,33 +1,30 @@
-"""SWIM with Lifeguard's extensions in one cell: the door, the timers and the messages.
+"""SWIM with Lifeguard for one group (Das et al. 2002; Dadgar et al. 2017, arXiv 1707.00788).
 
-Theory of operation (Das et al. 2002, "SWIM"; Dadgar et al. 2017, "Lifeguard", arXiv 1707.00788)
+Each member probes one other member per interval (`prober`). If its pings go unanswered, it asks
+three helpers to ping the target (`relays`). A helper that gets no answer replies with a nack and
+its own signed suspicion. A missing nack suggests that the prober itself is slow (`health`), so its
+next probes wait longer.
 
-Every member probes one other member an interval, and all take turns (`prober`). It pings,
-repeats the ping, and at the ping timeout asks three helpers (`relays`) to ping for it. A helper
-that hears nothing says so (nack) and signs its own suspicion; a helper that says nothing at all
-means that we ourselves are slow (`health`), and our next probes take longer.
+A failed probe produces a suspicion: a statement about one incarnation of the subject, signed by the
+accuser. Statements spread in gossip messages and on pings and acks (`gossip_queue`). A suspect
+still counts as live. Pings to it carry the accusation (the buddy system), so it can refute it by
+signing `alive` at the next incarnation. Each further accuser shortens the timeout (`suspicion`),
+and the nacks of one probe are enough to reach the minimum. In case a refutation was lost, each node
+rechecks the suspect twice before the timeout. It then declares the member dead itself; another
+node's `dead` statement counts only as one more accusation.
 
-A probe without an answer makes a suspicion: a statement about the subject at one incarnation,
-signed by its accuser. Statements spread by gossip (`gossip_queue`), on their own and on the back
-of pings and acks. A suspected member still counts as live, and whoever pings it hands it the
-accusation (buddy system), so that it can refute by signing alive at its next incarnation. Each
-further accuser shortens the suspicion (`suspicion`): the nacks of the first probe are enough to
-bring it to its shortest at once. Shortly before it runs out each node asks the member twice more,
-and somebody else what is known of it, for the refutation may have been lost on its way; then it
-declares the member dead by itself: nobody's word kills, a "dead" of others is one more accuser.
+Defences against malicious members (`statements`): each statement is verified by its own signature,
+whoever forwards it. An accusation is valid only at the subject's last signed incarnation, so nobody
+else can inflate that number. Accusers are rate limited and capped per organisation. Replies go to
+the authenticated sender, never to an address in the message.
 
-Insider defences (`statements`): statements count by their own signature, whoever passes
-them on; an accusation holds only at the incarnation that its subject signed last, so a number
-can neither be inflated nor wrapped; accusers have budgets and orgs have shares; answers go to
-the authenticated sender of a question, never to an address named in it.
+Lost statements are recovered in three ways. Pings and acks carry the receiver's incarnation as the
+sender knows it. An accusation at an unknown incarnation makes the receiver pull the subject's
+`alive`. And members periodically compare view digests (`digest_exchange`), also with dead members,
+so that the end of a partition is noticed.
 
-Who missed something is healed three ways: pings and acks say which incarnation of the other
-they know; an accusation above the proven incarnation pulls the proof; and every few seconds two
-views compare 32 bytes and exchange only what differs (`digest_exchange`), also with the dead, so
-that a healed partition is noticed.
-
-Keys of members come from `Joined` only; who is named without being introduced is reported as
-`PeerUnknown`. A node that wakes late blames itself: timers move by the delay.
+Members' keys come only from `Joined` events; any other peer is reported as `PeerUnknown`. A node
+that misses a deadline postpones its timers rather than suspect other members.
 """
 
 from __future__ import annotations
@@ -72,11 +69,11 @@ from hive.wire.ids import PeerId
 
 
 class Swim:
-    """The membership machine of one node.
+    """One node's SWIM state machine for one group.
 
-    `incarnation` is the first one signed, at least 1 and above every one of earlier lives: the
-    composer derives it from a durable boot counter. `view` may hold members already known. `scope`
-    names the group: statements hold in the group in which they were made only.
+    `incarnation` is the first one to sign. It must be at least 1 and higher than any used before a
+    restart, so the caller derives it from a durable boot counter. `view` may hold known members.
+    `scope` names the group; statements are valid only in the group in which they were signed.
     """
 
     def __init__(
@@ -92,16 +89,16 @@ class Swim:
         view = View(own.peer) if view is None else view
         self._cell = Cell(config, own, seed, incarnation, view, scope)
         self._author = Author(self._cell)
-        self._judge = StatementHandler(self._cell, self._author)
-        self._prober = Prober(self._cell, self._judge, self._author)
+        self._statements = StatementHandler(self._cell, self._author)
+        self._prober = Prober(self._cell, self._statements, self._author)
         self._relays = Relays(self._cell, self._author)
-        self._exchange = DigestExchange(self._cell, self._judge)
-        self._life = incarnation
+        self._exchange = DigestExchange(self._cell, self._statements)
+        self._first_incarnation = incarnation
         self._gossip_at: int | None = None
         self._is_started = False
-        self._is_leave_told = False
+        self._has_left = False
         self.deadline: MonotonicUs | None = None
-        """When it next wants a `Ticked`; None before the first event: then feed one at once."""
+        """When the next `Ticked` is due. None before the first event, which should come at once."""
 
     def _next_due(self) -> MonotonicUs | None:
         return earliest(
@@ -115,48 +112,49 @@ class Swim:
 
     @property
     def view(self) -> View:
-        """Who is known; to be read only."""
+        """The known members. Read-only."""
         return self._cell.view
 
     @property
     def tally(self) -> Tally:
-        """What was dropped and why; to be read only."""
+        """Counters of dropped input. Read-only."""
         return self._cell.tally
 
     @property
     def is_full(self) -> bool:
-        """Whether nobody further is taken in before somebody dead is forgotten."""
+        """Whether the view has reached `members_max`."""
         return len(self._cell.view) >= self._cell.config.members_max
 
     @property
     def incarnation(self) -> int:
-        """Our newest incarnation."""
+        """This node's current incarnation."""
         return self._cell.incarnation
 
     @property
     def health_score(self) -> int:
-        """Lifeguard's local health: 0 is well."""
+        """Lifeguard's local health score. 0 is healthy."""
         return self._cell.health.score
 
     @property
     def is_leaving(self) -> bool:
-        """Whether we said goodbye."""
+        """Whether this node was asked to leave."""
         return self._cell.is_leaving
 
     def is_suppressed(self, peer: PeerId) -> bool:
-        """Whether the member flaps: it holds no seat."""
+        """Whether flap damping suppresses the member, which also excludes it from elections."""
         return self._cell.damping.is_suppressed(peer)
 
     @property
-    def crowd(self) -> tuple[int, int, int]:
-        """Equal as long as the same members of this very group are live, in the same places, and
-        the same ones suppressed: what is elected follows from nothing else."""
-        return self._life, self._cell.view.crowd, self._cell.damping.version
+    def live_version(self) -> tuple[int, int, int]:
+        """A cache key for elections. It changes with the live members, their records or the
+        suppressed set, and when the machine is replaced.
+        """
+        return self._first_incarnation, self._cell.view.live_version, self._cell.damping.version
 
     def handle(self, event: Event, now: Now) -> tuple[Effect, ...]:
-        """Takes one event and gives the effects in the order in which they must happen."""
+        """Handles one event and returns its effects, which must be performed in order."""
         self._cell.now_us, self._cell.wall_us = now.monotonic_us, now.wall_us
-        self._forgive_stall()
+        self._compensate_for_stall()
         self._start()
         match event:
             case Received(sender, untrusted_payload):
@@ -164,28 +162,28 @@ class Swim:
             case Ticked():
                 self._tick()
             case Verified(token, verdicts):
-                self._judge.verified(token, verdicts)
+                self._statements.verified(token, verdicts)
             case SignatureMade(token, signature):
-                self._judge.signed(token, signature)
+                self._statements.signed(token, signature)
             case Joined(introduction):
                 self._introduce(introduction)
             case LeaveRequested():
                 if not self._cell.is_leaving:
-                    self._author.say_left()
+                    self._author.announce_left()
             case Retired(peer):
-                self._judge.forget(peer)
+                self._statements.forget(peer)
             case _:
                 assert_never(event)
-        self._follow_news()
+        self._probe_revived()
         self._author.sign()
         self._arm_gossip()
         self.deadline = self._next_due()
         return self._cell.take_outbox()
 
-    # life
+    # Lifecycle.
 
     def _start(self) -> None:
-        """The first event: enter the view, sign that we are alive, start the rounds."""
+        """On the first event: adds this node to the view, signs `alive` and starts the timers."""
         if self._is_started:
             return
         self._is_started = True
@@ -196,11 +194,13 @@ class Swim:
             if member.peer != cell.own.peer:
                 self._prober.insert(member.peer)
         self._exchange.start()
-        self._author.say_alive()
+        self._author.announce_alive()
 
-    def _forgive_stall(self) -> None:
-        """A deadline missed is our own fault, not the others': what was said meanwhile waits
-        to be heard before anybody is declared dead."""
+    def _compensate_for_stall(self) -> None:
+        """Extends the timers if this node missed its deadline.
+
+        Refutations that arrived during the stall must be read before any member is declared dead.
+        """
         cell, due = self._cell, self.deadline
         late = 0 if due is None else cell.now_us - due
         if late < cell.config.gossip_interval_us // 2:
@@ -218,31 +218,31 @@ class Swim:
     def _introduce(self, introduction: Introduction) -> None:
         cell, peer = self._cell, introduction.peer
         if peer == cell.own.peer:
-            self._author.take_up(introduction)
+            self._author.rotate_key(introduction)
             return
         is_alone = cell.view.live_count <= 1
-        says_nothing_yet = self._judge.introduce(introduction)
+        says_nothing_yet = self._statements.introduce(introduction)
         if peer not in cell.view:
             return
         self._prober.insert(peer)
-        self._exchange.seek(peer)
+        self._exchange.prioritise(peer)
         if says_nothing_yet:
             cell.send(peer, Ping(cell.next_token(), 0, ()))
         if is_alone:
             self._exchange.offer(peer)
 
-    def _follow_news(self) -> None:
-        """Who came back to life is probed again."""
+    def _probe_revived(self) -> None:
+        """Hands members that became alive during this event to the prober."""
         for peer in self._cell.renewed:
             self._prober.insert(peer)
         self._cell.renewed.clear()
 
-    # time
+    # Timers.
 
     def _tick(self) -> None:
-        self._exchange.ask_again()
-        self._judge.expire()
-        self._judge.release()
+        self._exchange.recheck_suspects()
+        self._statements.expire()
+        self._statements.release()
         self._prober.tick()
         self._relays.tick()
         self._exchange.tick()
@@ -257,27 +257,27 @@ class Swim:
             if member is not None and (statements := cell.statements_for(member)):
                 cell.send(peer, Gossip(statements))
         if cell.is_leaving:
-            self._tell_leave()
+            self._finish_leaving()
 
-    def _tell_leave(self) -> None:
-        """Our goodbye has been said as often as it should, or there is nobody to hear it."""
+    def _finish_leaving(self) -> None:
+        """Emits this node's `MemberLeft` once `left` is gossiped or no live member remains."""
         cell, own = self._cell, self._cell.view.get(self._cell.own.peer)
-        if self._is_leave_told or own is None or own.proof is None:
+        if self._has_left or own is None or own.proof is None:
             return
         is_signed = own.standing == Standing.LEFT
         if is_signed and (not cell.queue.holds(own.proof) or cell.view.live_count == 0):
-            self._is_leave_told = True
+            self._has_left = True
             cell.tell(MemberLeft(own.peer, own.incarnation))
 
     def _arm_gossip(self) -> None:
-        if self._gossip_at is None and (len(self._cell.queue) > 0 or self._wants_to_tell_leave):
+        if self._gossip_at is None and (len(self._cell.queue) > 0 or self._is_leave_pending):
             self._gossip_at = self._cell.now_us + self._cell.config.gossip_interval_us
 
     @property
-    def _wants_to_tell_leave(self) -> bool:
-        return self._cell.is_leaving and not self._is_leave_told
+    def _is_leave_pending(self) -> bool:
+        return self._cell.is_leaving and not self._has_left
 
-    # messages
+    # Messages.
 
     def _receive(self, sender: PeerId, untrusted_payload: bytes) -> None:
         try:
@@ -289,13 +289,13 @@ class Swim:
             return
         member = self._cell.view.get(sender)
         if member is None:
-            self._receive_from_stranger(sender, message)
+            self._receive_from_unknown(sender, message)
         else:
             self._receive_from(member, message)
 
-    def _receive_from_stranger(self, sender: PeerId, message: Message) -> None:
-        """The hop is attested, so a ping is answered; nothing else counts before the record."""
-        self._judge.stranger(sender, sender)
+    def _receive_from_unknown(self, sender: PeerId, message: Message) -> None:
+        """Reports an unknown sender and answers only its pings; the transport authenticated it."""
+        self._statements.report_unknown(sender, sender)
         if isinstance(message, Ping):
             own = self._cell.own.peer
             self._cell.send(sender, Ack(message.sequence, own, 0, ()))
@@ -305,38 +305,38 @@ class Swim:
         self._cell.heard_at = self._cell.now_us
         match message:
             case Ping():
-                self._answer(member, message)
-                self._judge.receive(sender, message.statements)
+                self._answer_ping(member, message)
+                self._statements.receive(sender, message.statements)
             case Ack():
                 if not self._relays.acked(sender, message):
                     self._prober.acked(sender, message)
                 self._catch_up(member, message.incarnation_known)
-                self._judge.receive(sender, message.statements)
+                self._statements.receive(sender, message.statements)
             case Nack():
                 self._prober.nacked(sender, message)
             case PingRequest():
                 self._relays.request(sender, message)
             case Gossip():
-                self._judge.receive(sender, message.statements)
+                self._statements.receive(sender, message.statements)
             case DigestOffer():
-                self._exchange.offered(sender, message)
+                self._exchange.on_offer(sender, message)
             case Buckets():
-                self._exchange.compare(sender, message)
+                self._exchange.on_buckets(sender, message)
             case Summary():
-                self._exchange.summarised(sender, message)
+                self._exchange.on_summary(sender, message)
             case Pull():
-                self._exchange.pulled(sender, message)
+                self._exchange.on_pull(sender, message)
             case _:
                 assert_never(message)
 
-    def _answer(self, member: Member, ping: Ping) -> None:
+    def _answer_ping(self, member: Member, ping: Ping) -> None:
         cell = self._cell
         is_behind = ping.incarnation_known < cell.incarnation
         statements = cell.statements_for(member, is_behind=is_behind, is_asked=True)
         cell.send(member.peer, Ack(ping.sequence, cell.own.peer, member.incarnation, statements))
 
     def _catch_up(self, member: Member, incarnation_known: int) -> None:
-        """Sends our newer incarnation to a member that does not know it."""
+        """Sends this node's latest `alive` to a member that knows an older incarnation."""
         own = self._cell.view.get(self._cell.own.peer)
         if own is not None and own.proof is not None and incarnation_known < own.incarnation:
             self._cell.send(member.peer, Gossip((own.proof,)))

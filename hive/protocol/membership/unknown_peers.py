@@ -11,41 +11,41 @@ from hive.wire.ids import PeerId
 
 
 @dataclass(slots=True)
-class _Stranger:
+class _UnknownPeer:
     signed: Signed | None
     reported_at: int
 
 
 class UnknownPeers:
-    """At most `unknown_max`; the one heard of first makes room."""
+    """Holds at most `unknown_max` peers, and evicts the oldest first."""
 
     def __init__(self, cell: Cell) -> None:
         self._cell = cell
-        self._strangers: dict[PeerId, _Stranger] = {}
+        self._peers: dict[PeerId, _UnknownPeer] = {}
 
     def remember(self, signed: Signed, told_by: PeerId) -> None:
-        """Keeps the newest alive statement of an unknown subject, unverified."""
+        """Reports the unknown subject and buffers its newest `alive` statement, unverified."""
         self.report(signed.subject, told_by)
-        stranger = self._strangers[signed.subject]
+        unknown = self._peers[signed.subject]
         if signed.standing != Standing.ALIVE or signed.author != signed.subject:
             return
-        if stranger.signed is None or signed.incarnation > stranger.signed.incarnation:
-            stranger.signed = signed
+        if unknown.signed is None or signed.incarnation > unknown.signed.incarnation:
+            unknown.signed = signed
 
     def report(self, peer: PeerId, told_by: PeerId) -> None:
-        """Tells of the peer, at most once every `unknown_retry_us`."""
-        cell, known = self._cell, self._strangers.get(peer)
+        """Emits `PeerUnknown`, at most once per `unknown_retry_us` for each peer."""
+        cell, known = self._cell, self._peers.get(peer)
         if known is not None and cell.now_us < known.reported_at + cell.config.unknown_retry_us:
             return
         if known is None:
-            if len(self._strangers) >= cell.config.unknown_max:
-                del self._strangers[next(iter(self._strangers))]
-            self._strangers[peer] = _Stranger(None, cell.now_us)
+            if len(self._peers) >= cell.config.unknown_max:
+                del self._peers[next(iter(self._peers))]
+            self._peers[peer] = _UnknownPeer(None, cell.now_us)
         else:
             known.reported_at = cell.now_us
         cell.tell(PeerUnknown(peer, told_by))
 
     def take(self, peer: PeerId) -> Signed | None:
-        """Forgets the peer, now introduced, and gives its last word."""
-        stranger = self._strangers.pop(peer, None)
-        return None if stranger is None else stranger.signed
+        """Removes a peer that has now been introduced, and returns its buffered statement."""
+        unknown = self._peers.pop(peer, None)
+        return None if unknown is None else unknown.signed

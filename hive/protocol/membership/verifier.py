@@ -1,4 +1,4 @@
-"""Signatures of statements: each root is verified once, however many statements hang on it."""
+"""Verifies statement signatures, once per Merkle root however many statements share it."""
 
 from __future__ import annotations
 
@@ -12,36 +12,36 @@ from hive.protocol.membership.messages import SIGNED_LABEL, Signed
 from hive.wire.ids import Digest
 
 ROOTS_KEPT: Final = 256
-"""Roots remembered as genuine, some 150 B each: the storms of one moment."""
+"""Verified roots that are cached, about 150 B each. Enough for one burst of gossip."""
 
-_Proven: TypeAlias = tuple[bytes, Digest]
+_SignedRoot: TypeAlias = tuple[bytes, Digest]
 """A public key and a root that it signed."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Batch:
-    statements: tuple[tuple[Signed, _Proven], ...]
-    asked: tuple[_Proven, ...]
+    statements: tuple[tuple[Signed, _SignedRoot], ...]
+    asked: tuple[_SignedRoot, ...]
 
 
 class Verifier:
-    """Asks for what is not known to be genuine, and gives back what is."""
+    """Requests signature checks for statements, and caches the verified roots."""
 
     def __init__(self, cell: Cell) -> None:
         self._cell = cell
         self._batches: dict[Token, _Batch] = {}
         self._waiting: dict[Signed, None] = {}
-        self._genuine: BoundedMap[_Proven, None] = BoundedMap(ROOTS_KEPT)
+        self._verified_roots: BoundedMap[_SignedRoot, None] = BoundedMap(ROOTS_KEPT)
 
     def is_waiting(self, signed: Signed) -> bool:
-        """Whether this statement is being verified."""
+        """Whether this statement is awaiting verification."""
         return signed in self._waiting
 
     def ask(self, fresh: tuple[Signed, ...]) -> tuple[Signed, ...]:
-        """Asks to verify statements of known authors; what is genuine already comes back."""
+        """Returns the statements if all their roots are cached; otherwise requests verification."""
         cell = self._cell
         found = tuple(self._with_root(fresh))
-        asked = {proven: signed for signed, proven in found if proven not in self._genuine}
+        asked = {proven: signed for signed, proven in found if proven not in self._verified_roots}
         if not asked:
             return tuple(signed for signed, _ in found)
         if len(self._batches) >= cell.config.verifications_max:
@@ -55,14 +55,14 @@ class Verifier:
         return ()
 
     def verified(self, token: Token, verdicts: tuple[bool, ...]) -> tuple[Signed, ...]:
-        """What of a batch is genuine, in its order; without verdicts nobody looked at it."""
+        """Returns the batch's valid statements in order. A root with no verdict is not valid."""
         batch = self._batches.pop(token, None)
         if batch is None:
             return ()
         open_still = dict.fromkeys(batch.asked)
         for proven, holds in zip(batch.asked, verdicts, strict=False):
             if holds:
-                self._genuine.put(proven, None)
+                self._verified_roots.put(proven, None)
                 del open_still[proven]
             else:
                 self._cell.tally.bad_signatures += 1
@@ -70,8 +70,8 @@ class Verifier:
             self._waiting.pop(signed, None)
         return tuple(signed for signed, proven in batch.statements if proven not in open_still)
 
-    def _with_root(self, fresh: tuple[Signed, ...]) -> list[tuple[Signed, _Proven]]:
-        found: list[tuple[Signed, _Proven]] = []
+    def _with_root(self, fresh: tuple[Signed, ...]) -> list[tuple[Signed, _SignedRoot]]:
+        found: list[tuple[Signed, _SignedRoot]] = []
         for signed in fresh:
             author, root = self._cell.view.get(signed.author), signed.root(self._cell.scope)
             if author is None or root is None:
@@ -80,7 +80,7 @@ class Verifier:
                 found.append((signed, (author.introduction.public_key, root)))
         return found
 
-    def _check(self, signed: Signed, proven: _Proven) -> Check:
+    def _check(self, signed: Signed, proven: _SignedRoot) -> Check:
         author = self._cell.view.get(signed.author)
         assert author is not None
         algorithm = author.introduction.algorithm

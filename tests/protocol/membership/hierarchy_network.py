@@ -1,7 +1,7 @@
-"""A small deterministic network of whole hierarchies: cells, clusters and regions.
+"""A small deterministic network of `Hierarchy` machines.
 
-Everybody is in contact with whom it was introduced to; who is sought is introduced a moment
-later, as the composer would by the DHT.
+Nodes know only the peers introduced to them. A peer reported as unknown is introduced shortly
+afterwards, as `Peer` would do through the DHT.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class HierarchyNetwork:
         self.nodes[name].is_up = False
 
     def revive(self, name: str, *greets: str) -> None:
-        """Another life of a node that is down; those it greets greet it too."""
+        """Restarts a stopped node, and introduces it and each of `greets` to each other."""
         node = self.nodes[name]
         own, life = node.identity.introduction, node.life + 1
         self.add(name, own.place, node.org, incarnation=life << 20).life = life
@@ -106,18 +106,18 @@ class HierarchyNetwork:
         node = self.nodes[name]
         if not node.is_up:
             return
-        door, now = node.hierarchy, now_at(self.now)
+        hierarchy, now = node.hierarchy, now_at(self.now)
         match what:
             case ("tick",):
-                effects = door.ticked(now)
+                effects = hierarchy.ticked(now)
             case ("met", introduction) if not self.nodes[self.names[introduction.peer]].is_up:  # type: ignore[attr-defined]
                 return
             case ("join" | "met", introduction):
-                effects = door.joined(introduction, now)  # type: ignore[arg-type]
+                effects = hierarchy.joined(introduction, now)  # type: ignore[arg-type]
             case ("datagram", Level.ASIDE, sender, payload):
-                effects = door.told(sender, payload, now)  # type: ignore[arg-type]
+                effects = hierarchy.told(sender, payload, now)  # type: ignore[arg-type]
             case ("datagram", level, sender, payload):
-                effects = door.received(level, sender, payload, now)  # type: ignore[arg-type]
+                effects = hierarchy.received(level, sender, payload, now)  # type: ignore[arg-type]
             case _:
                 raise AssertionError(what)
         self._perform(name, effects)

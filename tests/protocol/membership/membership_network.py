@@ -1,7 +1,7 @@
-"""A small deterministic network of membership machines under virtual time.
+"""A small deterministic network of SWIM machines in virtual time.
 
-Tokens are answered inline with real Ed25519; unknown peers are introduced after a while, as the
-composer would. Latency, loss, cut links and silent (killed) nodes are the faults.
+Signing and verification run inline with real Ed25519. Unknown peers are introduced after a delay,
+as `Peer` would do. The faults are latency, loss, cut links and killed nodes.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def now_at(us: int) -> Now:
 
 @dataclass
 class Identity:
-    """A peer's key and introduction, made from its name."""
+    """A peer's key and introduction, derived from its name."""
 
     name: str
     key: SigningKey
@@ -90,7 +90,7 @@ class Identity:
         return self.say((subject, standing, incarnation), scope=scope)[0]
 
     def say(self, *said: tuple[PeerId, Standing, int], scope: str = "") -> list[Signed]:
-        """Several statements under one signature."""
+        """Signs several statements as one batch."""
         batch = [Statement.of(scope_of(scope), self.peer, *one) for one in said]
         root, paths = merkle.proofs([statement.to_body() for statement in batch])
         signature = self.signature(SIGNED_LABEL, root)
@@ -134,7 +134,7 @@ class Network:
         self._count = 0
         self._trace = hashlib.sha256()
 
-    # building
+    # Setup.
 
     def add(self, name: str, org: str = "org", incarnation: int = 1) -> Node:
         identity = Identity.named(name, org)
@@ -148,7 +148,7 @@ class Network:
         return node
 
     def add_converged(self, count: int, orgs: int = 1) -> None:
-        """`count` nodes that all hold each other alive at incarnation 1."""
+        """Adds `count` nodes that already see each other alive at incarnation 1."""
         identities = [Identity.named(f"n{i}", f"org{i % orgs}") for i in range(count)]
         members = [
             Member(
@@ -170,13 +170,13 @@ class Network:
     def introduce(self, name: str, to: str) -> None:
         self.feed(to, Joined(self.nodes[name].identity.introduction))
 
-    # faults
+    # Faults.
 
     def kill(self, name: str) -> None:
         self.nodes[name].is_up = False
 
     def restart(self, name: str, incarnation: int) -> None:
-        """The same identity with an empty memory."""
+        """Restarts a node with the same identity and an empty view."""
         old = self.nodes[name]
         swim = Swim(self.config, old.identity.introduction, seed=self.seed, incarnation=incarnation)
         self._put(old.identity, swim)
@@ -192,10 +192,10 @@ class Network:
     def heal(self) -> None:
         self.cut.clear()
 
-    # running
+    # Running.
 
     def feed(self, name: str, event: Event) -> None:
-        """Hands an event in, answers tokens inline and performs the effects in order."""
+        """Delivers an event and performs its effects in order, signing and verifying inline."""
         node = self.nodes[name]
         if not node.is_up:
             return
@@ -255,14 +255,14 @@ class Network:
         self._count += 1
         heapq.heappush(self._heap, (at, self._count, name, event))
 
-    # asking
+    # Queries.
 
     def standing(self, of: str, at: str) -> Standing | None:
         member = self.nodes[at].swim.view.get(self.nodes[of].identity.peer)
         return None if member is None else member.standing
 
     def standings(self, of: str) -> dict[str, Standing | None]:
-        """How every other running node sees one."""
+        """The state of node `of` in the view of every other running node."""
         return {
             name: self.standing(of, name)
             for name, node in self.nodes.items()
@@ -270,12 +270,12 @@ class Network:
         }
 
     def roots(self) -> list[bytes]:
-        """The different view digests of the running nodes."""
+        """The distinct view digests of the running nodes."""
         roots = {node.swim.view.root(): None for node in self.nodes.values() if node.is_up}
         return list(roots)
 
     def deaths_of(self, name: str) -> list[int]:
-        """When the running nodes declared it dead, in order."""
+        """The times at which nodes declared `name` dead, sorted."""
         peer = self.nodes[name].identity.peer
         return sorted(
             at

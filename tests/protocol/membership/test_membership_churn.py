@@ -1,5 +1,8 @@
-"""Cells of four and three seats each under churn: who runs is nowhere held dead or gone, and all
-agree on who speaks. The seed is one in which a goodbye was missed and a speaker flapped."""
+"""Churn in three cells of four nodes, each with three seats.
+
+Afterwards no running node may be considered dead or left, and all must agree on the
+representatives. With this seed, a `left` statement is lost and a representative flaps.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +20,12 @@ from hive.wire.randomness import Stream
 CELLS = (Place("eu"), Place("us"), Place("ap"))
 NAMES = tuple(f"{cell}.{number}" for number in range(4) for cell in range(len(CELLS)))
 QUIET = 3 * SwimConfig.for_lan().flap_half_life_us
-"""After which nobody is suppressed any more."""
+"""Long enough for all flap suppression to end."""
 SEED = 2
 
 
 def grown(seed: int, names: tuple[str, ...] = NAMES) -> HierarchyNetwork:
-    """The nodes join one after another, each greeting all before it, at 5 permille of loss."""
+    """Builds a network with 0.5% loss, introducing each new node to all earlier ones."""
     network = HierarchyNetwork(b"%d" % seed, loss_per_mille=5)
     for number, name in enumerate(names):
         cell, _, rank = name.partition(".")
@@ -35,7 +38,7 @@ def grown(seed: int, names: tuple[str, ...] = NAMES) -> HierarchyNetwork:
 
 
 def come_and_go(network: HierarchyNetwork, drawn: Stream, number: int) -> None:
-    """Every second one goes with a goodbye; each comes back within 25 s."""
+    """Stops a random node, gracefully every second time, and restarts it within 25 s."""
     name = drawn.sample(NAMES, 1)[0]
     if number % 2:
         network.tell(name, LeaveRequested())
@@ -47,7 +50,7 @@ def come_and_go(network: HierarchyNetwork, drawn: Stream, number: int) -> None:
 
 
 def gone(network: HierarchyNetwork) -> list[tuple[str, str, Standing]]:
-    """Who of those that run is held dead or left, by whom."""
+    """Each (observer, node, state) in which the observer considers the node dead or left."""
     found = []
     for name, node in network.nodes.items():
         for other in NAMES:
@@ -58,7 +61,7 @@ def gone(network: HierarchyNetwork) -> list[tuple[str, str, Standing]]:
 
 
 def agreed(network: HierarchyNetwork) -> list[set[str]]:
-    """Who speaks for each cell: of its own all of a cell say the same, of others all speakers."""
+    """Each cell's representatives, after checking that its members and all super-peers agree."""
     elected = []
     for cell, place in enumerate(CELLS):
         seen = {
@@ -72,7 +75,7 @@ def agreed(network: HierarchyNetwork) -> list[set[str]]:
 
 
 @pytest.mark.slow
-def test_after_churn_all_agree_who_speaks_and_nobody_that_runs_is_held_gone() -> None:
+def test_after_churn_representatives_agree_and_no_running_node_is_considered_gone() -> None:
     network, drawn = grown(SEED), Stream(b"%d" % SEED, "churn")
     assert gone(network) == []
     before = agreed(network)
@@ -83,7 +86,7 @@ def test_after_churn_all_agree_who_speaks_and_nobody_that_runs_is_held_gone() ->
     assert agreed(network) == before
 
 
-def test_who_lost_its_seat_is_a_contact_and_not_gone() -> None:
+def test_a_displaced_representative_is_not_considered_gone() -> None:
     network = grown(SEED, ("0.0", "1.0", "1.1", "1.2"))
     listener, own = network.nodes["0.0"].hierarchy, network.nodes["0.0"].identity.peer
     peers = {name: network.nodes[name].identity.peer for name in ("1.0", "1.1", "1.2")}
@@ -94,17 +97,17 @@ def test_who_lost_its_seat_is_a_contact_and_not_gone() -> None:
     network.run(20 * SECOND)
     (displaced,) = peers.keys() - network.named(listener.super_peers(CELLS[1]))
     assert listener.standing(peers[displaced]) is None
-    ping, door = Ping(1, 0, ()).to_body(), network.nodes[displaced].hierarchy
-    said = door.received(Level.REGION, own, ping, now_at(network.now))
+    ping, hierarchy = Ping(1, 0, ()).to_body(), network.nodes[displaced].hierarchy
+    said = hierarchy.received(Level.REGION, own, ping, now_at(network.now))
     payloads = [e.payload for level, e in said if level == Level.REGION and isinstance(e, Send)]
-    (goodbye,) = map(message_from_untrusted, payloads)
-    assert isinstance(goodbye, Gossip)
-    assert [(s.subject, s.standing) for s in goodbye.statements] == [
+    (reply,) = map(message_from_untrusted, payloads)
+    assert isinstance(reply, Gossip)
+    assert [(s.subject, s.standing) for s in reply.statements] == [
         (peers[displaced], Standing.LEFT)
     ]
 
 
-def test_who_died_in_a_ring_and_was_met_again_is_dead_no_more() -> None:
+def test_a_dead_ring_member_that_reconnects_is_no_longer_considered_dead() -> None:
     network = grown(SEED, ("0.0", "1.0", "1.1"))
     listener, peer = network.nodes["0.0"].hierarchy, network.nodes["1.0"].identity.peer
     network.kill("1.0")

@@ -1,4 +1,4 @@
-"""Elections: who speaks for a group, by the same rule for everybody who sees the same members."""
+"""Electing a group's representatives, and naming places."""
 
 from __future__ import annotations
 
@@ -21,26 +21,26 @@ def candidates(count: int, orgs: int) -> list[tuple[PeerId, Inception]]:
     ]
 
 
-def test_speakers_come_from_distinct_organisations_where_there_are_enough() -> None:
+def test_representatives_come_from_distinct_organisations_if_possible() -> None:
     members = candidates(40, 4)
     org_of = dict(members)
     chosen = elect("cell/eu/a/1", members, 3)
     assert len({org_of[peer] for peer in chosen}) == 3
 
 
-def test_one_organisation_fills_every_seat_where_it_is_alone() -> None:
+def test_all_seats_are_filled_with_fewer_organisations_than_seats() -> None:
     assert len(elect("cell/eu/a/1", candidates(40, 1), 3)) == 3
     assert len(elect("cell/eu/a/1", candidates(40, 2), 3)) == 3
 
 
 @given(st.permutations(candidates(12, 4)))
-def test_everybody_elects_the_same_whatever_the_order_of_arrival(
+def test_the_result_does_not_depend_on_the_order_of_candidates(
     members: list[tuple[PeerId, Inception]],
 ) -> None:
     assert elect("cell/eu/a/1", members, 3) == elect("cell/eu/a/1", candidates(12, 4), 3)
 
 
-def test_a_speaker_that_goes_moves_its_own_seat_only() -> None:
+def test_a_departure_changes_only_one_seat() -> None:
     members = candidates(64, 5)
     before = elect("cell/eu/a/1", members, 3)
     for gone in before:
@@ -49,7 +49,7 @@ def test_a_speaker_that_goes_moves_its_own_seat_only() -> None:
         assert gone not in after
 
 
-def test_ids_ground_to_rank_first_win_their_organisation_one_seat() -> None:
+def test_an_organisation_that_generates_top_ranking_ids_wins_only_one_seat() -> None:
     scope = "cell/eu/a/1"
     ground = sorted(
         (
@@ -63,17 +63,17 @@ def test_ids_ground_to_rank_first_win_their_organisation_one_seat() -> None:
     assert len({*chosen} & {*ground}) == 1
 
 
-def test_two_cells_order_their_members_differently() -> None:
+def test_different_cells_rank_the_same_members_differently() -> None:
     members = candidates(200, 5)
     assert elect("cell/eu/a/1", members, 3) != elect("cell/eu/a/2", members, 3)
 
 
-def test_a_record_names_cluster_and_cell_in_one() -> None:
+def test_a_records_cell_field_is_parsed_as_cluster_and_cell() -> None:
     assert Place.of("eu", "c3/7") == Place("eu", "c3", "7")
     assert Place.of("eu", "cell-1") == Place("eu", "cell-1", "")
     assert Place.of("eu", "c3/7").shares_cluster(Place.of("eu", "c3/8"))
 
 
-def test_no_name_reaches_into_another_scope() -> None:
+def test_different_places_have_different_scopes() -> None:
     assert Place("eu/a", "b", "c").cell_scope != Place("eu", "a/b", "c").cell_scope
     assert Place("eu", "a", "").cell_scope != Place("eu", "a", "").cluster_scope

@@ -1,4 +1,4 @@
-"""Cells, rings and who speaks for whom, on a small network of whole hierarchies."""
+"""Cells, rings and elections, on a small network of `Hierarchy` machines."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ MEMBERS = 5
 
 
 def world(seed: bytes = b"seed", loss_per_mille: int = 0) -> HierarchyNetwork:
-    """Three cells of five, two of them in one cluster; each cell's first met the first of all."""
+    """Three cells of five nodes, two of them in one cluster, run until they have converged."""
     network = HierarchyNetwork(seed, loss_per_mille)
     for cell, place in enumerate(CELLS):
         for number in range(MEMBERS):
@@ -52,14 +52,14 @@ def speakers(network: HierarchyNetwork, cell: int) -> set[str]:
     return network.named(network.nodes[f"{cell}.0"].hierarchy.super_peers())
 
 
-def test_a_cell_holds_the_members_that_their_records_put_there(settled: HierarchyNetwork) -> None:
+def test_a_cell_contains_exactly_the_nodes_whose_records_name_it(settled: HierarchyNetwork) -> None:
     for name, node in settled.nodes.items():
         mates = {other for other in settled.nodes if other[0] == name[0]}
         live = tuple(member.peer for member in node.hierarchy.cell.view.live())
         assert settled.named(live) == mates
 
 
-def test_all_members_of_a_cell_name_the_same_super_peers(settled: HierarchyNetwork) -> None:
+def test_all_members_of_a_cell_elect_the_same_super_peers(settled: HierarchyNetwork) -> None:
     for cell in range(len(CELLS)):
         seen = {
             settled.nodes[f"{cell}.{number}"].hierarchy.super_peers() for number in range(MEMBERS)
@@ -76,7 +76,7 @@ def test_exactly_the_super_peers_of_a_cluster_form_its_ring(settled: HierarchyNe
         assert settled.named(settled.nodes[name].hierarchy.cluster_peers()) == ring
 
 
-def test_three_of_each_cluster_form_the_ring_of_regions(settled: HierarchyNetwork) -> None:
+def test_the_region_ring_has_three_representatives_per_cluster(settled: HierarchyNetwork) -> None:
     ring = {name for name, n in settled.nodes.items() if n.hierarchy.is_in_ring(Level.REGION)}
     assert len(ring) == 6
     assert {name[0] for name in ring} >= {"2"}
@@ -84,7 +84,9 @@ def test_three_of_each_cluster_form_the_ring_of_regions(settled: HierarchyNetwor
         assert settled.named(settled.nodes[name].hierarchy.region_peers()) == ring
 
 
-def test_summaries_travel_upward_and_nothing_else(settled: HierarchyNetwork) -> None:
+def test_representatives_receive_summaries_of_other_cells_and_clusters(
+    settled: HierarchyNetwork,
+) -> None:
     for name in speakers(settled, 0):
         outlines = settled.nodes[name].hierarchy.outlines
         told = outlines.of(Level.CLUSTER, CELLS[1])
@@ -98,7 +100,7 @@ def test_summaries_travel_upward_and_nothing_else(settled: HierarchyNetwork) -> 
     assert (whole.outline.live_count, whole.outline.cell_count) == (2 * MEMBERS, 2)
 
 
-def test_an_ordinary_member_says_nothing_in_rings(settled: HierarchyNetwork) -> None:
+def test_an_ordinary_member_sends_no_ring_traffic(settled: HierarchyNetwork) -> None:
     for node in settled.nodes.values():
         node.bytes_sent.clear()
     settled.run(30 * SECOND)
@@ -107,7 +109,7 @@ def test_an_ordinary_member_says_nothing_in_rings(settled: HierarchyNetwork) -> 
             assert not {Level.CLUSTER, Level.REGION} & {*node.bytes_sent}, name
 
 
-def test_a_newcomer_enters_no_ring_before_it_has_met_its_cell() -> None:
+def test_a_newcomer_joins_no_ring_before_it_knows_its_cell() -> None:
     network = world(b"newcomers")
     for number in range(MEMBERS, 4 * MEMBERS):
         name = f"0.{number}"
@@ -118,7 +120,7 @@ def test_a_newcomer_enters_no_ring_before_it_has_met_its_cell() -> None:
         assert node.hierarchy.is_super_peer or Level.CLUSTER not in node.bytes_sent, name
 
 
-def test_a_new_super_peer_enters_the_ring_of_regions_only_where_its_cluster_elects_it() -> None:
+def test_a_new_super_peer_joins_the_region_ring_only_if_elected() -> None:
     network = world(b"new cells")
     passed_over = []
     for number in range(8):
@@ -133,7 +135,7 @@ def test_a_new_super_peer_enters_the_ring_of_regions_only_where_its_cluster_elec
     assert any(passed_over)
 
 
-def test_who_meets_its_cell_slowly_waits_and_members_without_end_keep_it_out_of_no_ring() -> None:
+def test_new_cell_members_delay_joining_a_ring_only_up_to_a_limit() -> None:
     network = world(b"slowly")
     place = Place("eu", "c1", "slow")
     node = network.add("slow", place, "org0")
@@ -172,7 +174,7 @@ def test_rings_form_and_nobody_dies_under_loss() -> None:
         assert network.named(network.nodes[name].hierarchy.cluster_peers()) == ring
 
 
-def test_leaving_a_ring_is_no_death_and_leaving_the_cell_is_told_everywhere() -> None:
+def test_a_graceful_leave_is_seen_as_left_in_the_cell_and_the_ring() -> None:
     network = world(b"leave")
     name = sorted(speakers(network, 1))[0]
     peer = network.nodes[name].identity.peer
@@ -188,7 +190,7 @@ def test_leaving_a_ring_is_no_death_and_leaving_the_cell_is_told_everywhere() ->
     assert name not in network.named(network.nodes[mate].hierarchy.super_peers())
 
 
-def test_a_ring_takes_only_peers_whose_record_puts_them_there(settled: HierarchyNetwork) -> None:
+def test_a_cluster_ring_does_not_admit_a_peer_of_another_cluster(settled: HierarchyNetwork) -> None:
     name = sorted(speakers(settled, 0))[0]
     stranger = settled.nodes["2.1"].identity
     ring = settled.nodes[name].hierarchy
@@ -198,7 +200,7 @@ def test_a_ring_takes_only_peers_whose_record_puts_them_there(settled: Hierarchy
     assert stranger.peer not in seen
 
 
-def test_an_outline_counts_from_a_speaker_of_its_group_only() -> None:
+def test_a_summary_is_accepted_only_from_a_representative() -> None:
     network = world(b"outline")
     listener = network.nodes[sorted(speakers(network, 0))[0]].hierarchy
     ordinary = next(
@@ -213,7 +215,7 @@ def test_an_outline_counts_from_a_speaker_of_its_group_only() -> None:
     assert told.outline.live_count == MEMBERS
 
 
-def test_interest_goes_to_super_peers_and_upward_as_tokens() -> None:
+def test_interests_reach_other_cells_as_tokens_in_summaries() -> None:
     network = world(b"interest")
     token = b"t" * 16
     for name, node in network.nodes.items():
@@ -224,12 +226,12 @@ def test_interest_goes_to_super_peers_and_upward_as_tokens() -> None:
         told = hierarchy.outlines.of(Level.CLUSTER, CELLS[1])
         assert told is not None
         assert (told.outline.wants_all, told.outline.tokens) == (0, (token,))
-        assert not hierarchy.is_kindred(CELLS[1])
+        assert not hierarchy.shares_interest(CELLS[1])
         hierarchy.wants(wants_all=False, tokens=(b"s" * 16, token))
-        assert hierarchy.is_kindred(CELLS[1])
+        assert hierarchy.shares_interest(CELLS[1])
 
 
-def test_a_super_peer_that_restarted_hears_again_what_its_cell_wants() -> None:
+def test_a_restarted_super_peer_receives_its_cells_interests_again() -> None:
     network = world(b"interest")
     token = b"t" * 16
     quiet = min({name for name in network.nodes if name[0] == "1"} - speakers(network, 1))
@@ -241,28 +243,28 @@ def test_a_super_peer_that_restarted_hears_again_what_its_cell_wants() -> None:
     assert quiet not in speakers(network, 1)
     network.run(90 * SECOND)
     peer = network.nodes[quiet].identity.peer
-    told = network.nodes[first].hierarchy.outlines._wants.get(peer)
+    told = network.nodes[first].hierarchy.outlines._interests.get(peer)
     assert told is not None
     assert told.tokens == (token,)
 
 
-def test_questions_of_one_peer_are_answered_within_a_budget() -> None:
+def test_replies_about_representatives_are_rate_limited_per_peer() -> None:
     network = world(b"budget")
     asker = network.nodes["1.0"].identity.peer
     asked = SpeakersWanted(int(Level.CLUSTER)).to_body()
-    door = network.nodes["0.0"].hierarchy
-    answers = [door.told(asker, asked, now_at(network.now)) for _ in range(100)]
+    hierarchy = network.nodes["0.0"].hierarchy
+    answers = [hierarchy.told(asker, asked, now_at(network.now)) for _ in range(100)]
     sent = [effect for found in answers for _, effect in found if isinstance(effect, Send)]
     assert 1 <= len(sent) <= 8
     assert len(sent[0].payload) <= 3 * 134
 
 
-def test_what_is_no_ring_message_is_counted_and_nothing_else(settled: HierarchyNetwork) -> None:
-    door = settled.nodes["0.0"].hierarchy
-    before = door.malformed_count
+def test_malformed_ring_messages_are_counted_and_ignored(settled: HierarchyNetwork) -> None:
+    hierarchy = settled.nodes["0.0"].hierarchy
+    before = hierarchy.malformed_count
     for junk in (b"", b"\x93", b"junk" * 99, SpeakersWanted(1).to_body()[:-1]):
-        assert door.told(settled.nodes["0.1"].identity.peer, junk, now_at(settled.now)) == []
-    assert door.malformed_count == before + 4
+        assert hierarchy.told(settled.nodes["0.1"].identity.peer, junk, now_at(settled.now)) == []
+    assert hierarchy.malformed_count == before + 4
 
 
 def test_the_largest_ring_message_fits_a_datagram() -> None:
@@ -275,7 +277,7 @@ def test_the_largest_ring_message_fits_a_datagram() -> None:
         assert ring_message_from_untrusted(message.to_body()) == message
 
 
-def test_a_super_peer_that_comes_back_with_another_key_has_its_seat_in_every_ring() -> None:
+def test_a_super_peer_that_restarts_with_a_new_key_keeps_its_seat() -> None:
     network = world(b"rotated")
     first = min(speakers(network, 1))
     identity = network.nodes[first].identity
@@ -297,7 +299,7 @@ def test_a_super_peer_that_comes_back_with_another_key_has_its_seat_in_every_rin
         assert network.named(seen.super_peers(CELLS[1])) == speakers(network, 1)
 
 
-def test_who_comes_back_in_another_cell_holds_no_seat_in_its_former_one() -> None:
+def test_a_node_that_moves_to_another_cell_loses_its_old_seat() -> None:
     network = world(b"moved")
     first = min(speakers(network, 1))
     network.kill(first)

@@ -1,4 +1,4 @@
-"""Messages fit their datagram, have one form, and hostile ones raise one error."""
+"""Membership messages fit a datagram, have one encoding, and fail with one error type."""
 
 from __future__ import annotations
 
@@ -57,13 +57,13 @@ LARGEST: list[Message] = [
 
 
 @pytest.mark.parametrize("message", LARGEST, ids=lambda message: message.LABEL)
-def test_the_largest_message_fits_its_payload_and_returns(message: Message) -> None:
+def test_the_largest_message_fits_a_datagram_and_round_trips(message: Message) -> None:
     body = message.to_body()
     assert len(body) <= PAYLOAD_BYTES_MAX
     assert message_from_untrusted(body) == message
 
 
-def test_no_statement_is_larger_than_the_room_it_takes() -> None:
+def test_signed_size_is_an_upper_bound_on_the_encoding() -> None:
     for signed in (SIGNED, BATCHED):
         assert len(Gossip((signed,)).to_body()) - len(Gossip(()).to_body()) <= signed.size
     assert SIGNED.size * STATEMENTS_MAX <= STATEMENTS_BYTES_MAX
@@ -80,7 +80,7 @@ def test_golden_bytes_of_a_statement() -> None:
 
 
 @pytest.mark.parametrize("message", LARGEST, ids=lambda message: message.LABEL)
-def test_a_cut_or_lengthened_message_is_malformed(message: Message) -> None:
+def test_a_truncated_or_extended_message_is_malformed(message: Message) -> None:
     body = message.to_body()
     for wrong in (body[:-1], body + b"\0", body[1:]):
         with pytest.raises(MalformedFrame):
@@ -106,7 +106,7 @@ def test_a_wrong_shape_is_malformed(plain: object) -> None:
         message_from_untrusted(encode(plain))  # type: ignore[arg-type]
 
 
-def test_a_longer_encoding_of_the_same_message_is_malformed() -> None:
+def test_a_non_canonical_encoding_is_malformed() -> None:
     body = Ping(5, 0, ()).to_body()
     longer = body.replace(b"\x05\x00\x90", b"\xcc\x05\x00\x90")
     with pytest.raises(MalformedFrame):
@@ -115,7 +115,7 @@ def test_a_longer_encoding_of_the_same_message_is_malformed() -> None:
 
 @given(st.binary(max_size=1_200))
 @settings(max_examples=300, deadline=None)
-def test_any_bytes_raise_malformed_frame_and_nothing_else(untrusted: bytes) -> None:
+def test_arbitrary_bytes_raise_only_malformed_frame(untrusted: bytes) -> None:
     try:
         message_from_untrusted(untrusted)
     except MalformedFrame:

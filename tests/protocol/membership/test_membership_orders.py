@@ -1,5 +1,7 @@
-"""Goal: no order of events ends a machine. Method: members come, go, lie and are retired at random,
-while signatures are verified and made late; whatever is raised fails the test."""
+"""No order of events makes `Swim` raise.
+
+Members join, leave, lie and are retired at random, while signing and verification are delayed.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ SAID = Standing.SUSPECT, Standing.DEAD, Standing.ALIVE, Standing.LEFT
 
 
 class Late(Network):
-    """Answers tokens when it likes, in any order."""
+    """A network that completes signing and verification after random delays."""
 
     def __init__(self, seed: bytes) -> None:
         super().__init__(SwimConfig.for_lan(), seed=seed, loss_per_mille=50)
@@ -46,11 +48,11 @@ class Late(Network):
         self._schedule_tick(node)
 
     def anyone(self) -> str:
-        """A name."""
+        """The name of a random node."""
         return f"n{self.draws.below(len(self.nodes))}"
 
     def disturb(self, step: int) -> None:
-        """One thing of many happens to somebody."""
+        """Applies one random event to a random node."""
         one, other = self.anyone(), self.anyone()
         match HAPPENINGS[self.draws.below(len(HAPPENINGS))]:
             case "retired":
@@ -78,7 +80,7 @@ class Late(Network):
 
 
 @pytest.mark.parametrize("seed", range(24))
-def test_no_order_of_events_ends_a_machine(seed: int) -> None:
+def test_no_order_of_events_raises_an_exception(seed: int) -> None:
     network = Late(seed.to_bytes(1, "big"))
     network.add_converged(4 + seed % 3, orgs=1 + seed % 2)
     for step in range(120):

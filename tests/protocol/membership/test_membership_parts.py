@@ -1,4 +1,4 @@
-"""The parts alone: queue, view, budget, health."""
+"""Unit tests of the gossip queue, view, token buckets and local health."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def member(identity: Identity, standing: Standing = Standing.ALIVE, incarnation:
     return Member(identity.introduction, standing, incarnation, proof, (), MonotonicUs(0))
 
 
-def test_the_least_said_goes_first_and_the_newer_among_equals() -> None:
+def test_gossip_order_is_least_sent_first_then_newest_first() -> None:
     queue = GossipQueue(10)
     first, second, third = said(0, 1), said(0, 2), said(0, 3)
     queue.push(first)
@@ -40,7 +40,7 @@ def test_the_least_said_goes_first_and_the_newer_among_equals() -> None:
     assert queue.take(3 * SIZE, 4) == [first, third, second]
 
 
-def test_a_statement_is_said_its_number_of_times() -> None:
+def test_a_statement_is_dropped_after_its_last_send() -> None:
     queue = GossipQueue(10)
     queue.push(said(0, 1))
     assert sum(len(queue.take(5 * SIZE, 3)) for _ in range(10)) == 3
@@ -56,7 +56,7 @@ def test_a_newer_statement_of_the_same_author_replaces_the_older() -> None:
     assert len(queue) == 0
 
 
-def test_a_full_queue_drops_what_was_said_most() -> None:
+def test_a_full_queue_drops_the_most_often_sent_statement() -> None:
     queue = GossipQueue(2)
     queue.push(said(0, 1))
     queue.take(1 * SIZE, 9)
@@ -65,7 +65,7 @@ def test_a_full_queue_drops_what_was_said_most() -> None:
     assert queue.take(5 * SIZE, 9) == [said(0, 3), said(0, 2)]
 
 
-def test_views_agree_whatever_the_order_of_arrival() -> None:
+def test_the_view_digest_does_not_depend_on_insertion_order() -> None:
     identities = [Identity.named(f"p{number}") for number in range(40)]
     one, other = View(identities[0].peer), View(identities[1].peer)
     for identity in identities:
@@ -82,13 +82,13 @@ def test_views_agree_whatever_the_order_of_arrival() -> None:
     assert one.root() == other.root(), "the dead and the reaped are equally absent"
 
 
-def test_buckets_cover_every_peer_once() -> None:
+def test_every_peer_is_within_the_range_of_its_bucket() -> None:
     for peer in PEERS:
         low, high = bucket_range(bucket_of(peer), bucket_of(peer))
         assert low <= peer <= high
 
 
-def test_a_pick_names_only_other_live_members_without_repetition() -> None:
+def test_pick_live_returns_distinct_live_members_other_than_self() -> None:
     identities = [Identity.named(f"p{number}") for number in range(30)]
     view = View(identities[0].peer)
     for number, identity in enumerate(identities):
@@ -100,7 +100,7 @@ def test_a_pick_names_only_other_live_members_without_repetition() -> None:
         assert not {identities[0].peer, identities[1].peer, identities[2].peer} & {*picked}
 
 
-def test_a_budget_allows_its_burst_and_then_its_refill() -> None:
+def test_a_token_bucket_allows_its_burst_and_then_its_refill_rate() -> None:
     budget: TokenBuckets[PeerId] = TokenBuckets(burst=3, refill_us=10, names_max=2)
     assert [budget.take(PEERS[1], 0) for _ in range(4)] == [True, True, True, False]
     assert [budget.take(PEERS[1], 10) for _ in range(2)] == [True, False]
@@ -117,7 +117,7 @@ def test_health_stays_within_its_bounds_and_stretches_probes() -> None:
     assert health.scaled(100) == 100
 
 
-def test_a_copied_view_parts_from_its_base_at_the_first_difference_only() -> None:
+def test_a_copied_view_is_shared_until_its_first_real_change() -> None:
     one, other = Identity.named("one"), Identity.named("other")
     alive, now = member(one), MonotonicUs(0)
     base = View.of([alive])

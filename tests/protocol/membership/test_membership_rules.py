@@ -1,4 +1,4 @@
-"""What hive asks of SWIM and Lifeguard beyond the papers, rule by rule."""
+"""The rules that hive adds to SWIM and Lifeguard."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def tell(swim: Swim, sender: Identity, *statements: object, at: int = 0) -> tupl
 
 
 class Lone:
-    """One machine, driven by hand, among members that only exist on paper."""
+    """A single SWIM machine driven by the test. Its peers are identities with no machines."""
 
     def __init__(self, names: tuple[str, ...], config: SwimConfig = LAN, orgs: int = 1) -> None:
         self.own = Identity.named("own")
@@ -101,10 +101,10 @@ class Lone:
         return member.standing
 
 
-# statements
+# Statements.
 
 
-def test_what_is_said_within_one_tick_is_signed_once() -> None:
+def test_statements_of_one_gossip_interval_share_a_signature() -> None:
     names = tuple(f"p{number}" for number in range(6))
     lone = Lone(names, SwimConfig(suspicion_floor_us=SECOND, reap_after_us=3_600 * SECOND))
     lone.tick_until(300 * MILLISECOND)
@@ -120,7 +120,7 @@ def test_what_is_said_within_one_tick_is_signed_once() -> None:
     assert len(lone.signs) - before < 20 * SECOND // LAN.gossip_interval_us
 
 
-def test_every_statement_of_a_batch_counts_alone_and_costs_one_verification() -> None:
+def test_batched_statements_apply_separately_and_share_one_verification() -> None:
     lone = Lone(tuple(f"p{number}" for number in range(9)))
     accuser, *victims = lone.others
     batch = accuser.say(*((victim.peer, Standing.SUSPECT, 1) for victim in victims[:BATCH_MAX]))
@@ -134,7 +134,7 @@ def test_every_statement_of_a_batch_counts_alone_and_costs_one_verification() ->
     assert lone.standing(victims[4]) == Standing.ALIVE
 
 
-def test_a_statement_that_nobody_verified_changes_nothing_and_may_come_again() -> None:
+def test_a_statement_with_no_verdict_is_ignored_and_can_be_resent() -> None:
     lone = Lone(("p0", "p1", "p2"))
     accuser, victim, _ = lone.others
     said = accuser.says(victim.peer, Standing.SUSPECT, 1)
@@ -145,7 +145,7 @@ def test_a_statement_that_nobody_verified_changes_nothing_and_may_come_again() -
     assert lone.swim.tally.bad_signatures == 0
 
 
-def test_who_is_no_member_any_more_when_its_signature_is_verified_accuses_nobody() -> None:
+def test_an_accusation_is_dropped_if_its_author_is_removed_during_verification() -> None:
     lone = Lone(tuple(f"p{number}" for number in range(6)))
     accuser, victim, *_ = lone.others
     said = accuser.says(victim.peer, Standing.SUSPECT, 1)
@@ -155,7 +155,7 @@ def test_who_is_no_member_any_more_when_its_signature_is_verified_accuses_nobody
     assert lone.standing(victim) == Standing.ALIVE
 
 
-def test_a_path_of_another_batch_is_a_bad_signature() -> None:
+def test_an_invalid_merkle_path_counts_as_a_bad_signature() -> None:
     lone = Lone(("p0", "p1", "p2"))
     accuser, one, other = lone.others
     first, _ = accuser.say((one.peer, Standing.SUSPECT, 1), (other.peer, Standing.SUSPECT, 1))
@@ -166,17 +166,17 @@ def test_a_path_of_another_batch_is_a_bad_signature() -> None:
     assert lone.standing(one) == Standing.ALIVE
 
 
-def test_statements_without_a_path_leave_nothing_behind() -> None:
+def test_statements_with_invalid_paths_do_not_leak_verifier_state() -> None:
     lone = Lone(("p0", "p1"))
     liar, _ = lone.others
     for life in range(2, 50):
         good = liar.says(liar.peer, Standing.ALIVE, life)
         lone.tell(liar, good, replace(good, incarnation=1_000 + life, count=2))
     assert lone.swim.tally.bad_signatures == 48
-    assert not lone.swim._judge._verifier._waiting
+    assert not lone.swim._statements._verifier._waiting
 
 
-def test_a_statement_of_one_group_counts_in_no_other() -> None:
+def test_a_statement_signed_for_another_group_is_rejected() -> None:
     network = Network(LAN)
     network.add_converged(3)
     teller, victim = network.nodes["n1"].identity, network.nodes["n2"].identity
@@ -188,7 +188,7 @@ def test_a_statement_of_one_group_counts_in_no_other() -> None:
     assert scope_of("cell/eu/a/1") != scope_of("cell/eu/a/2")
 
 
-def test_an_incarnation_has_64_bits_and_its_highest_is_never_wrapped() -> None:
+def test_an_accusation_at_the_highest_incarnation_does_not_wrap_the_counter() -> None:
     network = cell_of(4)
     liar, victim = network.nodes["n1"].identity, network.nodes["n2"].identity
     lie = liar.says(victim.peer, Standing.SUSPECT, 2**64 - 1)
@@ -199,23 +199,23 @@ def test_an_incarnation_has_64_bits_and_its_highest_is_never_wrapped() -> None:
     assert {*network.standings("n2").values()} == {Standing.ALIVE}
 
 
-def test_the_life_after_a_restart_outranks_every_refutation_of_the_life_before() -> None:
-    """A boot counter above, 2^20 refutations below."""
+def test_the_incarnation_after_a_restart_exceeds_all_earlier_refutations() -> None:
+    """The boot counter takes the high bits, which leaves room for 2^20 refutations."""
     earlier, later = 7 << 20, 8 << 20
     assert earlier + (1 << 20) - 1 < later
 
 
-# accusations
+# Accusations.
 
 
 def probed(lone: Lone) -> object:
-    """Ticks until the machine pings somebody for the third time; who that is."""
+    """Advances 600 ms and returns the receiver of the last ping."""
     lone.tick_until(lone.now + 600 * MILLISECOND)
     pings = [receiver for receiver, message in lone.sent if isinstance(message, Ping)]
     return pings[-1]
 
 
-def test_signed_nacks_confirm_a_suspicion_at_its_start() -> None:
+def test_signed_nacks_confirm_a_suspicion_immediately() -> None:
     lone = Lone(tuple(f"p{number}" for number in range(8)), orgs=4)
     lone.sent.clear()
     while not any(isinstance(message, PingRequest) for _, message in lone.sent):
@@ -238,7 +238,7 @@ def test_signed_nacks_confirm_a_suspicion_at_its_start() -> None:
     assert lone.standing(subject) == Standing.DEAD
 
 
-def test_whom_a_refutation_passed_by_hears_of_it_before_it_holds_the_living_dead() -> None:
+def test_a_node_that_missed_a_refutation_learns_it_before_declaring_death() -> None:
     network = cell_of(6)
     subject, others = network.nodes["n3"].identity, ["n1", "n2", "n4", "n5"]
     lies = [network.nodes[name].identity.says(subject.peer, Standing.SUSPECT, 1) for name in others]
@@ -254,7 +254,7 @@ def test_whom_a_refutation_passed_by_hears_of_it_before_it_holds_the_living_dead
     assert network.deaths_of("n3") == []
 
 
-def test_who_hears_others_but_neither_ack_nor_nack_accuses_nobody() -> None:
+def test_a_node_that_gets_other_traffic_but_no_ack_or_nack_does_not_accuse() -> None:
     lone = Lone(tuple(f"p{number}" for number in range(6)))
     chatty = lone.others[0]
     for at in range(0, 10_000, 100):
@@ -264,7 +264,7 @@ def test_who_hears_others_but_neither_ack_nor_nack_accuses_nobody() -> None:
     assert lone.swim.health_score >= LAN.health_max - 1
 
 
-def test_the_last_one_left_declares_the_others_dead() -> None:
+def test_the_last_survivor_declares_the_others_dead() -> None:
     network = cell_of(6)
     for name in ("n1", "n2", "n3", "n4", "n5"):
         network.kill(name)
@@ -283,7 +283,7 @@ def test_helpers_are_of_distinct_organisations() -> None:
         assert len({orgs_of[helper] for helper in helpers}) == len(helpers) == LAN.helpers
 
 
-def test_the_accused_hears_of_it_first_from_whomever_it_meets() -> None:
+def test_an_ack_to_a_suspect_carries_the_accusation_first() -> None:
     lone = Lone(("p0", "p1", "p2", "p3"))
     lie = lone.others[0].says(lone.others[1].peer, Standing.SUSPECT, 1)
     lone.tell(lone.others[0], lie)
@@ -293,7 +293,7 @@ def test_the_accused_hears_of_it_first_from_whomever_it_meets() -> None:
     assert answer.statements[0] == lie
 
 
-def test_a_ping_is_repeated_inside_its_interval_before_helpers_are_asked() -> None:
+def test_a_direct_ping_is_retried_before_helpers_are_asked() -> None:
     lone = Lone(("p0", "p1", "p2", "p3", "p4"))
     lone.sent.clear()
     lone.tick_until(1_800 * MILLISECOND)
@@ -301,7 +301,7 @@ def test_a_ping_is_repeated_inside_its_interval_before_helpers_are_asked() -> No
     assert kinds[: LAN.ping_attempts + 1] == [*[Ping] * LAN.ping_attempts, PingRequest]
 
 
-def test_whoever_pings_without_end_keeps_no_death_from_being_heard_of() -> None:
+def test_a_ping_flood_does_not_stop_a_death_from_spreading() -> None:
     network = cell_of(24, orgs=4)
     network.run(3 * SECOND)
     liar = network.nodes["n0"].identity.peer
@@ -314,7 +314,7 @@ def test_whoever_pings_without_end_keeps_no_death_from_being_heard_of() -> None:
     assert {network.standing("n5", at) for at in others} == {Standing.DEAD}
 
 
-def test_whoever_asks_for_pings_without_end_leaves_helpers_to_others() -> None:
+def test_a_ping_request_flood_does_not_exhaust_the_helpers() -> None:
     network = cell_of(12, orgs=4)
     liar, gone = (network.nodes[name].identity.peer for name in ("n0", "n1"))
     network.kill("n1")
@@ -329,7 +329,7 @@ def test_whoever_asks_for_pings_without_end_leaves_helpers_to_others() -> None:
     assert {network.standing("n5", at) for at in others} == {Standing.DEAD}
 
 
-def test_whoever_leaves_the_pings_unanswered_that_it_asks_for_keeps_nobody_from_accusing() -> None:
+def test_forcing_nacks_does_not_use_up_the_helpers_accusation_budget() -> None:
     network = cell_of(12, orgs=4)
     liar, others = network.nodes["n0"].identity.peer, [f"n{number}" for number in range(1, 12)]
     for second in range(16):
@@ -346,8 +346,8 @@ def test_whoever_leaves_the_pings_unanswered_that_it_asks_for_keeps_nobody_from_
     assert seen == {Standing.DEAD}
 
 
-def test_whoever_joins_and_never_speaks_takes_no_more_probes_than_anybody_else() -> None:
-    """Else every death would be noticed as much later as it has probes."""
+def test_a_silent_newcomer_gets_no_more_than_its_share_of_probes() -> None:
+    """Otherwise its probes would delay the detection of real failures."""
     network = cell_of(12, orgs=4)
     silent = Identity.named("silent")
     network.feed("n0", Joined(silent.introduction))
@@ -362,7 +362,7 @@ def test_whoever_joins_and_never_speaks_takes_no_more_probes_than_anybody_else()
     assert 0 < probes.count(silent.peer) < len(probes) / 8
 
 
-# flapping
+# Flapping.
 
 
 def flap(network: Network, name: str, life: int) -> None:
@@ -382,7 +382,7 @@ def news_of(network: Network, name: str, at: str) -> list[type]:
     ]
 
 
-def test_a_member_that_flaps_is_told_of_no_more_until_it_is_quiet() -> None:
+def test_a_flapping_member_is_suppressed_until_it_is_stable() -> None:
     network = cell_of(6)
     for life in range(1, 7):
         flap(network, "n3", life)
@@ -393,7 +393,7 @@ def test_a_member_that_flaps_is_told_of_no_more_until_it_is_quiet() -> None:
     assert news_of(network, "n3", "n0")[5:] == [MemberAlive]
 
 
-def test_who_dies_while_it_is_told_of_no_more_is_told_dead_once_it_is_quiet() -> None:
+def test_a_death_during_suppression_is_reported_when_suppression_ends() -> None:
     network = cell_of(6)
     for life in range(1, 4):
         network.leave("n3")
@@ -407,7 +407,7 @@ def test_who_dies_while_it_is_told_of_no_more_is_told_dead_once_it_is_quiet() ->
     assert news_of(network, "n3", "n0")[-1:] == [MemberDied]
 
 
-def test_a_penalty_halves_with_its_half_life() -> None:
+def test_a_flap_penalty_decays_with_its_half_life() -> None:
     peer = Identity.named("p").peer
     damping = Damping(SwimConfig(flap_half_life_us=10 * SECOND))
     for _ in range(3):
@@ -418,7 +418,7 @@ def test_a_penalty_halves_with_its_half_life() -> None:
     assert not damping.is_suppressed(peer)
 
 
-def test_no_penalty_outlasts_three_half_lives() -> None:
+def test_suppression_ends_after_three_half_lives() -> None:
     peer = Identity.named("p").peer
     damping = Damping(SwimConfig(flap_half_life_us=10 * SECOND))
     for _ in range(1_000):
@@ -426,15 +426,15 @@ def test_no_penalty_outlasts_three_half_lives() -> None:
     assert damping.release(31 * SECOND) == [peer]
 
 
-def test_flap_levels_that_do_not_rise_are_refused() -> None:
+def test_flap_thresholds_must_be_in_ascending_order() -> None:
     with pytest.raises(ConfigError):
         SwimConfig(flap_limit_milli=500)
 
 
-# answers
+# Replies.
 
 
-def test_a_late_helper_asks_thrice_before_it_nacks() -> None:
+def test_a_helper_pings_three_times_before_it_nacks() -> None:
     lone = Lone(("asker", "subject"))
     asker, subject = lone.others
     lone.sent.clear()
@@ -448,7 +448,7 @@ def test_a_late_helper_asks_thrice_before_it_nacks() -> None:
     assert max(sequences.count(number) for number in sequences) == 3
 
 
-def test_an_ack_of_another_probe_counts_for_nothing() -> None:
+def test_an_ack_with_an_unknown_sequence_number_is_ignored() -> None:
     lone = Lone(("p0", "p1"))
     member = lone.swim.view.get(lone.others[0].peer)
     assert isinstance(member, Member)
@@ -457,7 +457,7 @@ def test_an_ack_of_another_probe_counts_for_nothing() -> None:
     assert member.changed_at == MonotonicUs(0)
 
 
-def test_members_take_turns_and_each_comes_by_everybody_within_two_rounds() -> None:
+def test_probes_are_evenly_spread_and_cover_all_members_within_two_rounds() -> None:
     count, interval_us = 41, LAN.probe_interval_us
     network = cell_of(count)
     machines = {node.identity.peer: node.swim for node in network.nodes.values()}

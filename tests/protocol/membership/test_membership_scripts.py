@@ -1,4 +1,4 @@
-"""Histories of small cells as readable text."""
+"""Runs the membership scenarios in `scripts/`."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.txt"))
 
 
 class Interpreter:
-    """One command a line; the output of `run` is the news of all nodes, in order."""
+    """Runs one command per line. `run` prints the notifications of all nodes in time order."""
 
     def __init__(self) -> None:
         self.network = Network(SwimConfig.for_lan())
@@ -69,7 +69,7 @@ class Interpreter:
         self.network.heal()
 
     def do_accuse(self, accuser: str, subject: str, incarnation: str, to: str) -> None:
-        """The accuser lies: it signs a suspicion and tells it to one node."""
+        """Makes `accuser` sign a false suspicion and send it to one node."""
         liar = Identity.named(accuser)
         peer = self.network.nodes[subject].identity.peer
         lie = liar.says(peer, Standing.SUSPECT, int(incarnation))
@@ -114,5 +114,5 @@ class Interpreter:
 
 
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)
-def test_histories_read_as_written(path: Path, script) -> None:  # type: ignore[no-untyped-def]
+def test_script_output_matches(path: Path, script) -> None:  # type: ignore[no-untyped-def]
     script(path, Interpreter())

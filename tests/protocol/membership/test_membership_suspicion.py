@@ -1,4 +1,4 @@
-"""The formulas against the table of field values (probe interval 1 s, multiplier 4)."""
+"""The suspicion formulas, checked against reference values, and the suspicion timers."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ A, B = PeerId(b"a" * 20), PeerId(b"b" * 20)
         (1_000_000, 4, 24.0, 28),
     ],
 )
-def test_shortest_suspicion_and_sends_equal_the_table(
+def test_shortest_timeout_and_send_count_match_reference_values(
     live_count: int, multiplier: int, seconds: float, sends: int
 ) -> None:
     shortest = shortest_us(live_count, multiplier * 1_000, SECOND)
@@ -42,13 +42,13 @@ def test_shortest_suspicion_and_sends_equal_the_table(
     assert sends_max(live_count, 4) == sends
 
 
-def test_wan_profile_equals_the_table() -> None:
+def test_wan_profile_matches_reference_values() -> None:
     assert shortest_us(78, 6_000, 5 * SECOND) / SECOND == pytest.approx(56.8, abs=0.05)
     assert sends_max(78, 4) == 8
 
 
 @pytest.mark.parametrize("number", [1, 2, 3, 7, 10, 512, 999, 10**6])
-def test_integer_logarithm_equals_the_real_one(number: int) -> None:
+def test_fixed_point_log2_matches_floating_point(number: int) -> None:
     assert log2_fixed(number) / 2**20 == pytest.approx(math.log2(number), abs=2e-6)
 
 
@@ -60,13 +60,13 @@ def test_confirmations_shrink_the_timeout_from_longest_to_shortest() -> None:
     assert waits[3] == waits[4] == 10 * SECOND
 
 
-def test_too_few_members_to_confirm_means_the_shortest_wait() -> None:
+def test_a_cell_too_small_for_confirmations_uses_the_shortest_timeout() -> None:
     assert confirmations_wanted(4, 3) == 0
     assert confirmations_wanted(5, 3) == 3
     assert timeout_us(SECOND, 6, 0, 0) == SECOND
 
 
-def test_a_confirmation_counts_from_the_start_of_the_suspicion() -> None:
+def test_a_shortened_timeout_is_measured_from_the_start_of_the_suspicion() -> None:
     timers = Suspicions()
     timers.begin(A, 0, 2 * SECOND, 6, 3)
     timers.confirm(A, 3)
@@ -76,28 +76,28 @@ def test_a_confirmation_counts_from_the_start_of_the_suspicion() -> None:
     assert timers.deadline is None
 
 
-def test_the_suspected_is_asked_twice_more_before_its_timer_runs_out() -> None:
+def test_a_suspect_is_rechecked_twice_before_its_timer_expires() -> None:
     timers = Suspicions(ask_us=100)
     timers.begin(A, 0, 1_000, 6, 0)
     asked = []
     while (due := timers.deadline) is not None:
-        asked += [due] * len(timers.take_asks(due))
+        asked += [due] * len(timers.take_rechecks(due))
         if timers.take_due(due):
             break
     assert asked == [800, 900]
     assert due == 1_000
 
 
-def test_a_timer_shortened_to_its_end_asks_no_more() -> None:
+def test_an_expired_timer_causes_no_rechecks() -> None:
     timers = Suspicions(ask_us=100)
     timers.begin(A, 0, 1_000, 6, 3)
     timers.confirm(A, 3)
-    assert timers.take_asks(1_000) == []
-    assert timers.take_asks(1_000) == []
+    assert timers.take_rechecks(1_000) == []
+    assert timers.take_rechecks(1_000) == []
     assert timers.take_due(1_000) == [A]
 
 
-def test_a_cancelled_suspicion_never_runs_out() -> None:
+def test_a_cancelled_suspicion_never_expires() -> None:
     timers = Suspicions()
     timers.begin(A, 0, SECOND, 6, 0)
     timers.begin(B, 0, SECOND, 6, 0)
@@ -106,7 +106,7 @@ def test_a_cancelled_suspicion_never_runs_out() -> None:
 
 
 @pytest.mark.parametrize("preset", ["for_lan", "for_internet", "for_simulation"])
-def test_presets_keep_their_own_relations(preset: str) -> None:
+def test_presets_leave_time_for_a_nack_within_the_probe_interval(preset: str) -> None:
     config: SwimConfig = getattr(SwimConfig, preset)()
     assert config.ping_timeout_us + config.nack_timeout_us < config.probe_interval_us
 
@@ -114,6 +114,6 @@ def test_presets_keep_their_own_relations(preset: str) -> None:
 @pytest.mark.parametrize(
     "wrong", [{"probe_interval_us": 800_000}, {"ping_attempts": 5}, {"queue_max": 0}]
 )
-def test_contradicting_settings_are_refused(wrong: dict[str, int]) -> None:
+def test_inconsistent_settings_are_refused(wrong: dict[str, int]) -> None:
     with pytest.raises(ConfigError):
         SwimConfig(**wrong)

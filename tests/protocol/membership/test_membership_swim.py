@@ -1,4 +1,4 @@
-"""One cell on a small network: what the machine promises under faults and lies."""
+"""SWIM's guarantees under faults and malicious members, in one cell on a small network."""
 
 from __future__ import annotations
 
@@ -58,10 +58,10 @@ def deaths(network: Network) -> int:
     )
 
 
-# joining and dying
+# Joins and failures.
 
 
-def test_a_join_through_one_seed_reaches_everybody() -> None:
+def test_a_join_through_one_seed_node_reaches_all_members() -> None:
     network = Network(LAN)
     for number in range(20):
         network.add(f"n{number}")
@@ -73,7 +73,7 @@ def test_a_join_through_one_seed_reaches_everybody() -> None:
     assert all(node.swim.view.live_count == 20 for node in network.nodes.values())
 
 
-def test_a_killed_member_is_dead_everywhere_within_the_bound() -> None:
+def test_all_members_detect_a_crash_within_nine_seconds() -> None:
     network = cell(16)
     network.run(5 * SECOND)
     network.kill("n3")
@@ -84,7 +84,7 @@ def test_a_killed_member_is_dead_everywhere_within_the_bound() -> None:
     assert deaths(network) == 15
 
 
-def test_on_loopback_a_killed_process_of_six_is_dead_within_seven_seconds() -> None:
+def test_six_nodes_on_loopback_detect_a_crash_within_seven_seconds() -> None:
     network = cell(6, latency_us=(50, 300))
     network.run(5 * SECOND)
     for name in ("n1", "n4"):
@@ -104,7 +104,7 @@ def test_a_member_that_leaves_is_never_declared_dead() -> None:
     assert deaths(network) == 0
 
 
-def test_a_restart_with_a_newer_incarnation_comes_back_to_life() -> None:
+def test_a_node_restarted_at_a_higher_incarnation_is_alive_again() -> None:
     network = cell(8)
     network.kill("n2")
     network.run(15 * SECOND)
@@ -115,7 +115,7 @@ def test_a_restart_with_a_newer_incarnation_comes_back_to_life() -> None:
     assert len(network.roots()) == 1
 
 
-def test_a_restart_that_forgot_its_incarnation_overtakes_its_earlier_life() -> None:
+def test_a_node_restarted_at_an_old_incarnation_raises_it_above_the_known_one() -> None:
     network = cell(8)
     network.run(2 * SECOND)
     liar = network.nodes["n1"].identity
@@ -128,7 +128,7 @@ def test_a_restart_that_forgot_its_incarnation_overtakes_its_earlier_life() -> N
     assert all_see(network, "n2", Standing.ALIVE)
 
 
-def test_who_joins_after_a_member_changed_its_key_holds_it_alive() -> None:
+def test_a_late_joiner_sees_a_member_with_a_rotated_key_as_alive() -> None:
     network = Network(LAN)
     network.add_converged(3)
     rotated = network.nodes["n1"].identity
@@ -148,7 +148,7 @@ def test_who_joins_after_a_member_changed_its_key_holds_it_alive() -> None:
     assert len(network.roots()) == 1
 
 
-def test_the_dead_are_reaped_after_their_time() -> None:
+def test_dead_members_are_removed_after_the_reap_time() -> None:
     network = Network(SwimConfig(reap_after_us=20 * SECOND))
     network.add_converged(5)
     network.kill("n1")
@@ -157,7 +157,7 @@ def test_the_dead_are_reaped_after_their_time() -> None:
     assert len(network.roots()) == 1
 
 
-# accusations
+# Accusations.
 
 
 def test_a_false_accusation_is_refuted_everywhere() -> None:
@@ -191,7 +191,7 @@ def test_an_accusation_at_an_incarnation_that_the_subject_never_signed_is_ignore
     assert network.nodes["n0"].swim.tally.unproven_accusations > 0
 
 
-def test_nobody_speaks_for_another() -> None:
+def test_forged_statements_about_another_member_are_ignored() -> None:
     network = cell(4)
     liar, victim = network.nodes["n1"].identity, network.nodes["n2"].identity
     true = liar.says(victim.peer, Standing.SUSPECT, 1)
@@ -205,7 +205,7 @@ def test_nobody_speaks_for_another() -> None:
     assert network.nodes["n0"].swim.tally.bad_signatures == 2
 
 
-def test_a_dead_statement_of_another_only_confirms() -> None:
+def test_another_members_dead_statement_counts_only_as_a_suspicion() -> None:
     network = cell(12)
     liar, victim = network.nodes["n1"].identity, network.nodes["n2"].identity
     tell(network, "n0", liar, liar.says(victim.peer, Standing.DEAD, 1))
@@ -214,7 +214,7 @@ def test_a_dead_statement_of_another_only_confirms() -> None:
     assert all_see(network, "n2", Standing.ALIVE)
 
 
-def test_an_accuser_beyond_its_budget_is_not_heard() -> None:
+def test_accusations_over_the_rate_limit_are_dropped() -> None:
     network = cell(40)
     liar = network.nodes["n1"].identity
     victims = [node.identity.peer for node in network.nodes.values() if node.identity != liar]
@@ -226,7 +226,7 @@ def test_an_accuser_beyond_its_budget_is_not_heard() -> None:
     assert deaths(network) == 0
 
 
-def test_liars_together_cannot_kill_whoever_can_answer() -> None:
+def test_colluding_accusers_cannot_get_a_responsive_member_declared_dead() -> None:
     network = cell(20, loss_per_mille=20)
     liars = [network.nodes[f"n{number}"].identity for number in (1, 2)]
     victim = network.nodes["n9"].identity
@@ -240,28 +240,28 @@ def test_liars_together_cannot_kill_whoever_can_answer() -> None:
 
 
 @pytest.mark.parametrize(("orgs", "seconds"), [(1, 3.5), (6, 10.5)])
-def test_one_org_brings_a_suspicion_to_its_shortest_only_where_it_is_alone(
+def test_one_org_can_minimise_the_suspicion_timeout_only_in_a_single_org_cell(
     orgs: int, seconds: float
 ) -> None:
-    """Four accusers: all count in a cell of one org; of six orgs, one of one (C = 0)."""
+    """All four accusers are of one organisation. With six organisations, only one counts."""
     network = Network(SwimConfig.for_internet())
     network.add_converged(24, orgs=orgs)
     node, victim = network.nodes["n1"], network.nodes["n3"].identity
     cell = Cell(network.config, node.identity.introduction, b"seed", 1, node.swim.view)
-    judge = StatementHandler(cell, Author(cell))
+    handler = StatementHandler(cell, Author(cell))
     accusers = [network.nodes[f"n{number}"].identity for number in (0, 6, 12, 18)]
     lies = tuple(accuser.says(victim.peer, Standing.SUSPECT, 1) for accuser in accusers)
-    judge.receive(accusers[0].peer, lies)
+    handler.receive(accusers[0].peer, lies)
     (verify,) = cell.take_outbox()
     assert isinstance(verify, Verify)
-    judge.verified(verify.token, (True,) * 4)
+    handler.verified(verify.token, (True,) * 4)
     assert cell.suspicions.deadline == seconds * SECOND - network.config.ping_timeout_us
 
 
-# faults of the network
+# Network faults.
 
 
-def test_a_healed_partition_becomes_one_view_again() -> None:
+def test_views_converge_after_a_partition_heals() -> None:
     network = cell(12)
     names = list(network.nodes)
     network.partition(names[:6], names[6:])
@@ -273,7 +273,7 @@ def test_a_healed_partition_becomes_one_view_again() -> None:
     assert all(node.swim.view.live_count == 12 for node in network.nodes.values())
 
 
-def test_a_healed_partition_is_noticed_however_many_died_for_good() -> None:
+def test_a_healed_partition_is_noticed_despite_many_dead_members() -> None:
     network = cell(50)
     sides = ["n0", "n1"], ["n2", "n3", "n4"]
     for number in range(5, 50):
@@ -292,7 +292,7 @@ def test_a_healed_partition_is_noticed_however_many_died_for_good() -> None:
         assert all_see(network, name, Standing.ALIVE)
 
 
-def test_a_cut_link_between_two_is_bridged_by_helpers() -> None:
+def test_indirect_pings_bridge_a_broken_link() -> None:
     network = cell(8)
     network.partition(["n1"], ["n2"])
     network.run(60 * SECOND)
@@ -301,13 +301,13 @@ def test_a_cut_link_between_two_is_bridged_by_helpers() -> None:
 
 
 @pytest.mark.slow
-def test_five_percent_loss_kills_nobody_in_ten_minutes() -> None:
+def test_five_percent_loss_causes_no_false_death_in_ten_minutes() -> None:
     network = cell(32, loss_per_mille=50)
     network.run(600 * SECOND)
     assert deaths(network) == 0
 
 
-def test_a_node_that_wakes_late_blames_itself() -> None:
+def test_a_stalled_node_worsens_its_own_health_and_accuses_nobody() -> None:
     network = cell(4)
     network.run(3 * SECOND)
     swim = network.nodes["n0"].swim
@@ -319,7 +319,7 @@ def test_a_node_that_wakes_late_blames_itself() -> None:
     assert all(swim.view.get(peer) is not None for peer in others)
 
 
-# the machine alone
+# A single machine.
 
 
 def lone(*known: Identity) -> Swim:
@@ -342,7 +342,7 @@ def test_answers_go_to_the_authenticated_sender_only() -> None:
                 assert effect.receiver == expected.peer
 
 
-def test_a_helper_answers_the_requester_and_believes_only_the_subject() -> None:
+def test_a_helper_forwards_only_the_subjects_own_ack() -> None:
     asker, subject, other = (Identity.named(name) for name in ("asker", "subject", "other"))
     swim = lone(asker, subject, other)
     request = PingRequest(77, subject.peer).to_body()
@@ -357,7 +357,7 @@ def test_a_helper_answers_the_requester_and_believes_only_the_subject() -> None:
     assert message_from_untrusted(passed.payload) == Ack(77, subject.peer, 0, ())
 
 
-def test_a_helper_that_hears_nothing_nacks() -> None:
+def test_a_helper_nacks_when_the_subject_does_not_answer() -> None:
     asker, subject = Identity.named("asker"), Identity.named("subject")
     swim = lone(asker, subject)
     swim.handle(Received(asker.peer, PingRequest(77, subject.peer).to_body()), now_at(1))
@@ -366,7 +366,7 @@ def test_a_helper_that_hears_nothing_nacks() -> None:
     assert nack in effects
 
 
-def test_strangers_are_reported_once_and_never_believed() -> None:
+def test_an_unknown_peer_is_reported_once_and_verified_after_introduction() -> None:
     swim, known = lone(Identity.named("known")), Identity.named("known")
     stranger = Identity.named("stranger")
     about = Gossip((stranger.says(stranger.peer, Standing.ALIVE, 1),)).to_body()
@@ -378,7 +378,7 @@ def test_strangers_are_reported_once_and_never_believed() -> None:
     assert isinstance(verify, Verify), "what was remembered is verified on introduction"
 
 
-def test_a_tick_too_early_does_nothing() -> None:
+def test_an_early_tick_does_nothing() -> None:
     swim = lone(Identity.named("other"))
     assert swim.deadline is not None
     assert swim.handle(Ticked(), now_at(swim.deadline - 1)) == ()
@@ -394,7 +394,7 @@ def test_a_full_cell_refuses_further_members() -> None:
     assert swim.is_full
 
 
-def test_accusations_signed_ahead_cause_one_refutation() -> None:
+def test_accusations_at_future_incarnations_cause_only_one_refutation() -> None:
     network = cell(4)
     liar, victim = network.nodes["n1"].identity, network.nodes["n2"].identity
     ahead = [liar.says(victim.peer, Standing.SUSPECT, number) for number in range(1, 8)]
@@ -436,7 +436,7 @@ _MESSAGES = st.one_of(
 
 @given(st.lists(st.tuples(_PEER, st.one_of(_MESSAGES, st.binary(max_size=64))), max_size=25))
 @settings(max_examples=60, deadline=None)
-def test_hostile_payloads_never_raise_and_change_nothing(
+def test_hostile_payloads_neither_raise_nor_change_the_view(
     hostile: list[tuple[bytes, bytes]],
 ) -> None:
     swim = lone(_PEERS[0])
@@ -446,7 +446,7 @@ def test_hostile_payloads_never_raise_and_change_nothing(
     assert swim.incarnation == 1
 
 
-# one seed, one history
+# Determinism.
 
 
 def _trace() -> str:
@@ -476,7 +476,7 @@ def test_the_trace_does_not_depend_on_the_hash_seed(hash_seed: str) -> None:
     assert came.stdout.strip() == _trace()
 
 
-def test_refutation_is_news() -> None:
+def test_a_refutation_is_reported() -> None:
     network = cell(4)
     liar, victim = network.nodes["n1"].identity, network.nodes["n2"].identity
     tell(network, "n2", liar, liar.says(victim.peer, Standing.SUSPECT, 1))

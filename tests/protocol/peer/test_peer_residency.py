@@ -130,7 +130,7 @@ def test_a_restricted_wish_is_no_token_for_super_peers(interest: tuple[str, ...]
     """Super-peers of other regions hear the sum of such tokens."""
     world = World(found("acme", threshold=1))
     node = world.add("acme", "one", law=BOUND, config=PeerConfig(interest=interest))
-    assert node.peer.hierarchy._wanted == InterestTold(1, ()), "everything tells nothing"
+    assert node.peer.hierarchy._interests == InterestTold(1, ()), "everything tells nothing"
 
 
 def test_what_this_region_may_not_hold_leaves_no_id_in_the_log() -> None:
