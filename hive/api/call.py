@@ -216,7 +216,7 @@ class Call:
             return True
         if self.caller.task and not self.caller.task.may_read(namespace):
             return False
-        return self.core.may_recall(self._agent_chain, namespace, self.now_ms)
+        return self.core.access.may_recall(self._agent_chain, namespace, self.now_ms)
 
     def confine(self, prefix: str) -> str:
         """The prefix of a query that the protocol runs with the agent's full rights."""

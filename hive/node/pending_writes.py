@@ -49,7 +49,7 @@ async def request_approval(
     )
     service.approvals.check_proposal(proposal, now_ms)
     hint = "see `hive governance status` and `hive policy pending`, then repeat the write"
-    if core.gate.is_unavailable:
+    if core.access.gate.is_unavailable:
         raise QuorumNotMet(
             f"the write needs approval, but the voters are unreachable; {describe_voters(node)}",
             hint=hint,

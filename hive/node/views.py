@@ -252,7 +252,11 @@ def held_view(core: Core, held: Held) -> View:
         "parents": [parent.hex() for parent in cited_parents(header)],
         "epochs": list(header.epochs),
         "residency": list(header.residency),
-        **({} if core.is_public(header.namespace) else {"blinded_id": delta.blinded_id.hex()}),
+        **(
+            {}
+            if core.access.is_public(header.namespace)
+            else {"blinded_id": delta.blinded_id.hex()}
+        ),
         "body": body_view(body),
         "forgotten_by": forgotten_by(core.reader, held),
         **provenance(core, delta),

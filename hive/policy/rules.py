@@ -1,4 +1,4 @@
-"""Ingress step 12 without policies: capabilities and the configured residency decide."""
+"""The residency and retention settings of a node."""
 
 from __future__ import annotations
 
@@ -6,17 +6,16 @@ from collections.abc import Mapping
 from itertools import permutations
 
 from hive.errors import ConfigError
-from hive.memory.delta import Header
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import Inception
 
 
 class CapabilityRules:
-    """No policy beyond capabilities, which step 5 has already judged, and declared residency.
+    """Residency and retention by namespace prefix.
 
     `residency` names the regions that may hold what lies under a prefix; every node of a
-    federation must be given the same. `lives_ms` says how long after its signed time a delta under
-    a prefix ends. Where prefixes nest, all of them bind; so the shortest life counts.
+    federation must have the same. `lives_ms` says how long after its signed time a delta expires.
+    Where prefixes nest, all of them apply, so the shortest retention counts.
     """
 
     name = "capability rules only"
@@ -40,13 +39,9 @@ class CapabilityRules:
                 hint="remove the rule for this prefix",
             )
 
-    def denial(self, header: Header, kind: int, region: str) -> str:
-        """The reason code of a denial, or "" where the law permits; here always ""."""
-        return ""
-
     def regions(self, namespace: str) -> tuple[str, ...]:
         """The regions that may hold the namespace, sorted; empty: all."""
-        if not self._residency:  # asked for every delta and neighbour
+        if not self._residency:
             return ()
         bounds = [
             regions
@@ -75,6 +70,6 @@ class CapabilityRules:
         return ()
 
     def life_ms(self, namespace: str) -> int:
-        """How long after its signed time a delta of the namespace ends; 0: never."""
+        """How long after its signed time a delta of the namespace expires; 0: never."""
         lives = (ms for prefix, ms in self._lives_ms.items() if covers_namespace(prefix, namespace))
         return min(lives, default=0)

@@ -139,17 +139,24 @@ class PolicyTable:
         "versions",
     )
 
-    def __init__(self, versions: Iterable[Version] = ()) -> None:
+    def __init__(
+        self,
+        versions: Iterable[Version] = (),
+        *,
+        has_log: Callable[[], bool] = bool,
+        is_syncing: Callable[[], bool] = bool,
+        is_incomplete: Callable[[], bool] = bool,
+    ) -> None:
         self.revision = 0
         self.protocol = EXTENSIONS
         """The oldest wire protocol that can enforce these policies."""
         self.approved: dict[bytes, None] = {}
         """The `WriteRef.approval_key` of every approved write."""
-        self.has_log: Callable[[], bool] = bool
+        self.has_log = has_log
         """Whether this node knows that the governance log is enabled."""
-        self.is_syncing: Callable[[], bool] = bool
+        self.is_syncing = is_syncing
         """Whether the log is still being fetched, after joining or after a reset."""
-        self.is_incomplete: Callable[[], bool] = bool
+        self.is_incomplete = is_incomplete
         """The same, on a node that had policies before: its data may lack their protection."""
         self.replace(versions)
 

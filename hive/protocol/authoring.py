@@ -31,7 +31,6 @@ from hive.protocol.ingress.outcomes import Output, OwnConcluded
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.machine import Token
 from hive.protocol.refusals import Refusal
-from hive.protocol.state.access import write_request
 from hive.protocol.state.write_gate import Ticket, handed_over_meta
 from hive.trust.chain import Chain
 from hive.trust.records import chain_digest
@@ -189,7 +188,7 @@ class Authoring:
         """Why a short memory would be refused now. Nothing is signed, stored or counted."""
         if refusal := self._command_refusal(Author(agent, namespace, (_SAMPLE,)), now):
             return refusal
-        if not self._core.gate.has_lease(namespace, now):
+        if not self._core.access.gate.has_lease(namespace, now):
             return _no_lease(namespace)
         job, leaf = _Job(agent, namespace), self._leaf(agent, now)
         assert leaf is not None
@@ -222,14 +221,14 @@ class Authoring:
     def _policy_refusal(self, command: Author, leaf: Chain, now: Now) -> Refusal | None:
         """Ingress decides this again, but its refusal would fail other requests in the batch."""
         core, name, at_ms = self._core, command.namespace, now.wall_us // MILLISECOND_US
-        policy, refusal = core.policies.of(name), None
-        if not policy:
+        refusal = None
+        if not core.policies.of(name):
             return None
         chain = chain_digest(command.agent, core.own.inception, name)
         for kind in dict.fromkeys([each.kind for each in command.drafts]):
             if not leaf.allows(ACTION_OF[kind], name, core.own.region, at_ms):
                 return Refusal(refusals.NOT_COVERED, f"{leaf.name} in {name}")
-            effect, reason = policy.decide(write_request(leaf, kind, name, core.own.region, at_ms))
+            effect, reason = core.access.decide_write(leaf, kind, name, core.own.region, at_ms)
             if effect == DENY:
                 return Refusal(refusals.LAW_DENIED, reason)
             if effect == APPROVAL and not all(
@@ -242,7 +241,7 @@ class Authoring:
 
     def _park(self, job: _Job, now: Now) -> Effects:
         job.parked_until_us = job.parked_until_us or now.monotonic_us + PARKED_US_MAX
-        if self._core.gate.is_unavailable or now.monotonic_us >= job.parked_until_us:
+        if self._core.access.gate.is_unavailable or now.monotonic_us >= job.parked_until_us:
             del self._jobs[job.author, job.namespace]
             return self._fail(job, _no_lease(job.namespace))
         self._parked[job.author, job.namespace] = job
@@ -281,7 +280,7 @@ class Authoring:
         if not requests and self.delays(job.author, job.namespace, now):
             self._delayed[job.author, job.namespace] = job
             return []
-        if not self._core.gate.has_lease(job.namespace, now):
+        if not self._core.access.gate.has_lease(job.namespace, now):
             return self._park(job, now)
         job.parked_until_us = 0
         drafts = [draft for request in requests or job.requests for draft in request.drafts][
@@ -308,19 +307,13 @@ class Authoring:
         return replace(draft, parents=tuple(self._cited(id, namespace) for id in draft.parents))
 
     def _cited(self, parent: DeltaId, namespace: str) -> DeltaId:
-        core = self._core
-        held = core.pending.delta(parent)
-        if held is None:
+        held = self._core.pending.delta(parent)
+        if held is None or self._core.access.may_cite(namespace, held.header.namespace):
             return parent
-        cited = held.header.namespace
-        is_resident = core.may_be_in(core.law.regions(namespace), cited)
-        return (
-            parent if is_resident and core.holders.may_cite(namespace, cited) else held.blinded_id
-        )
+        return held.blinded_id
 
     def _pen(self, job: _Job, leaf: Chain) -> Pen:
         policy = self._core.policies.of(job.namespace)
-        regions = policy.signed_regions(policy.epochs)
         return Pen(
             federation=self._core.federation,
             namespace=job.namespace,
@@ -328,8 +321,8 @@ class Authoring:
             writer=self._core.own.inception,
             leaf=leaf.leaf,
             epochs=policy.epochs if policy else self._core.epochs.epochs(),
-            lease=self._core.gate.lease if policy else 0,
-            residency=self._core.law.regions(job.namespace) if regions is None else regions,
+            lease=self._core.access.gate.lease if policy else 0,
+            residency=self._core.access.regions_to_sign(job.namespace),
         )
 
     def _head(self, job: _Job) -> Head | None:
@@ -407,7 +400,7 @@ class Authoring:
                 if not admitted[0].first.lease:
                     replies.append(Reply(request.id, Authored(tuple(request.written))))
         if admitted:
-            ticket = Ticket(admitted[0].first, self._core.gate.lease_until_us)
+            ticket = Ticket(admitted[0].first, self._core.access.gate.lease_until_us)
             shares = [(request, count, ticket) for request, count in touched.values()]
             self._unsettled.setdefault(flight, []).extend(shares)
         return replies
@@ -432,7 +425,7 @@ class Authoring:
     def stored(self, flight: Token, now: Now) -> Effects:
         """The flight is durable. Answers the writes that needed a lease; the others have theirs."""
         effects: Effects = []
-        gate = self._core.gate
+        gate = self._core.access.gate
         for request, count, ticket in self._unsettled.pop(flight, ()):
             request.durable_count = count
             if not ticket.header.lease or request.is_declined:

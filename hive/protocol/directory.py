@@ -58,7 +58,7 @@ class Directory:
     ) -> None:
         self._core = core
         self._handshakes = handshakes
-        self.scope = scope = Scope(regions, core.regions.get)
+        self.scope = scope = Scope(regions, core.contacts.regions.get)
         self.name = "discovery" + scope.tag.hex()
         """The part by which verdicts on signatures find their way back."""
         own = core.own.peer

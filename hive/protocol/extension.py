@@ -2,7 +2,7 @@
 
 An older node treats an unknown frame as its sender's fault, so `Extension.send` drops frames for
 contacts that do not speak the extension's version. The peer decodes incoming frames, charges them
-to the sender's rate limit and routes them here. Namespace data must still pass `Core.may_hold`.
+to the sender's rate limit and routes them here. Namespace data must still pass `may_hold`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Extension:
 
     def send(self, peer: PeerId, message: Record) -> Effects:
         """The frame, or nothing if the peer is not connected or speaks an older protocol."""
-        if peer not in self.core.connected or not self.core.speaks(peer, self.version):
+        if peer not in self.core.connected or not self.core.contacts.speaks(peer, self.version):
             return []
         return [SendFrame(peer, message.to_body())]
 

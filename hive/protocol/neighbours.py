@@ -101,14 +101,14 @@ class Neighbours:
         self,
         core: Core,
         config: PeerConfig,
-        own_record: SignedRecord,
+        handshakes: Handshakes,
         members: View | None,
         seed: bytes,
     ) -> None:
         own = core.own
         self._core = core
         self.metering = Metering(core)
-        self.handshakes = Handshakes(core, config.introduction, own_record)
+        self.handshakes = handshakes
         self._member = introduction = own_member(own)
         life = own.boot << 20
         self.membership = Swim(
@@ -122,7 +122,7 @@ class Neighbours:
         self.hierarchy = Hierarchy(
             config.hierarchy, self.membership, introduction, seed=seed, incarnation=life
         )
-        sets = [regions for regions in core.law.admissible_sets("") if own.region in regions]
+        sets = [regions for regions in core.access.rules.region_sets("") if own.region in regions]
         made = [Directory(core, config, self.handshakes, each, seed) for each in [(), *sets]]
         self.directories = {each.scope.tag: each for each in made}
         self.directory = made[0]

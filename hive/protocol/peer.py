@@ -24,6 +24,7 @@ from typing import assert_never
 
 from hive.errors import MalformedFrame
 from hive.memory.fork import parse_fork_untrusted
+from hive.policy.table import PolicyTable
 from hive.protocol import refusals
 from hive.protocol.aggregates.asker import AggregateAsker
 from hive.protocol.aggregates.holder import AggregateHolder
@@ -47,7 +48,7 @@ from hive.protocol.commands import (
     Subscribe,
 )
 from hive.protocol.config import PeerConfig, PeerPorts
-from hive.protocol.connections.handshake import Handshakes
+from hive.protocol.connections.handshake import Handshakes, KnownPeer
 from hive.protocol.connections.pins import Pin
 from hive.protocol.consensus.service import Governance
 from hive.protocol.core import Core, Effects, OwnNode
@@ -85,6 +86,7 @@ from hive.protocol.extension import Extension
 from hive.protocol.ingress.checks import STEPS, Ingress
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.ingress.verdicts import Arrival, Step, View
+from hive.protocol.limits.bounded import SharedMap
 from hive.protocol.limits.quota import StorageQuotas
 from hive.protocol.limits.rate_limits import Budgets
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified, earliest
@@ -118,6 +120,8 @@ from hive.protocol.recovery.healing import Healing
 from hive.protocol.recovery.repair import Repairs
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
+from hive.protocol.state.access_policy import AccessPolicy
+from hive.protocol.state.contacts import Contacts
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
@@ -148,6 +152,13 @@ class Peer:
         trust = ports.trust or TrustState(federation, config.trust, ports.reader.record)
         if ports.trust is None:
             trust.use_store(RecordArchive(ports.reader), ports.custody.holds)
+        known: SharedMap[PeerId, KnownPeer] = SharedMap(config.introduction.contact_count_max, 1)
+        contacts = Contacts(own, known.get)
+        policies = PolicyTable(
+            has_log=lambda: self.governance.log.is_enabled,
+            is_syncing=lambda: self.governance.log.is_catching_up,
+            is_incomplete=lambda: self.policy.is_incomplete(),
+        )
         self.core = Core(
             federation=federation,
             own=own,
@@ -160,7 +171,11 @@ class Peer:
             quotas=StorageQuotas(config.quota, trust.org_of),
             epochs=ports.epochs,
             custody=ports.custody,
-            law=ports.law,
+            contacts=contacts,
+            policies=policies,
+            access=AccessPolicy(
+                contacts, trust, ports.law, policies, lambda now: self.policy.leases.is_behind(now)
+            ),
             stream=Stream(seed, "peer", own.peer),
         )
         self.view = self._view(config, ports)
@@ -172,7 +187,8 @@ class Peer:
         agents, sessions = self.record_sync.agents, self.record_sync.sessions
         self.authoring = Authoring(self.core, config.authorship, self.ingress, agents, sessions)
         self.write_queue = WriteQueue(self.core, config.expiry, self.record_sync.leaves)
-        self.neighbours = Neighbours(self.core, config, own_record, ports.members, seed)
+        handshakes = Handshakes(self.core, config.introduction, own_record, known)
+        self.neighbours = Neighbours(self.core, config, handshakes, ports.members, seed)
         near = (self.handshakes, self.neighbours.hierarchy, self.neighbours.named)
         self.replication = Replication(self.core, config, *near, seed)
         self.replication.ended_of = self.write_queue.expiry.ended_of
@@ -268,9 +284,7 @@ class Peer:
         core = self.core
         return View(
             federation=core.federation,
-            region=core.own.region,
-            org=core.own.org,
-            holders=core.holders,
+            access=core.access,
             config=config.ingress,
             trust=core.trust,
             store=core.pending,
@@ -279,8 +293,6 @@ class Peer:
             quarantine=core.quarantine,
             quotas=core.quotas,
             epochs=ports.epochs,
-            law=core.law,
-            gate=core.gate,
             may_write_stale=lambda namespace, now: may_write_stale(core, namespace, now),
             durability=ports.durability,
             sessions=lambda peer: peer in core.connected or peer == core.own.peer,
@@ -295,7 +307,7 @@ class Peer:
 
         What was cut since a restored store was backed up is cut again.
         """
-        self.core.recover()
+        self.core.access.rules.load(self.core.reader)
         self.record_sync.recover(now)
         self.healing.withdrawals.load()
         for kept in sorted(self.core.reader.forks(), key=lambda fork: -fork.sequence):
@@ -382,7 +394,9 @@ class Peer:
 
     def _connect_extensions(self, peer: PeerId, now: Now) -> Effects:
         return self._each_extension(
-            lambda each: each.connected(peer, now) if self.core.speaks(peer, each.version) else []
+            lambda each: (
+                each.connected(peer, now) if self.core.contacts.speaks(peer, each.version) else []
+            )
         )
 
     def _datagram(self, event: DatagramOpened, now: Now) -> Effects:

@@ -443,15 +443,9 @@ class EpochPort(Protocol):
 
 
 class LawPort(Protocol):
-    """Step 12: policy beyond capabilities."""
+    """The node's settings for `RuleTable`. Only the extra holders may change while it runs."""
 
     name: str
-
-    def denial(self, header: Header, kind: int, region: str) -> str:
-        """The reason code of a denial, "" where the law permits; `region` is the writer's.
-
-        Of the header it reads what all deltas of a run have in common, beside the `kind` given.
-        """
 
     def regions(self, namespace: str) -> tuple[str, ...]:
         """The regions whose nodes may hold the namespace or hear its name, sorted; empty: all."""

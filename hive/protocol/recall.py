@@ -35,7 +35,7 @@ def readable_namespaces(core: Core, agent: Chain, prefix: str, now_ms: int) -> t
     return tuple(
         namespace
         for namespace in core.reader.namespaces()
-        if covers_namespace(prefix, namespace) and core.may_recall(agent, namespace, now_ms)
+        if covers_namespace(prefix, namespace) and core.access.may_recall(agent, namespace, now_ms)
     )
 
 
@@ -48,7 +48,7 @@ def may_subscribe(core: Core, agent: RecordId | None, prefix: str, now: Now) -> 
         each.actions & RECALL
         and (covers_namespace(each.prefix, prefix) or covers_namespace(prefix, each.prefix))
         for each in chain.capabilities
-    ) or core.may_recall(chain, prefix, now.wall_us // MILLISECOND_US)
+    ) or core.access.may_recall(chain, prefix, now.wall_us // MILLISECOND_US)
 
 
 def is_intact(held: Held) -> bool:

@@ -90,7 +90,7 @@ class Replication:
         )
         self.disseminator.announced = self._announced
         self.disseminator.tree.is_durable = lambda each: core.reader.has(DeltaId(each.last_delta))
-        self.disseminator.is_shared = core.holders.is_shared
+        self.disseminator.is_shared = core.access.holders.is_shared
         self.pins = StreamPins(core, self._pin_changed, self._connect)
         self.holder_links = HolderLinks(core, handshakes, self.disseminator, self.pins)
         self.locate: Callable[[PeerId, Now], Effects] = lambda peer, now: []
@@ -172,7 +172,7 @@ class Replication:
         """Tells super-peers the first segments of what is wanted, as tokens; everything where a
         name among them is restricted, which nothing may follow from (P7)."""
         interest = self.disseminator.interest
-        tops, free = _tops(interest), _tops(filter(self._core.is_free, interest))
+        tops, free = _tops(interest), _tops(filter(self._core.access.is_unrestricted, interest))
         if tops == self._summary:
             return
         self._summary = tops
@@ -187,19 +187,19 @@ class Replication:
             is_governed = bool(
                 self._core.policies.of(namespace)
             )  # the sender may be an epoch behind
-            return is_governed or self._core.may_reside(peer, namespace, residency)
-        return self._core.may_hold(peer, namespace, residency)
+            return is_governed or self._core.access.may_reside(peer, namespace, residency)
+        return self._core.access.may_hold(peer, namespace, residency)
 
     def _announced(self, peer: PeerId, wanted: tuple[str, ...]) -> tuple[str, ...]:
         """A node of protocol 4 sends whatever is asked for, so it is asked for no foreign data."""
-        core, contact = self._core, self._core.contact(peer)
+        core, contact = self._core, self._core.contacts.get(peer)
         if contact is not None and 0 < contact.version < EXTENSIONS:
-            wanted = summed(within(wanted, core.holders.prefixes(core.own.org)))
-        return tuple(prefix for prefix in wanted if core.may_name(peer, prefix))
+            wanted = summed(within(wanted, core.access.holders.prefixes(core.own.org)))
+        return tuple(prefix for prefix in wanted if core.access.may_name(peer, prefix))
 
     def _is_compared(self, peer: PeerId, namespace: str) -> bool:
         """Whether a namespace is compared with a peer: who may hold it, and both want it."""
-        may = self._core.may_hold(peer, namespace)
+        may = self._core.access.may_hold(peer, namespace)
         return may and self.disseminator.shares(peer, namespace)
 
     def _speaks_for(self, peer: PeerId) -> bool:
@@ -260,7 +260,7 @@ class Replication:
     def _place(self, peer: PeerId, layer: int) -> gossip.Place:
         known = self._handshakes.known.get(peer)
         org = known.chain.org if known is not None else b""
-        return gossip.Place(org, self._core.regions.get(peer) or "", layer)
+        return gossip.Place(org, self._core.contacts.regions.get(peer) or "", layer)
 
     def _wants_stream(self, known: KnownPeer) -> bool:
         """Whether a stream to a complete contact is wanted; in a mesh to everybody."""

@@ -22,7 +22,6 @@ import lmdb
 from hive import system
 from hive.errors import StateError, StoreError
 from hive.memory.log import State
-from hive.protocol.core import regions_noted_in
 from hive.protocol.limits.quota import NOTHING_COUNTED
 from hive.protocol.ports import (
     DropBody,
@@ -38,6 +37,7 @@ from hive.protocol.ports import (
     Write,
     all_cut_offs,
 )
+from hive.protocol.state.rule_table import merge_stored_regions
 from hive.protocol.state.withdrawn import stored_withdrawals
 from hive.store.errors import DAMAGED_HINT, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
@@ -280,7 +280,7 @@ def _what_stays(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
     for fork in newer.forks():
         yield PutFork(fork.id, fork.chain, fork.sequence, fork.generation, fork.proof)
     yield from stored_withdrawals(newer)
-    yield from regions_noted_in(newer, restored)
+    yield from merge_stored_regions(newer, restored)
     for chain, end in _ends_in_forgets(newer, restored).items():
         yield from _continued(newer, restored, chain, end)
     yield from map(DropBody, _ended(newer))

@@ -266,7 +266,7 @@ def _introduce(settler: Settler, person: _Person, trust: TrustState) -> None:
         signed=person.listing,
     )
     settler.peer.handshakes.known.put(chain.org, person.own.peer, known)
-    settler.peer.core.regions.put(person.own.peer, person.own.region)
+    settler.peer.core.contacts.regions.put(person.own.peer, person.own.region)
     if not len(settler.peer.discovery.table):
         settler.peer.discovery.table.add_contact(person.contact)
 

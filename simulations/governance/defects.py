@@ -39,7 +39,9 @@ def _override(peer: Peer, method: str, function: Callable[..., object]) -> None:
     setattr(owner, name, function)
 
 
-never_rejudges = returning(True, "core.gate.is_current", "core.gate.epochs_hold_at_ack")
+never_rejudges = returning(
+    True, "core.access.gate.is_current", "core.access.gate.epochs_hold_at_ack"
+)
 
 
 def reuses_first_wait(peer: Peer, node: Node, world: World) -> Machine:
@@ -69,7 +71,7 @@ def confirms_before_switching(peer: Peer, node: Node, world: World) -> Machine:
         return replace(made, epochs=made.epochs[:1])
 
     _override(peer, "authorship._pen", pen)
-    return returning(True, "core.gate.is_current")(peer, node, world)
+    return returning(True, "core.access.gate.is_current")(peer, node, world)
 
 
 def answers_before_charging(peer: Peer, node: Node, world: World) -> Machine:

@@ -95,7 +95,7 @@ class KeptText:
         if not node.is_up:  # its policies are in its memory
             return node.disk.store.meta("handed-over") is not None
         core = node.machine.core
-        return bool(core.law.life_ms(namespace)) or must_leave(core, namespace)
+        return bool(core.access.rules.retention_ms(namespace)) or must_leave(core, namespace)
 
 
 def _ids_in(writes: Sequence[Write]) -> Iterator[DeltaId]:

@@ -151,7 +151,7 @@ class KnowsNoRegions(Wrapped):
 
     def __init__(self, peer: Peer, node: Node, world: World) -> None:
         super().__init__(peer, node, world)
-        peer.core.regions = _Here(peer.core.own.region)
+        peer.core.contacts.regions = _Here(peer.core.own.region)
 
 
 class KnowsNoOwners(Wrapped):
@@ -159,19 +159,19 @@ class KnowsNoOwners(Wrapped):
 
     def __init__(self, peer: Peer, node: Node, world: World) -> None:
         super().__init__(peer, node, world)
-        peer.core.holders = _Everybody(peer.core.trust, peer.core.law)
+        peer.core.access.holders = _Everybody(peer.core.trust, peer.core.access.rules)
 
 
 class ServesWhoeverAsks(Wrapped):
     """Offers nothing private, but checks no owner when it is asked for a log."""
 
     def handle(self, event: ev.Event, now: Now) -> Effects:
-        holders = self.core.holders
+        holders = self.core.access.holders
         payload = event.untrusted_payload if isinstance(event, ev.FrameReceived) else b""
         if label_of_untrusted(payload) == WantChains.LABEL:
-            self.core.holders = _Everybody(self.core.trust, self.core.law)
+            self.core.access.holders = _Everybody(self.core.trust, self.core.access.rules)
         effects = super().handle(event, now)
-        self.core.holders = holders
+        self.core.access.holders = holders
         return effects
 
 
@@ -320,7 +320,7 @@ _GOVERNANCE: Final = (
     ),
     _racing(
         "does not recheck the lease",
-        returning(True, "core.gate.lease_holds_at_ack"),
+        returning(True, "core.access.gate.lease_holds_at_ack"),
         "stalled disk",
     ),
     _racing("does not re-judge writes in flight", defects.never_rejudges, "slow signer"),

@@ -19,6 +19,7 @@ from hive.node.identity.records import compact
 from hive.policy.rules import CapabilityRules
 from hive.protocol.persistence.expiry import ExpiryConfig
 from hive.protocol.ports import Row, is_dropped
+from hive.protocol.state.rule_table import RuleTable
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
 
@@ -133,7 +134,11 @@ def test_what_ended_is_neither_shown_nor_exported_before_its_sweep(tmp_path: Pat
             id = (await acme.call("remember", text=SECRET))["id"]
             made = await acme.call("bundle", ids=[id])
             assert SECRET.encode() in base64.b64decode(made["bundle"])
-            acme.node.peer.core.law = CapabilityRules(lives_ms={"acme": 1, "commons": 1})
+            core, settings = (
+                acme.node.peer.core,
+                CapabilityRules(lives_ms={"acme": 1, "commons": 1}),
+            )
+            core.access.rules = RuleTable(settings, core.policies)
             assert not await recalled(acme, SECRET)
             held = acme.node.store.delta(DeltaId(bytes.fromhex(id)))
             assert held is not None

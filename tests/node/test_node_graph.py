@@ -16,6 +16,7 @@ from hive.memory.delta import Kind
 from hive.memory.lineage import verify_lineage
 from hive.node import clocks
 from hive.protocol.commands import Author
+from hive.protocol.state.rule_table import RuleTable
 
 
 async def link(node, subject, object, namespace="commons", **more):
@@ -120,7 +121,7 @@ def test_an_expired_link_is_gone_before_the_sweep_removes_it(tmp_path, monkeypat
             (written,) = (await node.call("kg_query", entity="a"))["links"]
             await trio.sleep(0.002)
             await link(node, "c", "d")  # advances the peer's clock
-            monkeypatch.setattr(type(node.node.peer.core.law), "life_ms", lambda law, name: 1)
+            monkeypatch.setattr(RuleTable, "retention_ms", lambda rules, name: 1)
             assert not objects(await node.call("kg_query", entity="a", as_of=written["known_at"]))
             assert (await node.call("lineage", id=written["id"]))["item"]["text"] == ""
 

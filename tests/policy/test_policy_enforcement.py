@@ -206,7 +206,7 @@ def test_replicas_agree_on_a_writer_that_ignores_its_lease(world):
     world.partition([world.us, lagging], [world.eu, world.bell])
     world.enact("acme/x", FROZEN)
     world.run(75)
-    world.us.peer.core.gate.lease_until_us = 2**62
+    world.us.peer.core.access.gate.lease_until_us = 2**62
     (id,) = world.write(world.us, "acme/x").ids
     world.until(lambda: holds(lagging, [id]))
     world.heal()
@@ -298,9 +298,12 @@ def test_a_second_receipt_adds_nothing_to_a_final_answer(world):
 def test_a_node_of_protocol_4_is_sent_nothing_under_a_policy(world):
     world.enact("acme/x")
     core, peer = world.eu.peer.core, world.us.peer.core.own.peer
-    assert core.may_hold(peer, "acme/x")
-    core.contact(peer).version = 4
-    assert (core.may_hold(peer, "acme/x"), core.may_hold(peer, "acme/y")) == (False, True)
+    assert core.access.may_hold(peer, "acme/x")
+    core.contacts.get(peer).version = 4
+    assert (core.access.may_hold(peer, "acme/x"), core.access.may_hold(peer, "acme/y")) == (
+        False,
+        True,
+    )
 
 
 def test_a_handover_keeps_nothing_and_erases_what_a_seal_cut_off(world):

@@ -48,7 +48,7 @@ def approve(world):
 
 
 def may_write(world, node, namespace):
-    return node.peer.core.gate.has_lease(namespace, world.now(node))
+    return node.peer.core.access.gate.has_lease(namespace, world.now(node))
 
 
 def test_a_joiner_that_is_cut_off_with_an_uninformed_freshness_issuer_does_not_write(world):

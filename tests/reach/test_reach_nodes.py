@@ -193,7 +193,7 @@ async def govern(realm, voter, nodes):
     await until(
         lambda: all(x.core.policies.of("acme/published").active.readers for x in peers), "policies"
     )
-    await until(lambda: peers[0].core.gate.has_lease("acme/eu", clocks.read()), "a lease")
+    await until(lambda: peers[0].core.access.gate.has_lease("acme/eu", clocks.read()), "a lease")
 
 
 def test_the_example_policies_hold_across_regions_and_organisations(tmp_path):

@@ -14,7 +14,6 @@ from store_deltas import chain_name, chain_of, forget_draft, inception, memory, 
 
 from hive.errors import StateError, StoreError
 from hive.memory.log import State, head_after
-from hive.protocol.core import REGIONS_META
 from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
 from hive.protocol.ports import (
     DropBody,
@@ -28,6 +27,7 @@ from hive.protocol.ports import (
     Write,
     is_dropped,
 )
+from hive.protocol.state.rule_table import REGIONS_META
 from hive.store import backup
 from hive.store.backup import RESTORED, back_up, compact, restore, restored_mark, verify_backup
 from hive.store.lmdb import store as lmdb_store

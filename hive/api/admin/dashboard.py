@@ -132,9 +132,9 @@ async def dashboard_namespaces(call: Call, prefix: Prefix = "") -> Namespaces:
         policies = core.policies.of(name).active.policies
         return {
             **counted,
-            "holders": sorted(names.get(org, org.hex()) for org in core.holders.of(name)),
-            "regions": list(core.admissible_set(name)),
-            "retention_days": core.law.life_ms(name) // DAY_MS or None,
+            "holders": sorted(names.get(org, org.hex()) for org in core.access.holders.of(name)),
+            "regions": list(core.access.rules.regions(name)),
+            "retention_days": core.access.rules.retention_ms(name) // DAY_MS or None,
             "policy": policies[-1].namespace if policies else None,
         }
 

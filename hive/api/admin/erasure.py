@@ -83,7 +83,7 @@ async def forget_status(
             await trio.to_thread.run_sync(store.apply, [PutMeta(key, json.dumps(rows).encode())])
     listed = sorted(rows.values(), key=lambda row: (row["org_name"], row["name"], row["node"]))
     seen = {row["org"] for row in listed} | {each.org.hex() for each in _members(call)}
-    unseen = [org for org in call.core.holders.of(namespace) if org.hex() not in seen]
+    unseen = [org for org in call.core.access.holders.of(namespace) if org.hex() not in seen]
     return {
         "id": id,
         "namespace": namespace,
@@ -101,10 +101,10 @@ def _members(call: Call) -> list[Member]:
 def _holders(call: Call, header: Header) -> list[Member]:
     """Includes organisations and regions that a policy has since excluded: they may have a copy."""
     core, name = call.core, header.namespace
-    orgs, policy = core.holders.of(name), core.policies.of(name)
+    orgs, policy = core.access.holders.of(name), core.policies.of(name)
     epochs = [*header.epochs, *(v.epoch for v in policy.versions if v.epoch > header.epochs[0])]
     bounds = [policy.at(epoch).regions or header.residency for epoch in epochs]
-    bounds.append(core.admissible_set(name))
+    bounds.append(core.access.rules.regions(name))
     return [
         each
         for each in _members(call)
@@ -122,10 +122,12 @@ async def _ask(call: Call, member: Member, held: Held, wait_s: int) -> HolderAns
         if core.is_known_revoked(RecordId(member.record)):
             return HolderAnswer("revoked")
         name = held.delta.header.namespace
-        is_holder = member.org in core.holders.of(name) and core.may_be_in((member.region,), name)
+        is_holder = member.org in core.access.holders.of(name) and core.access.may_be_in(
+            (member.region,), name
+        )
         if call.node.address is None or not is_holder:
             return HolderAnswer("not_asked")
-        if (contact := core.contact(peer)) and 0 < contact.version < EXTENSIONS:
+        if (contact := core.contacts.get(peer)) and 0 < contact.version < EXTENSIONS:
             return HolderAnswer("old_protocol")
     answer = await call.node.driver.ask(AskHolder(peer, held, wait_s * SECOND_US))
     return answer if isinstance(answer, HolderAnswer) else HolderAnswer("not_asked")

@@ -103,7 +103,8 @@ def _unseen(node: Node, collected: CollectedHeads) -> list[str]:
     return ([lagging] if node.store.meta(STANDBY_META) else []) + [
         f"cut off on every node: what it wrote in {name} that no holder has confirmed"
         for name in core.policies.prefixes
-        if core.own.org in core.holders.owners(name) and not core.may_reside(core.own.peer, name)
+        if core.own.org in core.access.holders.owners(name)
+        and not core.access.may_reside(core.own.peer, name)
     ]
 
 

@@ -42,7 +42,6 @@ from hive.policy.table import overlaps
 from hive.privacy.accounting import REPORTED_DELTA, epsilon_of
 from hive.protocol.aggregates.asker import Aggregate, Aggregated
 from hive.protocol.aggregates.messages import COST_RHO_MIN, REASONS, TIME, Figures
-from hive.protocol.state.access import decide_aggregate
 from hive.trust.capability import RECALL
 from hive.wire.clock import SECOND_US
 
@@ -161,8 +160,8 @@ async def _catch_up(call: Call) -> bool:
 def _grant(call: Call, namespace: str) -> tuple[str, Grant]:
     """The holder decides again, knowing whether the query crosses regions."""
     core, agent, policy = call.core, call.chain, call.core.policies.of(namespace)
-    asked, region = (policy, core.holders, agent, namespace, call.now_ms), core.own.region
-    decisions = [decide_aggregate(*asked, region=region, cross_region=x) for x in (False, True)]
+    asked = agent, namespace, call.now_ms, core.own.region
+    decisions = [core.access.decide_aggregate(*asked, cross_region=x) for x in (False, True)]
     found = policy.active.grant(agent.org)
     if found is None or all(each.effect != ALLOW for each in decisions):
         hint = "`hive budget` lists the grants; an owner adds one to a policy as [[aggregates]]"

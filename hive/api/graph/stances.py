@@ -96,12 +96,12 @@ async def _write(
         raise StateError(f"the content of {id[:12]} is gone", hint=f"see `hive show {id[:12]}`")
     home, core = header.namespace, call.core
     where = call.namespace(namespace or (home if call.allows(LINK, home) else None))
-    if not (core.may_be_in(core.law.regions(where), home) and core.holders.may_cite(where, home)):
+    if not core.access.may_cite(where, home):
         raise NotPermitted(
             f"{id[:12]} is in {home}, and {where} is replicated more widely",
             hint=f"give a namespace that only holders of {home} hold, such as {home}",
         )
-    if not set(core.holders.of(home)) <= set(core.holders.of(where)):
+    if not set(core.access.holders.of(home)) <= set(core.access.holders.of(where)):
         call.warnings.append(f"written in {where}, which not every holder of {home} can read")
     fact = checked_fact(reason or id, relation, id, observed_by=call.chain.name)
     cited = tuple(call.find(parent).delta.id for parent in parents)

@@ -21,7 +21,6 @@ from hive.node import views
 from hive.policy.decisions import ALLOW, DENY
 from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX, may_expire
 from hive.protocol.ports import is_dropped
-from hive.protocol.state.access import write_request
 from hive.wire.ids import DeltaId
 
 
@@ -83,10 +82,12 @@ async def next_version(
 
 def require_expirable(call: Call, namespace: str) -> None:
     """An expiry is a forget in advance, so a policy that restricts forgets refuses it."""
-    if not (policy := call.core.policies.of(namespace)):
+    if not call.core.policies.of(namespace):
         return
     write, forget = (
-        policy.decide(write_request(call.chain, kind, namespace, call.core.own.region, call.now_ms))
+        call.core.access.decide_write(
+            call.chain, kind, namespace, call.core.own.region, call.now_ms
+        )
         for kind in (Kind.MEMORY, Kind.FORGET)
     )
     if forget.effect != ALLOW and write.effect != DENY:  # a denied write reports its own reason

@@ -76,7 +76,8 @@ def _warnings(call: Call, new: Policy) -> Iterator[str]:
         {
             node
             for node, org, region in nodes
-            if org in (*core.holders.owners(name), *each.holders) and admits(each.regions, region)
+            if org in (*core.access.holders.owners(name), *each.holders)
+            and admits(each.regions, region)
         }
         for each in (before, after)
     )
@@ -87,11 +88,14 @@ def _warnings(call: Call, new: Policy) -> Iterator[str]:
     for durability in after.active.durability:
         if 0 < len(remaining) < (needed := copies_needed(durability)):
             yield f"{durability} needs {needed} nodes, but only {len(remaining)} may hold {name}"
-    signed = (each for each in core.signed_regions if covers_namespace(name, each))
+    signed = (each for each in core.access.rules.signed_regions if covers_namespace(name, each))
     for each in dict.fromkeys((name, *filter(call.may_read, signed))):
-        if table.of(each).sets_residency and not core.may_be_in(table.of(each).regions, each):
-            yield f"existing memories of {each} may leave {', '.join(core.admissible_set(each))}"
-    life_ms, former_ms = after.active.retention_ms, core.law.life_ms(name)
+        if table.of(each).sets_residency and not core.access.may_be_in(
+            table.of(each).regions, each
+        ):
+            regions = ", ".join(core.access.rules.regions(each))
+            yield f"existing memories of {each} may leave {regions}"
+    life_ms, former_ms = after.active.retention_ms, core.access.rules.retention_ms(name)
     if life_ms and (not former_ms or life_ms < former_ms):
         yield f"memories older than {life_ms // DAY_MS} days will be erased permanently"
 
@@ -107,7 +111,7 @@ def _grants(call: Call, new: Policy) -> Iterator[str]:
         yield f"{grant.org} gets aggregates in any region, up to {loss} for each {grant.unit!r}"
         if spent := peer.aggregates.budgets.spent(org, name).rho / RHO_UNITS:
             yield f"{grant.org} has already spent rho {spent}, under the unit of its earlier grant"
-        if org in (*core.holders.owners(name), *after.holders, *after.readers):
+        if org in (*core.access.holders.owners(name), *after.holders, *after.readers):
             yield f"{grant.org} may read or hold {name}, so noise hides nothing from it"
     if new.aggregates and peer.governance.log.generation > 1:
         yield "the log was reset: if that dropped a grant or a raise, subtract it from this budget"

@@ -19,7 +19,6 @@ from hive.policy.actions import PROPOSE, Action, approver_of
 from hive.policy.decisions import DENY, Decision
 from hive.policy.model import ACTION_NAMES, AGENT_ACTIONS, AGGREGATE, Policy, PolicyError
 from hive.protocol.policy.proposals import policy_proposal
-from hive.protocol.state.access import decide_aggregate, write_request
 from hive.trust.capability import covers_namespace
 from hive.trust.records import DAY_MS
 
@@ -113,13 +112,13 @@ async def policy_explain(
     kind = next((kind for kind, name in ACTION_NAMES.items() if name == action), None)
     if action == AGGREGATE:
         is_remote = region != core.own.region
-        decision = decide_aggregate(
-            policy, core.holders, agent, namespace, at_ms, region=region, cross_region=is_remote
+        decision = core.access.decide_aggregate(
+            agent, namespace, at_ms, region, cross_region=is_remote
         )
     elif kind is None:
-        decision = core.recall_decision(agent, namespace, at_ms, region)
+        decision = core.access.decide_recall(agent, namespace, at_ms, region)
     elif agent.allows(ACTION_OF[kind], namespace, region, at_ms):
-        decision = policy.decide(write_request(agent, kind, namespace, region, at_ms))
+        decision = core.access.decide_write(agent, kind, namespace, region, at_ms)
     else:
         decision = Decision(DENY, f"no capability covers {action} in {namespace}")
     is_shown = concerns(call, namespace)

@@ -75,10 +75,10 @@ class RemoteEvidence:
         because a gathering does not return to a prefix whose holder was not allowed a question."""
         core, scope = self._call.core, self._scope
         audiences = {
-            name: (core.holders.of(name), core.admissible_set(name)) if name else None
+            name: (core.access.holders.of(name), core.access.rules.regions(name)) if name else None
             for name in missing.values()
         }
-        source = max(audiences, key=lambda name: (not name, len(core.holders.of(name))))
+        source = max(audiences, key=lambda name: (not name, len(core.access.holders.of(name))))
         lookups = [each for each, name in missing.items() if audiences[name] == audiences[source]]
         question = GraphQuestion(
             lookups=tuple(lookups[:LOOKUP_COUNT_MAX]),

@@ -80,7 +80,10 @@ def _next_batch(
         return [held.delta.header.namespace] if held else found_in.get(name, ())
 
     def audience(name: str) -> set[object]:
-        return {(call.core.holders.of(x), call.core.admissible_set(x)) for x in sources(name)}
+        return {
+            (call.core.access.holders.of(x), call.core.access.rules.regions(x))
+            for x in sources(name)
+        }
 
     _, first = lookups[0]
     wanted = audience(first)

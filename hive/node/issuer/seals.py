@@ -8,10 +8,10 @@ from typing import Final
 from hive.errors import StateError
 from hive.memory.log import Head
 from hive.memory.namespaces import COMMONS
-from hive.protocol.core import noted_regions
 from hive.protocol.ports import StoreReader
 from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.protocol.state.handed_over import with_handed_over
+from hive.protocol.state.rule_table import stored_regions
 from hive.trust.archive import RecordArchive
 from hive.trust.capability import covers_namespace
 from hive.trust.records import (
@@ -47,7 +47,7 @@ def seal_of(
             hint="revoke the agents with the most logs first, or invalidate all of the logs: "
             "`hive org revoke NAME --keep-nothing`",
         )
-    bound = noted_regions(reader)
+    bound = stored_regions(reader)
     public = _public(reader, {head.namespace for head in heads if head.namespace not in bound})
     entries = [_entry(head, is_free=head.namespace in public) for head in heads]
     return _with_lengths(entries, collected.lengths) if collected.lengths else entries

@@ -13,7 +13,8 @@ def policy_status(peer: Peer, now: Now) -> dict[str, Any]:
     core, at_ms = peer.core, now.wall_us // MILLISECOND_US
     return {
         "epochs": {name: list(core.policies.of(name).epochs) for name in core.policies.prefixes},
-        "lease_left_ms": max(0, core.gate.lease_until_us - now.monotonic_us) // MILLISECOND_US,
+        "lease_left_ms": max(0, core.access.gate.lease_until_us - now.monotonic_us)
+        // MILLISECOND_US,
         "open_actions": sum(each.is_open(at_ms) for each in peer.policy.approvals.actions.values()),
         "handover": handovers(peer),
     }

@@ -65,7 +65,11 @@ def held(node: Node) -> Digest:
 def shared(node: Node, held: Digest) -> Digest:
     """The digest of the namespaces that every node may hold: comparable across organisations."""
     core, stored = node.peer.core, node.store.namespaces()
-    names = tuple(name for name in stored if core.holders.is_shared(name) and core.is_free(name))
+    names = tuple(
+        name
+        for name in stored
+        if core.access.holders.is_shared(name) and core.access.is_unrestricted(name)
+    )
     return held if names == stored else replica_digest(node.store, names)
 
 
@@ -108,7 +112,9 @@ def status(node: Node, held: Digest) -> View:
             "step 8 (freshness)": (
                 "statements from the issuers listed in the root, no governance log"
             ),
-            "step 12 (law)": "policies" if core.policies.versions else node.peer.view.law.name,
+            "step 12 (law)": "policies"
+            if core.policies.versions
+            else core.access.rules.settings.name,
             "step 13 (durability)": node.peer.view.durability.name,
             "time": "attested by admitting node",
         },
@@ -487,7 +493,7 @@ def _damage_findings(faults: Sequence[str]) -> list[View]:
 def _residency_findings(node: Node) -> list[View]:
     """What a rule that came later forbids this node to hold: what is here does not leave alone."""
     core = node.peer.core
-    outside = [n for n in node.store.namespaces() if not core.may_reside(core.own.peer, n)]
+    outside = [n for n in node.store.namespaces() if not core.access.may_reside(core.own.peer, n)]
     if not outside:
         return []
     return [

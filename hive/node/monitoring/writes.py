@@ -96,7 +96,9 @@ async def await_first_lease(node: Node) -> None:
         return
     with trio.move_on_after(PARKED_US_MAX / SECOND_US):
         for name in (node.settings.namespace, *core.policies.prefixes):
-            while not (core.gate.has_lease(name, clocks.read()) or core.gate.is_unavailable):  # noqa: ASYNC110
+            while not (  # noqa: ASYNC110
+                core.access.gate.has_lease(name, clocks.read()) or core.access.gate.is_unavailable
+            ):
                 await trio.sleep(POLL_S)
 
 

@@ -191,7 +191,9 @@ class Eraser:
         peer, now_us = self._driver.peer, clocks.read().wall_us
         swept_us = int.from_bytes(self._store.meta(SWEPT_META) or b"")
         is_recent = 0 <= now_us - swept_us < self._delay_us
-        has_retention = not is_recent and any(map(peer.core.law.life_ms, self._store.namespaces()))
+        has_retention = not is_recent and any(
+            map(peer.core.access.rules.retention_ms, self._store.namespaces())
+        )
         if not (has_retention or peer.write_queue.expiry.deadlines.has_work(now_us // 1_000)):
             return
         with trio.move_on_after(FRESHNESS_WAIT_S):

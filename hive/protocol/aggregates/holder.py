@@ -45,7 +45,6 @@ from hive.protocol.reach.holder import (
     ORG_JOB_COUNT_MAX,
     POLL_US,
 )
-from hive.protocol.state.access import decide_aggregate
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
@@ -120,13 +119,13 @@ class AggregateHolder(Extension):
     def keeps(self, prefix: str) -> bool:
         """Whether this node replicates everything under the prefix."""
         is_wanted = any(covers_namespace(each, prefix) for each in self._interest())
-        return is_wanted and self.core.may_hold(self.core.own.peer, prefix)
+        return is_wanted and self.core.access.may_hold(self.core.own.peer, prefix)
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         assert isinstance(message, AggregateRequest)
         voucher = message.charge.voucher
         job = _Job(sender, voucher.id, message, now.monotonic_us)
-        if (voucher.asker, voucher.org) != (sender, self.core.org_of(sender)):
+        if (voucher.asker, voucher.org) != (sender, self.core.contacts.org_of(sender)):
             return self.send(sender, AggregateResponse(job.voucher, "not_permitted"))
         if response := self._answered.get(job.voucher):
             return self.send(sender, response)
@@ -213,7 +212,7 @@ class AggregateHolder(Extension):
             name
             for name in core.reader.namespaces()
             if covers_namespace(prefix, name)
-            and core.may_hold(core.own.peer, name)
+            and core.access.may_hold(core.own.peer, name)
             and self._permits(job, trial.agent, name, now)
         )
         job.computing_since_us = now.monotonic_us
@@ -235,10 +234,11 @@ class AggregateHolder(Extension):
         return "" if self.keeps(voucher.namespace) else "not_held"
 
     def _permits(self, job: _Job, agent: Chain, namespace: str, now: Now) -> bool:
-        core, region = self.core, self.core.regions.get(job.asker) or ""
-        asked = core.holders, agent, namespace, now.wall_us // MILLISECOND_US
-        policy, is_remote = core.policies.of(namespace), region != core.own.region
-        decision = decide_aggregate(policy, *asked, region=region, cross_region=is_remote)
+        core, region = self.core, self.core.contacts.regions.get(job.asker) or ""
+        at_ms, is_remote = now.wall_us // MILLISECOND_US, region != core.own.region
+        decision = core.access.decide_aggregate(
+            agent, namespace, at_ms, region, cross_region=is_remote
+        )
         return bool(region) and decision.effect == ALLOW
 
     def _decline(self, ticket: int, reason: str) -> Effects:

@@ -49,7 +49,7 @@ class ForkProofs:
 
     def _may(self, peer: PeerId, proof: ForkProof) -> bool:
         header = proof.first.header
-        return self._core.may_hold(peer, header.namespace, header.residency)
+        return self._core.access.may_hold(peer, header.namespace, header.residency)
 
     def greet(self, peer: PeerId) -> Effects:
         """The proofs that a newly connected peer may know of; reconciliation tells the rest."""

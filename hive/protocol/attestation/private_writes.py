@@ -21,7 +21,7 @@ def may_write_stale(core: Core, namespace: str, now: Now) -> bool:
         return False
     if own.issuer in (*root.record.freshness_issuers, *core.trust.freshness_issuers):
         return False
-    if covers_namespace(COMMONS, namespace) or core.holders.of(namespace) != (own.org,):
+    if covers_namespace(COMMONS, namespace) or core.access.holders.of(namespace) != (own.org,):
         return False
     if any(org != own.org for each in core.policies.of(namespace).in_force for org in each.readers):
         return False

@@ -273,7 +273,7 @@ class RecordSync:
             if chain is not None:
                 self.sessions[chain.identity] = signed.id
         if isinstance(record, NodeRecord):
-            self._core.place_anew(Inception(record.inception), Inception(record.org))
+            self._core.update_region(Inception(record.inception), Inception(record.org))
         if isinstance(record, NodeRecord) and record.inception == self._core.own.inception:
             self._take_up(record, signed, now_ms)
 

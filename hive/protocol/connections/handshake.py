@@ -190,12 +190,18 @@ TRY_WAIT_DIVISOR: Final = 4
 class Handshakes:
     """The part of a peer that makes contacts."""
 
-    def __init__(self, core: Core, config: HandshakeConfig, own: SignedRecord) -> None:
+    def __init__(
+        self,
+        core: Core,
+        config: HandshakeConfig,
+        own: SignedRecord,
+        known: SharedMap[PeerId, KnownPeer],
+    ) -> None:
         self._core = core
         self._config = config
         self.own_record = own
         self.keys = NodeKeys(core)
-        self.known: SharedMap[PeerId, KnownPeer] = SharedMap(config.contact_count_max, 1)
+        self.known = known
         self._checking: BoundedMap[Token, tuple[PeerId, SignedRecord, PeerRecord]] = BoundedMap(
             config.contact_count_max
         )
@@ -216,7 +222,6 @@ class Handshakes:
         )
         """Peers that others speak of and who were sought; under a set's tag, our place in it."""
         core.budgets.home_of = self.home_of
-        core.contact = self.known.get
 
     @property
     def deadline(self) -> MonotonicUs:
@@ -298,8 +303,8 @@ class Handshakes:
             self.known.put(chain.org, peer, known)
         self.change_count += 1
         known.chain, known.datagram_key = chain, datagram_key
-        self._core.regions.put(peer, chain.region)
-        self._core.place_anew(Inception(chain.identity), chain.org)
+        self._core.contacts.regions.put(peer, chain.region)
+        self._core.update_region(Inception(chain.identity), chain.org)
 
     def reached(self, peer: PeerId, endpoint: Endpoint, now: Now) -> Effects:
         """Datagrams flow: send our peer record. The contact does the same, so its record is

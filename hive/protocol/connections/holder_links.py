@@ -84,18 +84,20 @@ class HolderLinks:
         for group in groups:
             members = [peer for peer in ring if self._is_member(peer, group, now)]
             successors += members[:1]
-            successors += [peer for peer in members if self._core.org_of(peer) == own.org][:1]
+            successors += [peer for peer in members if self._core.contacts.org_of(peer) == own.org][
+                :1
+            ]
             shortcuts += sorted(members, key=lambda peer: digest("hive/link", own.peer + peer))[:1]
         self._chosen = list(dict.fromkeys(successors + shortcuts))[:LINK_COUNT_MAX]
         self._pins.keep("holders", self._chosen)
 
     def _private_groups(self) -> list[_Group]:
-        core, holders = self._core, self._core.holders
+        core, holders = self._core, self._core.access.holders
         return [
             _Group(prefix, holders.of(prefix), regions)
             for prefix in within(self._disseminator.interest, holders.prefixes(core.own.org))
             if not holders.is_shared(prefix)
-            for regions in core.law.admissible_sets(prefix)
+            for regions in core.access.rules.region_sets(prefix)
             if not regions or core.own.region in regions
         ]
 
@@ -114,9 +116,9 @@ class HolderLinks:
 
     def _is_member(self, peer: PeerId, group: _Group, now: Now) -> bool:
         """A peer whose interest is unknown counts, so that it is asked."""
-        if self._core.org_of(peer) not in group.orgs:
+        if self._core.contacts.org_of(peer) not in group.orgs:
             return False
-        if group.regions and self._core.regions.get(peer) not in group.regions:
+        if group.regions and self._core.contacts.regions.get(peer) not in group.regions:
             return False
         prefixes, until_us = self._interests.get(peer) or ((), 0)
         is_unknown = now.monotonic_us >= until_us

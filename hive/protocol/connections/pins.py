@@ -87,7 +87,7 @@ class StreamPins(Extension):
             if attempt.retry_at <= now_us:
                 wait_us = min(max(SECOND_US, (now_us - attempt.began_at) // 2), RETRY_MAX_US)
                 attempt.retry_at = now_us + wait_us
-                if self.core.speaks(peer, self.version):
+                if self.core.contacts.speaks(peer, self.version):
                     effects.append(SendDatagram(peer, DISSEMINATION, Pin(True).to_body()))
                 effects += self._connect(peer, now)
         for peer, asked_at in self._accepted.items():
@@ -127,7 +127,9 @@ class StreamPins(Extension):
         assert isinstance(message, Pin)
         if not message.is_pinned:
             return self._release(sender, now)
-        displaced = self._accepted.put(self.core.org_of(sender) or b"", sender, now.monotonic_us)
+        displaced = self._accepted.put(
+            self.core.contacts.org_of(sender) or b"", sender, now.monotonic_us
+        )
         peers = (sender, *(peer for peer, _ in displaced))
         return [effect for peer in peers for effect in self._report(peer, now)]
 

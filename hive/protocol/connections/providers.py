@@ -186,7 +186,7 @@ class Providers:
 
     def look_up(self, prefix: str) -> Told:
         """Reads once who serves a prefix; for a private one, the nodes of its holders."""
-        told, orgs = Told(), self._core.holders.of(prefix)[: self._config.holders_max]
+        told, orgs = Told(), self._core.access.holders.of(prefix)[: self._config.holders_max]
         names = [prefix, ""] if self._may_seek(prefix) else list(map(_org_name, orgs))
         for name in names if self._look_at is not None else ():
             if name not in self._reading.values():
@@ -232,14 +232,16 @@ class Providers:
         return filter(self._belongs_here, self._core.reader.namespaces())
 
     def _belongs_here(self, namespace: str) -> bool:
-        return self._core.admissible_set(namespace) == self._scope.regions
+        return self._core.access.rules.regions(namespace) == self._scope.regions
 
     def _may_tell(self, name: str) -> bool:
         """Whether everybody here may hear a name, and something under it may belong here."""
         regions, core = self._scope.regions, self._core
-        if name and not core.holders.is_shared(name):
+        if name and not core.access.holders.is_shared(name):
             return name.startswith(_ORG_MARK)
-        return core.may_be_in(regions, name) and regions in core.law.admissible_sets(name)
+        return core.access.may_be_in(regions, name) and regions in core.access.rules.region_sets(
+            name
+        )
 
     def _is_due(self, name: str, now: Now) -> bool:
         known = self._provided.get(name)
@@ -328,9 +330,17 @@ class Providers:
         """Where a rule is gone, nothing says any more which prefix it bound: none is named that
         lies above what was signed under it, unless something of this directory lies there too."""
         core = self._core
-        under = (each for each in core.signed_regions if name and covers_namespace(name, each))
-        bound = (each for each in under if core.admissible_set(each) != core.law.regions(each))
-        is_safe = all(core.may_be_in(self._scope.regions, each) for each in bound)
+        under = (
+            each
+            for each in core.access.rules.signed_regions
+            if name and covers_namespace(name, each)
+        )
+        bound = (
+            each
+            for each in under
+            if core.access.rules.regions(each) != core.access.rules.declared_regions(each)
+        )
+        is_safe = all(core.access.may_be_in(self._scope.regions, each) for each in bound)
         return self._may_tell(name) and (is_safe or self._holds(name))
 
     def _lacking(self, now: Now) -> Iterator[str]:

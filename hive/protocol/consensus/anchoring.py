@@ -135,7 +135,7 @@ class Anchoring(Application):
         is_due = now.monotonic_us >= self._due_us
         if is_due:
             self._due_us = now.monotonic_us + self._config.anchor_us
-            held = self._core.holders.prefixes(self._core.own.org)
+            held = self._core.access.holders.prefixes(self._core.own.org)
             self.index.cover((*held, *_owned(self._core.trust, self._core.own.record)))
         has_more = self.index.advance()
         self.deadline = now.monotonic_us + MILLISECOND_US if has_more else self._due_us

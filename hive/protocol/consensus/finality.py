@@ -63,7 +63,9 @@ class Finality:
         held = {path_of(core.federation, name): name for name in core.reader.namespaces()}
         names = {n: None for n in held.values() if covers_namespace(prefix, n) and may_read(n)}
         is_final = self._holds_revocations() and self._holds_bodies(names, at_ms)
-        is_final &= all(map(self._index.covers, (*names, *core.holders.prefixes(core.own.org))))
+        is_final &= all(
+            map(self._index.covers, (*names, *core.access.holders.prefixes(core.own.org)))
+        )
         names = dict.fromkeys(filter(self._index.covers, names))
         hidden: list[DeltaId] = []
         heads = {blinded(head.chain): head for name in names for head in core.reader.heads(name)}
@@ -90,9 +92,11 @@ class Finality:
             return False
         if not covers_namespace(log.scope, prefix) and not covers_namespace(prefix, log.scope):
             return False
-        known = (log.scope, prefix, *core.law.holder_prefixes())
+        known = (log.scope, prefix, *core.access.rules.holder_prefixes())
         ancestors = [each for each in known if tag_of(core.federation, each) in log.path]
-        return core.may_hold(core.own.peer, max(ancestors, key=len, default=""), log.residency)
+        return core.access.may_hold(
+            core.own.peer, max(ancestors, key=len, default=""), log.residency
+        )
 
     def anchored(self, head: Head, at_ms: int) -> tuple[int, bool]:
         """Up to which sequence a held log was anchored before `at_ms` was closed, as far as this

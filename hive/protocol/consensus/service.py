@@ -115,7 +115,7 @@ class Governance(Extension):
 
     def _is_excluded(self, peer: PeerId) -> bool:
         protocol = self.log.ledger.protocol
-        return protocol > self.version and not self.core.speaks(peer, protocol)
+        return protocol > self.version and not self.core.contacts.speaks(peer, protocol)
 
     def cost(self, message: Record) -> tuple[int, int]:
         match message:

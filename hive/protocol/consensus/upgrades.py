@@ -40,7 +40,7 @@ class Upgrades(Application):
         return sorted(
             each.name
             for each in self._members.nodes.values()
-            if (contact := self._core.contact(peer_id(each.node, each.org)))
+            if (contact := self._core.contacts.get(peer_id(each.node, each.org)))
             and EXTENSIONS <= contact.version < protocol
             and self._core.live_chain(RecordId(each.record), now)
         )
@@ -55,7 +55,7 @@ class Upgrades(Application):
         names = self.outdated(protocol, check.now) + [
             each.name
             for each in (*self._ledger.voters.members, *self._reconfiguration.target.voters)
-            if each.peer != core.own.peer and not core.speaks(each.peer, protocol)
+            if each.peer != core.own.peer and not core.contacts.speaks(each.peer, protocol)
         ]
         return f"these nodes are older or stopped: {', '.join(sorted(set(names)))}" if names else ""
 

@@ -147,7 +147,7 @@ class ReceiptCollector(Extension):
             for peer in peers:
                 if peer == core.own.peer:
                     effects += self.signer.watch(peer, page, now)
-                elif core.may_hold(peer, name):
+                elif core.access.may_hold(peer, name):
                     effects += self.send(peer, page)
                     if envelopes and self.shares(peer, name):
                         effects += self.send(peer, Deltas(tuple(envelopes)))
@@ -165,7 +165,7 @@ class ReceiptCollector(Extension):
         if chain is None:  # renewed since the handshake; the next attempt can use it
             return self.send(sender, WantRecords((receipt.node_record,)))
         is_senders = peer_id(chain.identity, chain.org) == sender
-        if not is_senders or chain.region != core.regions.get(sender):
+        if not is_senders or chain.region != core.contacts.regions.get(sender):
             return []
         token, key = core.tokens.fresh(), chain.key
         self._verifying.put(token, message)
@@ -178,7 +178,9 @@ class ReceiptCollector(Extension):
 
     def _copy_of(self, receipt: StorageReceipt) -> Copy | None:
         chain = receipt.signer(self.core.trust)
-        if chain and self.core.may_hold(peer_id(chain.identity, chain.org), receipt.namespace):
+        if chain and self.core.access.may_hold(
+            peer_id(chain.identity, chain.org), receipt.namespace
+        ):
             return receipt.copy_at(chain)
         return None
 
@@ -215,10 +217,10 @@ class ReceiptCollector(Extension):
 
     def _policy_obstacle(self, command: AwaitDurable, now: Now) -> str:
         core = self.core
-        if not core.gate.has_lease(command.namespace, now):
+        if not core.access.gate.has_lease(command.namespace, now):
             return "the policy lease ended during the wait"
         policy = core.policies.of(command.namespace)
         oldest = core.pending.held(command.ids[0]) if policy else None
-        if oldest and not core.gate.is_current(oldest.delta.header):
+        if oldest and not core.access.gate.is_current(oldest.delta.header):
             return "the policy changed during the wait"
         return ""

@@ -160,7 +160,7 @@ class LagMonitor(Extension):
 
     def _unattainable(self, command: CheckWrite, now: Now) -> Refusal | None:
         core, name = self.core, command.namespace
-        if not core.may_hold(core.own.peer, name):
+        if not core.access.may_hold(core.own.peer, name):
             return None  # ingress refuses it, with a better reason
         classes = required_classes(core, name, command.requested)
         if lacking := shortfall(classes, self._placement.possible_copies(name, now)):
@@ -216,7 +216,9 @@ class LagMonitor(Extension):
         ranked = [p for p in self._placement.ranked(namespace, now) if not remote or p in remote]
         live = [peer for peer in ranked if self._placement.is_reachable(peer)]
         ready = [
-            p for p in live if core.may_hold(p, namespace) and self._collector.shares(p, namespace)
+            p
+            for p in live
+            if core.access.may_hold(p, namespace) and self._collector.shares(p, namespace)
         ]
         if may_connect and not ready:
             useful = ranked if lag_bound_s(core, namespace) else live
@@ -230,11 +232,13 @@ class LagMonitor(Extension):
         core = self.core
         if isinstance(message, WantLogHeads):
             heads = filter(None, map(core.reader.head, message.chains))
-            ids = tuple(head.delta for head in heads if core.may_hold(sender, head.namespace))
+            ids = tuple(
+                head.delta for head in heads if core.access.may_hold(sender, head.namespace)
+            )
             return self.send(sender, LogHeads(ids))
         assert isinstance(message, LogHeads)
         self._unanswered.pop(sender, None)
         for held in filter(None, map(core.pending.held, message.ids)):
-            if core.may_hold(sender, held.delta.header.namespace):
-                self._confirm(held.delta.id, core.regions.get(sender) or core.own.region)
+            if core.access.may_hold(sender, held.delta.header.namespace):
+                self._confirm(held.delta.id, core.contacts.regions.get(sender) or core.own.region)
         return self._replies(now)

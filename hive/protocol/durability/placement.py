@@ -73,7 +73,7 @@ class Placement:
                 if not core.is_known_revoked(record)
             }
             self._cached_until_us = now.monotonic_us + CACHE_US
-        orgs, regions = core.holders.of(namespace), core.admissible_set(namespace)
+        orgs, regions = core.access.holders.of(namespace), core.access.rules.regions(namespace)
         return {
             peer: copy
             for peer, (org, copy) in self._nodes.items()
@@ -95,7 +95,7 @@ class Placement:
             peer: copy
             for peer, copy in self.holders(namespace, now).items()
             if not self.has_declined(peer, namespace, now)
-            if not ((contact := self._core.contact(peer)) and 0 < contact.version < EXTENSIONS)
+            if not ((contact := self._core.contacts.get(peer)) and 0 < contact.version < EXTENSIONS)
         }
 
     def possible_copies(self, namespace: str, now: Now) -> Iterator[Copy]:

@@ -110,7 +110,9 @@ class ReceiptSigner(Extension):
                 self._placement.backends.put(sender, message.backends)
             case NotSubscribed():
                 self._placement.note_declined(sender, message.namespace, now)
-            case WantReceipt() if message.ids and self.core.may_hold(sender, message.namespace):
+            case WantReceipt() if message.ids and self.core.access.may_hold(
+                sender, message.namespace
+            ):
                 if not self._wants(message.namespace):
                     return self.send(sender, NotSubscribed(message.namespace))
                 return self.watch(sender, message, now)
@@ -119,7 +121,7 @@ class ReceiptSigner(Extension):
     def watch(self, asker: PeerId, wanted: WantReceipt, now: Now) -> Effects:
         """Signs now for the backends that have the deltas, and later for the others."""
         watch = _Watch(now.monotonic_us + WATCH_US)
-        self._watches.put(self.core.org_of(asker) or b"", (asker, wanted), watch)
+        self._watches.put(self.core.contacts.org_of(asker) or b"", (asker, wanted), watch)
         return self._advance(asker, wanted, watch, now)
 
     def stored(self, token: Token, now: Now) -> Effects:
@@ -145,7 +147,7 @@ class ReceiptSigner(Extension):
 
     def _advance(self, asker: PeerId, wanted: WantReceipt, watch: _Watch, now: Now) -> Effects:
         core, name, effects = self.core, wanted.namespace, Effects()
-        if now.monotonic_us > watch.until_us or not core.may_hold(core.own.peer, name):
+        if now.monotonic_us > watch.until_us or not core.access.may_hold(core.own.peer, name):
             self._watches.pop((asker, wanted))
             return []
         for id in wanted.ids[len(watch.rows) :]:
@@ -172,4 +174,6 @@ class ReceiptSigner(Extension):
         asker, signed = entry[0], SignedReceipt(entry[1], signature)
         if asker == self.core.own.peer:
             return self._deliver_own(signed, now)
-        return self.send(asker, signed) if self.core.may_hold(asker, entry[1].namespace) else []
+        return (
+            self.send(asker, signed) if self.core.access.may_hold(asker, entry[1].namespace) else []
+        )

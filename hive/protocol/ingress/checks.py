@@ -33,7 +33,6 @@ from hive.memory.receipt import Receipt
 from hive.memory.run import Run, decode_run_typed, name_in_untrusted
 from hive.policy.decisions import APPROVAL, DENY
 from hive.policy.epochs import FIRST_EPOCH
-from hive.policy.regions import admits
 from hive.protocol import refusals
 from hive.protocol.ingress.verdicts import (
     LACKS,
@@ -53,7 +52,6 @@ from hive.protocol.ingress.verdicts import (
 )
 from hive.protocol.machine import Check
 from hive.protocol.refusals import Refusal
-from hive.protocol.state.access import write_request
 from hive.trust.verdicts import Sealed
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
 from hive.wire.ids import RecordId
@@ -140,34 +138,22 @@ def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
     Older deltas wait while the log is fetched, or agents could read them before their policy came.
     """
     header = judgement.header
-    if not judgement.is_own and view.gate.policies.is_syncing():
+    if not judgement.is_own and view.access.policies.is_syncing():
         return Waiting(refusals.POLICY_UNKNOWN, until_us=judgement.now.wall_us + SECOND_US // 4)
-    if header.lease and max(header.epochs, default=0) > view.gate.policies.newest_epoch:
+    if header.lease and max(header.epochs, default=0) > view.access.policies.newest_epoch:
         return Waiting(refusals.POLICY_UNKNOWN)
     return None
 
 
 def region_is_admissible(judgement: Judgement, view: View) -> Verdict | None:
-    """Nothing of it is kept, not even its id. A sender may not know the newest policy yet."""
-    policy = view.gate.policies.of(judgement.header.namespace)
-    if not admits(policy.regions, view.region):
-        return Refusal(refusals.OUTSIDE_POLICY_REGIONS)
-    if policy.sets_residency or admits(judgement.header.residency, view.region):
-        return None
-    return Refusal(refusals.OUTSIDE_POLICY_REGIONS if policy else refusals.OUTSIDE_RESIDENCY)
+    """Nothing of a refused delta is kept, not even its id."""
+    return view.access.region_refusal(judgement.header)
 
 
 def residency_is_lawful(judgement: Judgement, view: View) -> Verdict | None:
-    """By the header's own epoch. Settings that a policy has replaced are no longer known."""
-    header = judgement.header
-    policy = view.gate.policies.of(header.namespace)
-    expected = policy.signed_regions(header.epochs) if policy and header.epochs else None
-    if expected is None:
-        is_replaced = policy.sets_residency or policy.regions
-        expected = header.residency if is_replaced else view.law.regions(header.namespace)
-    if header.residency == expected:
+    if view.access.has_expected_regions(judgement.header):
         return None
-    return Refusal(refusals.RESIDENCY_UNLAWFUL, ", ".join(header.residency))
+    return Refusal(refusals.RESIDENCY_UNLAWFUL, ", ".join(judgement.header.residency))
 
 
 FIRST_CONCLUDING_STEP: Final = 10
@@ -270,7 +256,7 @@ def leaf_covers(judgement: Judgement, view: View) -> Verdict | None:
 
 def organisation_may_hold(judgement: Judgement, view: View) -> Verdict | None:
     """P15 at the receiver. The sender is not blamed: protocol 4 sends everything to everybody."""
-    if view.org in view.holders.of(judgement.header.namespace):
+    if view.access.is_holder(judgement.header.namespace):
         return None
     return Refusal(refusals.NOT_A_HOLDER)
 
@@ -354,7 +340,7 @@ def epochs_are_in_force(judgement: Judgement, view: View) -> Verdict | None:
         receipt = judgement.receipt.receipt
         if (receipt.epochs, receipt.lease) != (header.epochs, header.lease):
             return judgement.of_one(Voided(refusals.WRONG_EPOCH))
-    gate, policy = view.gate, view.gate.policies.of(header.namespace)
+    gate, policy = view.access.gate, view.access.policies.of(header.namespace)
     may_write = not (judgement.is_own and policy) or (
         gate.is_current(header) and gate.has_lease(header.namespace, judgement.now)
     )
@@ -484,23 +470,21 @@ def continues_log(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def law_allows(judgement: Judgement, view: View) -> Verdict | None:
-    region = judgement.writer.region if judgement.writer else ""
-    kinds = dict.fromkeys(judgement.run.kinds)
-    if any(view.law.denial(judgement.header, kind, region) for kind in kinds):
-        return judgement.of_one(Voided(refusals.LAW_DENIED))
     header, leaf = judgement.header, judgement.leaf
     if not header.lease or judgement.void or leaf is None:
         return None
-    table = view.gate.policies
-    for kind in kinds:
-        request = write_request(leaf, kind, header.namespace, region, judgement.admitted_at_ms)
-        effect, reason = table.of(header.namespace).decide(request, header.epochs)
+    access, at_ms = view.access, judgement.admitted_at_ms
+    region = judgement.writer.region if judgement.writer else ""
+    for kind in dict.fromkeys(judgement.run.kinds):
+        effect, reason = access.decide_write(
+            leaf, kind, header.namespace, region, at_ms, header.epochs
+        )
         if effect == DENY and judgement.is_own:
             return Refusal(refusals.LAW_DENIED, reason)
         if effect == DENY:
             return judgement.of_one(Voided(refusals.LAW_DENIED))
         if effect == APPROVAL and not all(
-            table.is_approved(header.chain, kind, each.header.commitment)
+            access.policies.is_approved(header.chain, kind, each.header.commitment)
             for each in judgement.run.deltas
             if each.header.kind == kind
         ):
@@ -513,7 +497,7 @@ def law_allows(judgement: Judgement, view: View) -> Verdict | None:
 def durability_is_met(judgement: Judgement, view: View) -> Verdict | None:
     """A class that this node does not offer refuses the write, rather than promising less."""
     if judgement.is_own and judgement.header.lease:
-        for policy in view.gate.policies.of(judgement.header.namespace).in_force:
+        for policy in view.access.policies.of(judgement.header.namespace).in_force:
             for name in policy.durability:
                 if name.partition(":")[0] not in view.durability.classes():
                     return Refusal(refusals.DURABILITY_NOT_MET, f"{name} is not available")

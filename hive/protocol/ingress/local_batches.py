@@ -107,7 +107,7 @@ class LocalBatches:
         self._ingress = ingress
         self._landing = Committer(ingress.view)
         self._next_token = next_token
-        self._boarding = Boarding(ingress.view.holders.may_cite)
+        self._boarding = Boarding(ingress.view.access.holders.may_cite)
         self.flights: list[IngressBatch] = []
 
     def add(self, runs: Sequence[Run], token: Token) -> None:

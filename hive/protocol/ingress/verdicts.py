@@ -15,24 +15,22 @@ from hive.errors import ConfigError
 from hive.memory.delta import Delta, Header, Kind
 from hive.memory.receipt import ReceiptProof, parse_receipt_untrusted
 from hive.memory.run import Run, UndecodedRun
-from hive.policy.table import PolicyTable
 from hive.protocol import refusals
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import StorageQuotas
 from hive.protocol.limits.rate_limits import Budgets, Lack
 from hive.protocol.machine import Check
-from hive.protocol.ports import DurabilityPort, EpochPort, LawPort
+from hive.protocol.ports import DurabilityPort, EpochPort
 from hive.protocol.refusals import Reason, Refusal
+from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.freshness import Freshness
-from hive.protocol.state.holders import Holders
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
-from hive.protocol.state.write_gate import WriteGate
 from hive.trust.capability import FORGET_ANY
 from hive.trust.chain import Chain
 from hive.trust.state import TrustState
 from hive.wire.clock import MILLISECOND_US, Now
-from hive.wire.ids import DeltaId, FederationId, Inception, PeerId, RecordId
+from hive.wire.ids import DeltaId, FederationId, PeerId, RecordId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,9 +173,7 @@ class View:
     """What the steps read."""
 
     federation: FederationId
-    region: str
-    org: Inception
-    holders: Holders
+    access: AccessPolicy
     config: IngressConfig
     trust: TrustState
     store: PendingStore
@@ -186,11 +182,9 @@ class View:
     quarantine: Quarantine
     quotas: StorageQuotas
     epochs: EpochPort
-    law: LawPort
     durability: DurabilityPort
     sessions: Callable[[PeerId], bool]
     writer_record: Callable[[], RecordId]
-    gate: WriteGate = field(default_factory=lambda: WriteGate(PolicyTable()))
     may_write_stale: Callable[[str, Now], bool] = lambda namespace, now: False
     proven: BoundedMap[Check, None] = field(init=False)
     refused_leaves: BoundedMap[tuple[PeerId, RecordId], None] = field(init=False)
@@ -202,7 +196,7 @@ class View:
     @property
     def snapshot(self) -> tuple[int, ...]:
         """What verdicts of steps 5–9 rest on: records, revocations, forks and policies."""
-        return self.trust.version, self.quarantine.version, self.gate.policies.revision
+        return self.trust.version, self.quarantine.version, self.access.policies.revision
 
 
 @dataclass(frozen=True, slots=True)

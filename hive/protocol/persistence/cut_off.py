@@ -47,7 +47,7 @@ def must_leave(core: Core, namespace: str) -> bool:
     policy, own = core.policies.of(namespace), core.own
     if not policy or len(policy.epochs) > 1:
         return False
-    if own.org in core.holders.of(namespace):
+    if own.org in core.access.holders.of(namespace):
         return not admits(policy.regions, own.region)
     return policy.was_holder(own.org)
 

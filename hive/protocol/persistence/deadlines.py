@@ -19,7 +19,6 @@ from hive.memory.receipt import parse_receipt_untrusted
 from hive.policy.decisions import ALLOW
 from hive.protocol.core import Core
 from hive.protocol.ports import DropBody, PutMeta, Row, Write, is_dropped
-from hive.protocol.state.access import write_request
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.trust.chain import Chain
 from hive.wire.ids import DeltaId, RecordId
@@ -38,8 +37,7 @@ def may_expire(core: Core, leaf: Chain, region: str, at_ms: int, earlier: Header
     name, action = earlier.namespace, FORGET_OWN if earlier.author == leaf.identity else FORGET_ANY
     if not leaf.allows(action, name, region, at_ms):
         return False
-    policy = core.policies.of(name)
-    if policy and policy.decide(write_request(leaf, Kind.FORGET, name, region, at_ms))[0] != ALLOW:
+    if core.access.decide_write(leaf, Kind.FORGET, name, region, at_ms).effect != ALLOW:
         return False
     return has_authority(core.trust, leaf.leaf, name, earlier)
 

@@ -1,7 +1,7 @@
 """Erasure receipts: a holder's signed statement that a delta's body has left its files.
 
 Receipts are requested directly from each holder and never relayed. Both the question and the answer
-name a delta, so both pass `Core.may_hold` (P7, P15).
+name a delta, so both pass `AccessPolicy.may_hold` (P7, P15).
 """
 
 from __future__ import annotations
@@ -150,7 +150,9 @@ class ErasureReceipts(Extension):
 
     def _may_know(self, peer: PeerId, held: Held) -> bool:
         header, core = held.delta.header, self.core
-        return peer == core.own.peer or core.may_hold(peer, header.namespace, header.residency)
+        return peer == core.own.peer or core.access.may_hold(
+            peer, header.namespace, header.residency
+        )
 
     # Asking.
 
@@ -177,7 +179,7 @@ class ErasureReceipts(Extension):
         if sender == core.own.peer:
             signer = core.trust.chain_of(core.own.record)
         else:
-            contact = core.contact(sender)
+            contact = core.contacts.get(sender)
             signer = contact.chain if contact else None
         if signer is None:
             return self._finish(request, HolderAnswer("invalid_receipt"))
@@ -216,7 +218,7 @@ class ErasureReceipts(Extension):
 
     def _answer(self, query: ErasureQuery, sender: PeerId, now: Now) -> Effects:
         core = self.core
-        if sender != core.own.peer and not core.may_hold(sender, query.namespace):
+        if sender != core.own.peer and not core.access.may_hold(sender, query.namespace):
             return []
         held = erasable(core.reader, DeltaId(query.target))
         if held is None or not self._may_know(sender, held):

@@ -98,11 +98,11 @@ class Expiry:
         return max(0, (self._now.wall_us - life_us) // MILLISECOND_US)
 
     def _is_over(self, header: Header) -> bool:
-        life_ms = self._core.law.life_ms(header.namespace)
+        life_ms = self._core.access.rules.retention_ms(header.namespace)
         return bool(life_ms) and self.is_past(first_signed_ms(header) + life_ms)
 
     def _life_us(self, namespace: str) -> int:
-        return self._core.law.life_ms(namespace) * MILLISECOND_US
+        return self._core.access.rules.retention_ms(namespace) * MILLISECOND_US
 
     def _is_clock_good(self, now: Now) -> bool:
         freshness = self._core.freshness

@@ -59,7 +59,7 @@ class LegacyForgets(Extension):
 
     def notices(self, peer: PeerId, served: Sequence[Delta]) -> list[bytes]:
         """The frames that accompany forgotten deltas served to a peer."""
-        if not self.core.speaks(peer, self.version):
+        if not self.core.contacts.speaks(peer, self.version):
             return []
         ids = tuple(delta.id for delta in served if self._is_legacy(delta))
         pages = range(0, len(ids), ID_COUNT_MAX)
@@ -84,7 +84,7 @@ class LegacyForgets(Extension):
 
     def _judge(self, id: DeltaId, sender: PeerId) -> list[PutForget]:
         core = self.core
-        held, witness = core.pending.held(id), core.org_of(sender)
+        held, witness = core.pending.held(id), core.contacts.org_of(sender)
         if held is None or held.state is not State.LIVE or witness is None:
             return []
         header = held.delta.header

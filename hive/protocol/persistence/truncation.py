@@ -64,7 +64,7 @@ class Truncation:
         core, signer = self._core, self._core.trust.signed(RecordId(record.signer_record))
         is_by_root = signer is not None and isinstance(signer.record, RootRecord)
         is_expelled = is_by_root and record.subject == core.own.org
-        return is_expelled and not core.holders.is_shared(head.namespace)
+        return is_expelled and not core.access.holders.is_shared(head.namespace)
 
     # Which logs.
 

@@ -15,7 +15,7 @@ from hive.memory.fork import parse_fork_untrusted
 from hive.memory.log import State
 from hive.memory.run import Run
 from hive.protocol.commands import Declined
-from hive.protocol.core import REGIONS_META, Core, Effects
+from hive.protocol.core import Core, Effects
 from hive.protocol.events import Effect, IssuersChanged, Reply, SignAs, Store
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import size_of, size_of_body
@@ -38,6 +38,7 @@ from hive.protocol.ports import (
 )
 from hive.protocol.reconciliation.digests import leaf_of
 from hive.protocol.state.log_cuts import BIT_COUNT, CUTS_META
+from hive.protocol.state.rule_table import REGIONS_META
 from hive.protocol.state.withdrawn import WITHDRAWAL_META
 from hive.wire.clock import SECOND_US, Hlc, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
@@ -95,8 +96,8 @@ class WriteQueue:
         self._changes[token] = self._changed_by(writes)
         self._release(writes, token)
         writes += self._core.quotas.given()
-        if [header for header in _headers_in(writes) if self._core.bind(header)]:
-            writes += (self._core.regions_note(),)
+        if [header for header in _headers_in(writes) if self._core.access.rules.add_header(header)]:
+            writes += (self._core.access.rules.signed_regions_write(),)
         duties = tuple(filter(_is_duty, writes))
         if brought:
             self._brought[token] = brought
@@ -223,8 +224,10 @@ class WriteQueue:
         self._core.quotas.recover(self._core.reader)
         # Without the note, even an empty one, every start reads the heads of all logs.
         is_large = self._core.reader.last_row() > _PAGE
-        if (self._core.signed_regions or is_large) and self._core.reader.meta(REGIONS_META) is None:
-            self._owed.append(self._core.regions_note())
+        if (self._core.access.rules.signed_regions or is_large) and self._core.reader.meta(
+            REGIONS_META
+        ) is None:
+            self._owed.append(self._core.access.rules.signed_regions_write())
         self._observe()
 
     def owe(self, writes: Iterable[Write]) -> None:

@@ -62,7 +62,9 @@ class Activation:
 
     def may_confirm(self, action: Action, now: Now) -> bool:
         """Whether older writes are settled, and the roster has every node that this one knows."""
-        is_drained = all(self._core.gate.is_current(each.header) for each in self._in_flight())
+        is_drained = all(
+            self._core.access.gate.is_current(each.header) for each in self._in_flight()
+        )
         return is_drained and self._log.members.is_complete(now)
 
     def wait_start(self, action: Action, now: Now) -> int:

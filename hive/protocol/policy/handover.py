@@ -100,7 +100,7 @@ class Handover(Extension):
     def holders(self, namespace: str, now: Now) -> list[Member]:
         """The other live nodes that may hold a namespace, in ring order after this node."""
         core, own = self.core, self.core.own.inception
-        orgs, regions = core.holders.of(namespace), core.admissible_set(namespace)
+        orgs, regions = core.access.holders.of(namespace), core.access.rules.regions(namespace)
         found = [
             each
             for each in self._members.nodes.values()
@@ -127,7 +127,7 @@ class Handover(Extension):
             self.transfers[name] = known
 
     def _choose(self, namespace: str, after: Member | None, now: Now) -> Member | None:
-        found, owners = self.holders(namespace, now), self.core.holders.owners(namespace)
+        found, owners = self.holders(namespace, now), self.core.access.holders.owners(namespace)
         own = [each for each in found if each.org == self.core.own.org]
         found = own or [each for each in found if each.org in owners] or found
         if after in found:
@@ -147,11 +147,11 @@ class Handover(Extension):
         return [head for chain in chains if (head := pending.head(chain))]
 
     def _may_send(self, namespace: str, transfer: Transfer, peer: PeerId) -> bool:
-        """`Core.may_hold`, except that this node's organisation need not be a holder any more."""
+        """`may_hold`, except that this node's organisation need not be a holder any more."""
         core = self.core
-        is_holder = core.org_of(peer) in core.holders.of(namespace)
+        is_holder = core.contacts.org_of(peer) in core.access.holders.of(namespace)
         is_current = core.policies.of(namespace).epochs == (transfer.epoch,)
-        return is_current and is_holder and core.may_reside(peer, namespace)
+        return is_current and is_holder and core.access.may_reside(peer, namespace)
 
     def _step(self, namespace: str, transfer: Transfer, now: Now) -> Effects:
         transfer.offered_at_us = now.monotonic_us
@@ -224,9 +224,9 @@ class Handover(Extension):
 
     def _answer(self, offer: Offer, sender: PeerId) -> Effects:
         core, name = self.core, offer.namespace
-        policy, org = core.policies.of(name), core.org_of(sender)
-        may_ask = org in core.holders.of(name) or policy.was_holder(org)
-        keeps = core.may_hold(core.own.peer, name) and self._wants(name)
+        policy, org = core.policies.of(name), core.contacts.org_of(sender)
+        may_ask = org in core.access.holders.of(name) or policy.was_holder(org)
+        keeps = core.access.may_hold(core.own.peer, name) and self._wants(name)
         if not (policy and policy.epochs == (offer.epoch,) and may_ask and keeps):
             return []
         missing = tuple(

@@ -169,7 +169,7 @@ class HeldWrites(Extension):
             action, proposal = self._approvals.actions.get(id), entry.write.proposal
             if action is None:
                 is_old = at_ms - proposal.at_ms > 2 * PROPOSAL_AGE_MS_MAX
-                is_closed = is_old and self.core.gate.has_lease(proposal.namespace, now)
+                is_closed = is_old and self.core.access.gate.has_lease(proposal.namespace, now)
             else:
                 is_closed = not action.is_open(at_ms)
             if is_closed:
@@ -249,7 +249,7 @@ class HeldWrites(Extension):
 
     def _content(self, id: bytes, peer: PeerId) -> PendingContent:
         entry = self.held.get(id)
-        if entry is None or not self.core.may_hold(peer, entry.write.proposal.namespace):
+        if entry is None or not self.core.access.may_hold(peer, entry.write.proposal.namespace):
             return PendingContent(id)
         # Parents may be ids of other namespaces.
         return PendingContent(id, tuple(HeldDraft(d.kind, d.body) for d in entry.write.drafts))

@@ -33,9 +33,8 @@ class Leases:
         self._renew_at_us: int | None = 0
         """None while a read is under way."""
         self._answer: tuple[int, Outcome] | None = None
-        core.gate.is_behind = self._is_behind
 
-    def _is_behind(self, now: Now) -> bool:
+    def is_behind(self, now: Now) -> bool:
         """A node is safe while first policies wait for it, or for the issuer that vouched for it.
 
         A node whose issuer knew of no log relies on freshness statements made after its record. It
@@ -70,7 +69,7 @@ class Leases:
 
     def advance(self, now: Now) -> None:
         """Takes a finished read, and starts the next when it is due."""
-        gate = self._core.gate
+        gate = self._core.access.gate
         if self._answer is not None:
             (sent_at_us, outcome), self._answer = self._answer, None
             self._renew_at_us = sent_at_us + RENEW_US

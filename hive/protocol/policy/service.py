@@ -50,16 +50,14 @@ class PolicyService(Extension):
             core, self.approvals, parts.write_queue, parts.authoring, receipts, lag
         )
         log.register(PolicyApplication(self.approvals, self.activation, self._wake))
-        core.policies.has_log = lambda: log.is_enabled
-        core.policies.is_syncing = lambda: log.is_catching_up
-        core.policies.is_incomplete = self._is_incomplete
         self._due_us = self._review_at_us = 0
         self._revision = core.policies.revision
         self._proposing: dict[tuple[str, bytes], None] = {}
         self._links: list[PeerId] = []
         self._audit: Iterator[tuple[Write, ...]] | None = None
 
-    def _is_incomplete(self) -> bool:
+    def is_incomplete(self) -> bool:
+        """Whether this node enforced policies before and is now fetching the log again."""
         return self._log.is_catching_up and self.core.reader.meta(AUDITED_META) is not None
 
     def _wake(self) -> None:
@@ -76,7 +74,7 @@ class PolicyService(Extension):
         parts = self._parts
         if self._log.is_catching_up:  # nothing may be erased or confirmed by a past state
             self._due_us = now.monotonic_us + BUSY_US
-            self.core.gate.lease_until_us = 0
+            self.core.access.gate.lease_until_us = 0
             self.handover.transfers.clear()
             return [*parts.authoring.resume(now), *self.held_writes.retry_fetches(now)]
         self.leases.advance(now)
@@ -110,7 +108,7 @@ class PolicyService(Extension):
         core = self.core
         yield from (peer_of(t.holder) for t in self.handover.transfers.values() if t.holder)
         for prefix in core.policies.prefixes:
-            if core.policies.of(prefix).regions and core.may_hold(core.own.peer, prefix):
+            if core.policies.of(prefix).regions and core.access.may_hold(core.own.peer, prefix):
                 yield from map(peer_of, self.handover.holders(prefix, now)[:3])
 
     def _continue_audit(self) -> Effects:

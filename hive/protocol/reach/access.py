@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from hive.protocol.core import Core
 from hive.protocol.reach.messages import enclosing, parent_in
-from hive.protocol.state.access import recall_capabilities
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.wire.clock import Now
@@ -42,13 +41,11 @@ class ReadAccess:
 
     def is_entitled(self, reader: Reader, prefix: str) -> bool:
         """Whether the agent may ask about a prefix, and learn that a policy withholds it."""
-        policy, holders = self.core.policies.of(prefix), self.core.holders
-        agent, region, at_ms = reader
-        return bool(recall_capabilities(policy, holders, agent, prefix, at_ms, region)[0])
+        return self.core.access.has_recall_right(reader.agent, prefix, reader.at_ms, reader.region)
 
     def permits(self, reader: Reader, namespace: str) -> bool:
         """Whether a namespace that this node holds may contribute to the answer."""
-        return self.core.may_recall(reader.agent, namespace, reader.at_ms, reader.region)
+        return self.core.access.may_recall(reader.agent, namespace, reader.at_ms, reader.region)
 
     def share(
         self, reader: Reader, selection: Mapping[str, bool], now: Now, *, is_remote: bool
@@ -78,28 +75,30 @@ class ReadAccess:
     def _cuts(self, reader: Reader) -> list[str]:
         core = self.core
         return [
-            *core.holders.prefixes(reader.agent.org),
-            *core.law.holder_prefixes(),
-            *core.law.region_prefixes(),
+            *core.access.holders.prefixes(reader.agent.org),
+            *core.access.rules.holder_prefixes(),
+            *core.access.rules.region_prefixes(),
             *(each.prefix for each in reader.agent.capabilities),
             *(each for each in self._interest() if self._may_name(reader, each)),
         ]
 
     def _may_name(self, reader: Reader, prefix: str) -> bool:
         """Unlike the other cuts, interests are private: they include the namespaces written to."""
-        is_bound_by_rule = self.core.admissible_set(prefix) == self.core.law.regions(prefix)
+        is_bound_by_rule = self.core.access.rules.regions(
+            prefix
+        ) == self.core.access.rules.declared_regions(prefix)
         return bool(prefix) and is_bound_by_rule and self.permits(reader, prefix)
 
     def _obstacle(self, reader: Reader, prefix: str, now: Now, *, is_remote: bool) -> str:
         core = self.core
         if not self.is_entitled(reader, prefix):
             return "not_permitted"
-        if not core.may_be_in((reader.region,), prefix):
+        if not core.access.may_be_in((reader.region,), prefix):
             return "residency"
         is_wanted = any(covers_namespace(each, prefix) for each in self._interest())
-        if not is_wanted or not core.may_hold(core.own.peer, prefix):
+        if not is_wanted or not core.access.may_hold(core.own.peer, prefix):
             return "not_held"
-        return "no_lease" if is_remote and not core.gate.has_lease(prefix, now) else ""
+        return "no_lease" if is_remote and not core.access.gate.has_lease(prefix, now) else ""
 
     def _permitted(self, reader: Reader, prefix: str, stored: list[str]) -> tuple[str, list[str]]:
         """A Cedar rule can tell the namespaces under one prefix apart."""

@@ -96,7 +96,9 @@ class Holder(Extension):
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         assert isinstance(message, Question)
-        job = _Job(sender, self.core.org_of(sender), message, now.monotonic_us + CHAIN_WAIT_US)
+        job = _Job(
+            sender, self.core.contacts.org_of(sender), message, now.monotonic_us + CHAIN_WAIT_US
+        )
         is_valid = all(not each or is_namespace(each) for each, _ in message.selection)
         if not is_valid or message.request.kind not in self._kinds:
             return self._decline(job, "unsupported")
@@ -133,7 +135,10 @@ class Holder(Extension):
 
     def _authorise(self, job: _Job, now: Now) -> Share:
         core, question, request = self.core, job.question, job.question.request
-        agent, region = core.live_chain(RecordId(request.leaf), now), core.regions.get(job.asker)
+        agent, region = (
+            core.live_chain(RecordId(request.leaf), now),
+            core.contacts.regions.get(job.asker),
+        )
         at_ms = now.wall_us // MILLISECOND_US
         if (
             agent is None
@@ -185,7 +190,7 @@ class Holder(Extension):
             self.core.reader.has(delta.id)
             and not binding_forgets(self.core.reader, delta)
             and not self._expiry.is_hidden(header)
-            and self.core.may_reside(asker, header.namespace, header.residency)
+            and self.core.access.may_reside(asker, header.namespace, header.residency)
         )
 
     def _decline(self, job: _Job, reason: str) -> Effects:

@@ -36,9 +36,9 @@ class Routing:
         return sorted(found, key=lambda known: self._rank(known, prefix))
 
     def may_hold(self, known: KnownPeer, namespace: str) -> bool:
-        """Unlike `Core.may_hold`, also for a namespace that this node may only read."""
-        is_holder = known.chain.org in self._core.holders.of(namespace)
-        return is_holder and self._core.may_reside(known.peer, namespace)
+        """Unlike `AccessPolicy.may_hold`, also for a namespace that this node may only read."""
+        is_holder = known.chain.org in self._core.access.holders.of(namespace)
+        return is_holder and self._core.access.may_reside(known.peer, namespace)
 
     def _rank(self, known: KnownPeer, prefix: str) -> tuple[bool | bytes, ...]:
         core, peer = self._core, known.peer
@@ -51,9 +51,9 @@ class Routing:
             peer in self._failed,
             not overlaps,
             known.chain.org != core.own.org,
-            known.chain.org not in core.holders.owners(prefix),
+            known.chain.org not in core.access.holders.owners(prefix),
             peer not in core.connected,
-            core.regions.get(peer) != core.own.region,
+            core.contacts.regions.get(peer) != core.own.region,
             digest("hive/reach", core.own.peer + peer),
         )
 

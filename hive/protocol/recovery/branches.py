@@ -91,7 +91,7 @@ class BranchFetcher(Extension):
         """Asks every peer anew, also those that connect later."""
         self._is_wanted = True
         for peer in self.core.connected:
-            if self.core.speaks(peer, self.version):
+            if self.core.contacts.speaks(peer, self.version):
                 self.connected(peer, now)
 
     def is_busy(self, now: Now) -> bool:
@@ -147,7 +147,7 @@ class BranchFetcher(Extension):
         core, header = self.core, delta.header
         if header.writer != core.own.inception or not _has_forked(core, header.chain):
             return False
-        if core.reader.has(delta.id) or not core.may_hold(core.own.peer, header.namespace):
+        if core.reader.has(delta.id) or not core.access.may_hold(core.own.peer, header.namespace):
             return False
         kept = core.reader.cut_off(delta.id)
         return kept is None or bool(delta.body and not kept.delta.body and not kept.row)
@@ -200,13 +200,13 @@ class BranchFetcher(Extension):
 
     def _page(self, asker: PeerId, after: Position) -> Branches:
         """The position is that of a delta that is sent, or a bare stamp: no other id leaves."""
-        core, contact = self.core, self.core.contact(asker)
+        core, contact = self.core, self.core.contacts.get(asker)
         page = core.reader.cut_offs(PAGE_COUNT, after)
         envelopes, size = list[bytes](), 0
         for kept in page:
             header = kept.delta.header
             is_askers = contact is not None and header.writer == contact.chain.identity
-            if not is_askers or not core.may_hold(asker, header.namespace, header.residency):
+            if not is_askers or not core.access.may_hold(asker, header.namespace, header.residency):
                 after = (header.hlc, b"") if header.hlc > after[0] else after
                 continue
             after = kept.position

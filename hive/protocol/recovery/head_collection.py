@@ -8,7 +8,7 @@ A head counts only if it is signed by its author and writer, and linked by hashe
 had. So a holder cannot invent one, nor reserve future positions even with the subject's keys. The
 longest verified log wins, so a holder that reports less takes nothing away.
 
-Headers pass `Core.may_hold` (P7, P15). Of a log that the asker may not hold, a node of the same
+Headers pass `may_hold` (P7, P15). Of a log that the asker may not hold, a node of the same
 organisation reports only the length, which a seal makes public anyway. That cannot be verified, so
 it needs a second witness unless the subject's key is known to be safe.
 """
@@ -250,8 +250,8 @@ class HeadCollection(Extension):
         for head in subject_heads(core, Inception(request.subject), is_agent=request.is_agent):
             if head.sequence <= (length := known.get(head.chain, 0)):
                 continue
-            if not core.may_hold(asker, head.namespace):
-                if core.org_of(asker) == core.own.org:
+            if not core.access.may_hold(asker, head.namespace):
+                if core.contacts.org_of(asker) == core.own.org:
                     withheld.append((head.chain, head.sequence))
                 continue
             if room <= 0 or bytes_room <= 0 or len(tails) == PAGE_LOG_COUNT:
@@ -275,7 +275,9 @@ class HeadCollection(Extension):
             header = held.delta.header
             if header.sequence != sequence or bytes_max <= 0:
                 return
-            if header.residency and not self.core.may_hold(asker, head.namespace, header.residency):
+            if header.residency and not self.core.access.may_hold(
+                asker, head.namespace, header.residency
+            ):
                 return
             bytes_max -= len(held.delta.header_bytes)
             yield held.delta
@@ -354,7 +356,7 @@ class HeadCollection(Extension):
 
     def _advance(self, collection: _Collection, peer: PeerId, holder: _Holder, now: Now) -> Effects:
         """Sends the request that is due. A repeat has the same nonce, so a slow reply counts."""
-        contact = self.core.contact(peer)
+        contact = self.core.contacts.get(peer)
         if contact is not None and 0 < contact.version < self.version:
             holder.state = "old_protocol"
         elif now.monotonic_us >= collection.ends_at_us:
@@ -362,7 +364,7 @@ class HeadCollection(Extension):
         if holder.state or now.monotonic_us < holder.retry_at_us:
             return []
         holder.retry_at_us = now.monotonic_us + RETRY_US
-        if peer not in self.core.connected or not self.core.speaks(peer, self.version):
+        if peer not in self.core.connected or not self.core.contacts.speaks(peer, self.version):
             return []
         if not holder.nonce:
             holder.nonce = 1 + self.core.stream.bits(62)
@@ -377,7 +379,9 @@ class HeadCollection(Extension):
         )
 
     def _may_know(self, holder: _Holder, head: Head) -> bool:
-        return self.core.may_hold(peer_id(holder.member.node, holder.member.org), head.namespace)
+        return self.core.access.may_hold(
+            peer_id(holder.member.node, holder.member.org), head.namespace
+        )
 
     def _take(self, collection: _Collection, peer: PeerId, page: SealHeads, now: Now) -> Effects:
         holder = collection.holders[peer]
@@ -443,7 +447,7 @@ class HeadCollection(Extension):
     def _result(self, collection: _Collection) -> CollectedHeads:
         heads = [
             head
-            if chain not in collection.hidden and self.core.is_free(head.namespace)
+            if chain not in collection.hidden and self.core.access.is_unrestricted(head.namespace)
             else replace(head, delta=DeltaId(ZERO_DIGEST))
             for chain, head in collection.longest.items()
             if head != collection.own.get(chain)
@@ -476,10 +480,14 @@ class HeadCollection(Extension):
                 claims.setdefault(chain, []).append(min(length, _LENGTH_MAX - 1))
         needed = 1 if collection.command.is_key_safe else 2
         core, lengths, unconfirmed = self.core, dict[Digest, int](), 0
-        is_excluded = not all(core.may_hold(core.own.peer, p) for p in core.law.region_prefixes())
+        is_excluded = not all(
+            core.access.may_hold(core.own.peer, p) for p in core.access.rules.region_prefixes()
+        )
         for chain, claimed in sorted(claims.items(), key=lambda each: -len(each[1])):
             known = collection.longest.get(chain)
-            is_foreign = not core.may_hold(core.own.peer, known.namespace) if known else is_excluded
+            is_foreign = (
+                not core.access.may_hold(core.own.peer, known.namespace) if known else is_excluded
+            )
             if is_foreign and len(claimed) >= needed:
                 lengths[chain] = sorted(claimed)[-needed]
             unconfirmed += max(claimed) > lengths.get(chain, known.sequence if known else 0)

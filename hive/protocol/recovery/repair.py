@@ -164,7 +164,7 @@ class Repairs(Extension):
                     own.append(Arrival(replace(held.delta, body=body).to_bytes(), core.own.peer))
             core.pending.mark_damaged(id, needs_body=needs_body)
             for peer in self._in_turn(
-                [each for each in peers if core.may_hold(each, at.namespace)]
+                [each for each in peers if core.access.may_hold(each, at.namespace)]
             ):
                 asks.setdefault(peer, []).append(id)
         effects = self._dispatcher.of(self._dispatcher.ingress.arrive(own, now), now) if own else []

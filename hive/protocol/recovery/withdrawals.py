@@ -152,7 +152,7 @@ class Withdrawals(Extension):
         header, proof = withdrawn.header, withdrawn.proof
         if withdrawn.id in self._table.by_id or header.federation != core.federation:
             return []
-        if not core.may_hold(core.own.peer, header.namespace, header.residency):
+        if not core.access.may_hold(core.own.peer, header.namespace, header.residency):
             return []
         needed = (withdrawn.node_record, RecordId(header.leaf), RecordId(proof.second.header.leaf))
         if missing := tuple(id for id in dict.fromkeys(needed) if not core.trust.chain_of(id)):
@@ -198,7 +198,7 @@ class Withdrawals(Extension):
         return effects
 
     def _offer(self, peer: PeerId, now: Now) -> Effects:
-        offer, may_hold = self._offers[peer], cache(partial(self.core.may_hold, peer))
+        offer, may_hold = self._offers[peer], cache(partial(self.core.access.may_hold, peer))
         ids = [
             id
             for id, each in self._table.by_id.items()

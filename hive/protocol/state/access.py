@@ -1,56 +1,17 @@
-"""Applies the policy table to verified chains and to the node's own settings."""
+"""Turns an agent's chain into requests to a namespace's policy, for `AccessPolicy`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hive.memory.delta import ACTION_OF, Header
+from hive.memory.delta import ACTION_OF
 from hive.memory.namespaces import COMMONS
 from hive.policy.decisions import ALLOWED, DENY, Decision
 from hive.policy.model import ACTION_NAMES, AGGREGATE, Request
-from hive.policy.regions import intersect
-from hive.policy.table import NamespacePolicy, PolicyTable
-from hive.protocol.ports import LawPort
+from hive.policy.table import NamespacePolicy
 from hive.protocol.state.holders import Holders
 from hive.trust.capability import RECALL, Capability
 from hive.trust.chain import Chain
-from hive.wire.ids import Inception
-
-
-class GovernedRules:
-    """The `LawPort` of a peer: its settings, combined with the policies from the log."""
-
-    __slots__ = ("name", "settings", "table")
-
-    def __init__(self, settings: LawPort, table: PolicyTable) -> None:
-        self.name, self.settings, self.table = settings.name, settings, table
-
-    def denial(self, header: Header, kind: int, region: str) -> str:
-        return self.settings.denial(header, kind, region)
-
-    def regions(self, namespace: str) -> tuple[str, ...]:
-        policy = self.table.of(namespace)
-        if policy.sets_residency:
-            return policy.regions
-        configured = self.settings.regions(namespace)
-        return intersect((configured, policy.regions)) if policy.regions else configured
-
-    def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
-        """Only settings have regional DHTs. Under a policy, holders meet through the roster."""
-        return self.settings.admissible_sets(prefix)
-
-    def extra_holders(self, namespace: str) -> tuple[Inception, ...]:
-        return self.settings.extra_holders(namespace) + self.table.of(namespace).holders
-
-    def region_prefixes(self) -> tuple[str, ...]:
-        return self.settings.region_prefixes() + self.table.prefixes
-
-    def holder_prefixes(self) -> tuple[str, ...]:
-        return self.settings.holder_prefixes() + self.table.prefixes
-
-    def life_ms(self, namespace: str) -> int:
-        life_ms = self.table.of(namespace).active.retention_ms or self.settings.life_ms(namespace)
-        return 0 if life_ms and self.table.is_incomplete() else life_ms
 
 
 def write_request(agent: Chain, kind: int, namespace: str, region: str, at_ms: int) -> Request:

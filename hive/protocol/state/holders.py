@@ -12,7 +12,7 @@ from typing import Final, cast
 
 from hive.memory.namespaces import COMMONS, prefixes_of
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.ports import LawPort
+from hive.protocol.state.rule_table import RuleTable
 from hive.trust.capability import covers_namespace
 from hive.trust.records import OrgRecord
 from hive.trust.state import TrustState
@@ -22,13 +22,13 @@ CACHED_COUNT_MAX: Final = 128
 
 
 class Holders:
-    """Holder sets derived from the trust state and the policy port."""
+    """Holder sets derived from the trust state and the rule table."""
 
-    __slots__ = ("_cache", "_law", "_owners", "_trust", "_version")
+    __slots__ = ("_cache", "_owners", "_rules", "_trust", "_version")
 
-    def __init__(self, trust: TrustState, law: LawPort) -> None:
+    def __init__(self, trust: TrustState, rules: RuleTable) -> None:
         self._trust = trust
-        self._law = law
+        self._rules = rules
         self._version = -1
         self._owners: dict[str, list[Inception]] = {}
         self._cache: BoundedMap[str, tuple[Inception, ...]] = BoundedMap(CACHED_COUNT_MAX)
@@ -46,7 +46,7 @@ class Holders:
 
     def of(self, namespace: str) -> tuple[Inception, ...]:
         """The known organisations that may hold the namespace, sorted."""
-        owners, extra = self.owners(namespace), self._law.extra_holders(namespace)
+        owners, extra = self.owners(namespace), self._rules.extra_holders(namespace)
         if not extra:
             return owners
         return tuple(sorted({*owners, *filter(self._trust.knows_org, extra)}))
@@ -58,7 +58,7 @@ class Holders:
     def prefixes(self, org: bytes | None) -> tuple[str, ...]:
         """The prefixes at which a holder set that includes `org` begins, sorted."""
         self._refresh()
-        candidates = sorted({*self._owners, *self._law.holder_prefixes()})
+        candidates = sorted({*self._owners, *self._rules.holder_prefixes()})
         return tuple(prefix for prefix in candidates if org in self.of(prefix))
 
     def may_cite(self, namespace: str, cited: str) -> bool:

@@ -31,14 +31,16 @@ def handed_over_meta(chain: Digest) -> str:
 class WriteGate:
     """This node's lease. `hive.protocol.policy.leases` keeps it current."""
 
-    def __init__(self, policies: PolicyTable) -> None:
+    def __init__(
+        self, policies: PolicyTable, is_behind: Callable[[Now], bool] = lambda now: False
+    ) -> None:
         self.policies = policies
         self.lease = 0
         """The log index that the lease vouches for."""
         self.lease_until_us = 0
         self.is_unavailable = False
         """Whether the last renewal failed. Writes then fail at once instead of waiting."""
-        self.is_behind: Callable[[Now], bool] = _never
+        self.is_behind = is_behind
         """Whether there may be active policies that this node has never heard of."""
 
     def has_lease(self, namespace: str, now: Now) -> bool:
@@ -61,7 +63,3 @@ class WriteGate:
         """A renewal covers a write only if it brought no epoch that the write has not met."""
         is_covered = self.is_current(ticket.header)
         return now.monotonic_us < (self.lease_until_us if is_covered else ticket.lease_until_us)
-
-
-def _never(now: Now) -> bool:
-    return False

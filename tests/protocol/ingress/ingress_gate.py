@@ -9,6 +9,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 from typing import Any
 
 from hive.errors import HiveError
@@ -20,6 +21,7 @@ from hive.memory.run import Run, alone
 from hive.policy.durability import LocalDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
+from hive.policy.table import PolicyTable
 from hive.protocol.ingress.checks import STEPS, Ingress
 from hive.protocol.ingress.deferred import DeferredConfig
 from hive.protocol.ingress.outcomes import (
@@ -36,8 +38,9 @@ from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
 from hive.protocol.limits.rate_limits import BudgetConfig, Budgets
 from hive.protocol.machine import Token, Verify
 from hive.protocol.ports import PutRecord
+from hive.protocol.state.access_policy import AccessPolicy
+from hive.protocol.state.contacts import Contacts
 from hive.protocol.state.freshness import Freshness, FreshnessConfig
-from hive.protocol.state.holders import Holders
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.store.memory_store import MemoryStore
@@ -164,11 +167,16 @@ class Gate:
         self.trust = self.trust_class(self.federation.id, TrustConfig())
         for envelope in (*self.federation.records, self.node.to_bytes()):
             assert isinstance(self.trust.admit(envelope, START_MS), Admitted)
+        self.own = SimpleNamespace(peer=bytes(32), org=self.node.record.org, region="eu")
         self.view = View(
             federation=self.federation.id,
-            region="eu",
-            org=self.node.record.org,
-            holders=Holders(self.trust, self.law),
+            access=AccessPolicy(
+                Contacts(self.own, lambda peer: None),
+                self.trust,
+                self.law,
+                PolicyTable(),
+                lambda now: False,
+            ),
             config=IngressConfig(),
             trust=self.trust,
             store=PendingStore(self.store),
@@ -177,7 +185,6 @@ class Gate:
             quarantine=Quarantine(),
             quotas=StorageQuotas(self.quota, self.trust.org_of),
             epochs=OneEpoch(),
-            law=self.law,
             durability=self.durability,
             sessions=lambda peer: peer == SENDER,
             writer_record=lambda: self.node.id,

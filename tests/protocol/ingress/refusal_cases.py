@@ -249,7 +249,7 @@ def a_namespace_with_an_empty_segment(gate: Gate) -> bool:
 
 @case("not_covered", "capability")
 def a_write_in_another_organisations_namespace(gate: Gate) -> bool:
-    gate.view.org = gate.bell.record.record.inception
+    gate.own.org = gate.bell.record.record.inception
     return succeeds(gate, gate.pen().write(namespace="bell/secrets"))
 
 
@@ -295,7 +295,7 @@ def regions_that_the_law_does_not_name(gate: Gate) -> bool:
 
 @case("not_a_holder", "own organisation")
 def a_delta_of_another_organisations_private_namespace(gate: Gate) -> bool:
-    gate.view.org = gate.bell.record.record.inception
+    gate.own.org = gate.bell.record.record.inception
     return succeeds(gate, gate.pen().write())
 
 
@@ -388,7 +388,7 @@ def a_receipt_under_another_epoch_than_its_delta(gate: Gate) -> bool:
 def govern(gate: Gate, settings: str = "", active_since_ms: int = START_MS) -> None:
     """Epoch 2 is active for everything that the cases write to."""
     policy = document.check(f'namespace = "acme"\n{settings}')
-    gate.view.gate.policies.replace([Version(2, policy, active_since_ms)])
+    gate.view.access.policies.replace([Version(2, policy, active_since_ms)])
     gate.state_fresh()
 
 
@@ -430,7 +430,7 @@ def a_peers_delta_that_nobody_approved(gate: Gate) -> bool:
 @case("approval_required", "law")
 def an_own_write_that_nobody_approved(gate: Gate) -> bool:
     govern(gate, _NEEDS_APPROVAL)
-    gate.view.gate.lease_until_us = gate.now_us + 1
+    gate.view.access.gate.lease_until_us = gate.now_us + 1
     return bool(gate.submit(gate.own_pen().write(has_receipt=False, **_GOVERNED)).admitted)
 
 
@@ -618,7 +618,7 @@ def a_key_of_small_order(gate: Gate) -> bool:
     twin_gate={"trust_class": _trust_without(Reason.RIGHTS_AMPLIFIED)},
 )
 def an_agent_record_with_more_rights_than_its_issuer(gate: Gate) -> bool:
-    gate.view.org = gate.bell.record.record.inception
+    gate.own.org = gate.bell.record.record.inception
     honest = gate.acme.agent("ann")
     wide = Capability("bell", REMEMBER, (), (), FOREVER_MS)
     amplified = sign_record(replace(honest.record, capabilities=(wide,)), gate.acme.issuer_key)
@@ -698,32 +698,6 @@ def a_next_delta_whose_stamp_goes_back(gate: Gate) -> bool:
 
 
 # 12, 13
-
-
-class NoLawButOurs:
-    """A law that forbids everything."""
-
-    name = "denies"
-
-    def denial(self, header: Header, kind: int, region: str) -> str:
-        return "forbidden"
-
-    def regions(self, namespace: str) -> tuple[str, ...]:
-        return ()
-
-    def extra_holders(self, namespace: str) -> tuple[bytes, ...]:
-        return ()
-
-    def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
-        return ((),)
-
-    def life_ms(self, namespace: str) -> int:
-        return 0
-
-
-@case("law_denied", "law", gate={"law": NoLawButOurs()}, twin_gate={"law": NoLawButOurs()})
-def a_delta_that_the_law_forbids(gate: Gate) -> bool:
-    return succeeds(gate, gate.pen().write())
 
 
 class NothingDurable:

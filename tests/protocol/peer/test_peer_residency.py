@@ -173,10 +173,10 @@ def test_a_node_that_moved_to_another_region_hears_no_more_whatever_record_is_sh
     moved = world.federation.orgs["bell"].node("two", US, START_US // 1_000)
     world.ask(one, AdmitRecords((moved.to_bytes(),)))
     world.run(1)
-    assert not one.peer.core.may_hold(other, SPACE)
+    assert not one.peer.core.access.may_hold(other, SPACE)
     greeted = ev.Greeted(bytes(16), two.endpoint, two.records[:1])
     one.peer.handle(greeted, world.now(one))
-    assert not one.peer.core.may_hold(other, SPACE), "its former record is no secret"
+    assert not one.peer.core.access.may_hold(other, SPACE), "its former record is no secret"
     later = written(world, one, agent, SECRET)
     world.run(20)
     assert not two.store.has(later)

@@ -1,0 +1,190 @@
+"""Decides which nodes may hold a namespace, and which agents may read and write it.
+
+The inputs are ownership from the trust records (`Holders`), residency and retention (`RuleTable`),
+the policies from the governance log (`PolicyTable`) and this node's write lease (`WriteGate`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from hive.memory.delta import Header
+from hive.memory.namespaces import COMMONS
+from hive.policy.decisions import ALLOW, DENY, Decision
+from hive.policy.regions import admits
+from hive.policy.table import PolicyTable
+from hive.protocol import refusals
+from hive.protocol.ports import LawPort
+from hive.protocol.refusals import Refusal
+from hive.protocol.state import access
+from hive.protocol.state.contacts import Contacts
+from hive.protocol.state.holders import Holders
+from hive.protocol.state.rule_table import RuleTable, narrow
+from hive.protocol.state.write_gate import WriteGate
+from hive.trust.capability import covers_namespace
+from hive.trust.chain import Chain
+from hive.trust.state import TrustState
+from hive.wire.clock import Now
+from hive.wire.ids import PeerId
+
+
+class AccessPolicy:
+    """The access decisions of one node. `is_behind` is passed on to `WriteGate`."""
+
+    __slots__ = ("_contacts", "_own", "_trust", "gate", "holders", "policies", "rules")
+
+    def __init__(
+        self,
+        contacts: Contacts,
+        trust: TrustState,
+        settings: LawPort,
+        policies: PolicyTable,
+        is_behind: Callable[[Now], bool],
+    ) -> None:
+        self._contacts, self._own, self._trust = contacts, contacts.own, trust
+        self.policies = policies
+        self.rules = RuleTable(settings, policies)
+        self.holders = Holders(trust, self.rules)
+        self.gate = WriteGate(policies, is_behind)
+
+    # Holding.
+
+    def may_hold(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
+        """Whether a namespace may go to a peer, by organisation (P15) and by region (P7).
+
+        Everything that leaves this node passes this check. `residency` is that of the header
+        concerned. A node sends nothing of a namespace that its own organisation may not hold, and
+        a peer that is not a contact gets only what everybody may hold.
+        """
+        orgs, policies = self.holders.of(namespace), self.policies
+        if self._own.org not in orgs or policies.is_incomplete():
+            return False
+        if len(orgs) < self._trust.org_count and self._contacts.org_of(peer) not in orgs:
+            return False
+        is_governed = peer != self._own.peer and policies.of(namespace)
+        if is_governed and not self._contacts.speaks(peer, policies.protocol):
+            return False  # it would enforce no policy, and store later epochs as void
+        return self.may_reside(peer, namespace, residency)
+
+    def may_reside(self, peer: PeerId, namespace: str, residency: tuple[str, ...] = ()) -> bool:
+        """The region check of `may_hold`."""
+        regions, _, is_set_by_policy, _ = self.rules.of(namespace)
+        if residency and not is_set_by_policy:
+            regions = narrow(regions, residency)
+        if not regions:
+            return True
+        region = self._contacts.region_of(peer)
+        return admits(regions, region) if region else False
+
+    def may_be_in(self, regions: tuple[str, ...], namespace: str) -> bool:
+        """Whether each of these regions may hold a namespace. No regions means every region."""
+        allowed = self.rules.regions(namespace)
+        return not allowed or (bool(regions) and all(admits(allowed, each) for each in regions))
+
+    def may_name(self, peer: PeerId, prefix: str) -> bool:
+        """Whether a peer may learn a prefix: it may hold the prefix, or something below it."""
+        if self.may_hold(peer, prefix):
+            return True
+        held = self.holders.prefixes(self._contacts.org_of(peer)) if prefix else ("",)
+        is_above_held = any(covers_namespace(prefix, each) for each in held)
+        return is_above_held and self.may_reside(peer, prefix)
+
+    def may_cite(self, namespace: str, cited: str) -> bool:
+        """Whether every holder of `namespace` may hold `cited`, and so may learn its ids."""
+        is_resident = self.may_be_in(self.rules.declared_regions(namespace), cited)
+        return is_resident and self.holders.may_cite(namespace, cited)
+
+    def is_holder(self, namespace: str) -> bool:
+        """Whether this node's organisation may hold a namespace."""
+        return self._own.org in self.holders.of(namespace)
+
+    def is_unrestricted(self, namespace: str) -> bool:
+        """Whether every region may hold a namespace."""
+        return not self.rules.regions(namespace)
+
+    def is_public(self, namespace: str) -> bool:
+        """Whether a namespace's ids are never blinded, wherever they are cited."""
+        is_common = covers_namespace(COMMONS, namespace) and self.holders.is_shared(namespace)
+        return is_common and self.is_unrestricted(namespace)
+
+    def region_refusal(self, header: Header) -> Refusal | None:
+        """Why this node's region may not store a delta.
+
+        Under a policy the sender is not blamed, because it may not know the newest version.
+        """
+        policy, region = self.policies.of(header.namespace), self._own.region
+        if not admits(policy.regions, region):
+            return Refusal(refusals.OUTSIDE_POLICY_REGIONS)
+        if policy.sets_residency or admits(header.residency, region):
+            return None
+        return Refusal(refusals.OUTSIDE_POLICY_REGIONS if policy else refusals.OUTSIDE_RESIDENCY)
+
+    # Reading.
+
+    def may_recall(self, agent: Chain, namespace: str, at_ms: int, region: str = "") -> bool:
+        """Whether an agent may read. `region` is that of its node, by default this one's."""
+        return self.decide_recall(agent, namespace, at_ms, region).effect == ALLOW
+
+    def decide_recall(self, agent: Chain, namespace: str, at_ms: int, region: str = "") -> Decision:
+        """`may_recall` with the reason."""
+        policy, region = self.policies.of(namespace), region or self._own.region
+        is_remote = region != self._own.region
+        decision = access.decide_recall(
+            policy, self.holders, agent, namespace, at_ms, region=region, cross_region=is_remote
+        )
+        if decision.effect != ALLOW:
+            return decision
+        if self.may_hold(self._own.peer, namespace) and self.may_be_in((region,), namespace):
+            return decision
+        return Decision(DENY, f"the agent's node may not hold {namespace}")
+
+    def has_recall_right(self, agent: Chain, prefix: str, at_ms: int, region: str) -> bool:
+        """Whether a capability or a reader grant covers a prefix. A policy may still deny it."""
+        policy = self.policies.of(prefix)
+        used, _ = access.recall_capabilities(policy, self.holders, agent, prefix, at_ms, region)
+        return bool(used)
+
+    def decide_aggregate(
+        self, agent: Chain, namespace: str, at_ms: int, region: str, *, cross_region: bool
+    ) -> Decision:
+        """Whether a namespace may count towards an agent's aggregates, apart from the budget."""
+        policy = self.policies.of(namespace)
+        return access.decide_aggregate(
+            policy, self.holders, agent, namespace, at_ms, region=region, cross_region=cross_region
+        )
+
+    # Writing.
+
+    def decide_write(
+        self,
+        agent: Chain,
+        kind: int,
+        namespace: str,
+        region: str,
+        at_ms: int,
+        epochs: tuple[int, ...] = (),
+    ) -> Decision:
+        """What the policies of these epochs say about a write; by default, those in force.
+
+        Capabilities are checked before this, in ingress step 5.
+        """
+        request = access.write_request(agent, kind, namespace, region, at_ms)
+        return self.policies.of(namespace).decide(request, epochs)
+
+    def regions_to_sign(self, namespace: str) -> tuple[str, ...]:
+        """The regions that a new header of a namespace names."""
+        policy = self.policies.of(namespace)
+        regions = policy.signed_regions(policy.epochs)
+        return self.rules.declared_regions(namespace) if regions is None else regions
+
+    def has_expected_regions(self, header: Header) -> bool:
+        """Whether a header names the regions that were in force in its own epochs.
+
+        Any regions pass where a policy has since replaced the settings, which are then unknown.
+        """
+        policy = self.policies.of(header.namespace)
+        expected = policy.signed_regions(header.epochs) if policy and header.epochs else None
+        if expected is not None:
+            return header.residency == expected
+        is_replaced = policy.sets_residency or bool(policy.regions)
+        return is_replaced or header.residency == self.rules.declared_regions(header.namespace)
