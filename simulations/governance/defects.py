@@ -70,7 +70,7 @@ def confirms_before_switching(peer: Peer, node: Node, world: World) -> Machine:
         made = correct(*arguments)
         return replace(made, epochs=made.epochs[:1])
 
-    _override(peer, "authorship._pen", pen)
+    _override(peer, "authoring._pen", pen)
     return returning(True, "core.access.gate.is_current")(peer, node, world)
 
 
