@@ -64,7 +64,7 @@ class Directory:
         own = core.own.peer
         parts = own, config.discovery, handshakes.keys, Stream(seed, self.name, own)
         self.discovery = ScopedDiscovery(*parts, scope) if regions else Discovery(*parts)
-        self.discovery.also_name(self._contact)
+        self.discovery.set_contact_fallback(self._contact)
         self.providers = Providers(core, config.providers, handshakes, scope)
         self._kind = SCOPED_DISCOVERY if regions else DISCOVERY
         self._is_joined = False

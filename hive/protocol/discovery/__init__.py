@@ -1,1 +1,1 @@
-"""Kademlia discovery, on the data structures of the `kademlia` package. Start at `kademlia`."""
+"""Kademlia discovery, built on the `kademlia` package's data structures. Start at `kademlia`."""

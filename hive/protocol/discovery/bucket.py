@@ -1,8 +1,9 @@
-"""One bucket: upstream's `KBucket` without its clock, and with the rules it lacks.
+"""A routing table bucket, derived from the `kademlia` package's `KBucket`.
 
-Known contacts are refreshed in order *and* content; no organisation and no subnet holds more
-than its share, among the replacements neither; replacements are at most k (upstream: 5 k);
-depth follows from the range, not from the members' accidental common prefix.
+It differs from the base class in five ways. It reads no clock. Adding a known contact updates its
+addresses as well as its position. Contacts and replacements are limited per organisation and
+subnet. There are at most k replacements instead of 5 k. The depth is computed from the id range,
+not from the prefix that the members happen to share.
 """
 
 from __future__ import annotations
@@ -21,15 +22,15 @@ ID_BITS = 8 * PEER_ID_BYTES
 
 
 class Bucket(KBucket):  # type: ignore[misc]  # kademlia carries no types
-    """Contacts whose ids lie in `range` (both ends included), least recently heard first."""
+    """The contacts whose ids are in `range` (inclusive), least recently seen first."""
 
     range: tuple[int, int]
     nodes: OrderedDict[PeerId, Contact]
     replacement_nodes: OrderedDict[PeerId, Contact]
     last_updated: int | None
-    """Monotonic microseconds of the last lookup into the range; None: never."""
+    """Monotonic time in microseconds of the last lookup in this range, or None."""
     org_share: int
-    """Contacts that one organisation may have here; the table says so."""
+    """Contacts allowed per organisation. The table sets it with `limit`."""
 
     def __init__(self, lower: int, upper: int, config: DiscoveryConfig) -> None:
         self.config = config
@@ -37,49 +38,49 @@ class Bucket(KBucket):  # type: ignore[misc]  # kademlia carries no types
         super().__init__(lower, upper, config.k, replacementNodeFactor=1)
 
     def touch_last_updated(self, now_us: int | None = None) -> None:
-        """Notes a lookup into the range; time is handed in, never read."""
+        """Records a lookup in this range at `now_us`."""
         self.last_updated = now_us
 
     @property
     def free_bits(self) -> int:
-        """How many low bits of an id the range leaves open."""
+        """The number of low id bits that vary within the range."""
         return (self.range[1] - self.range[0] + 1).bit_length() - 1
 
     def depth(self) -> int:
-        """Bits that the range fixes."""
+        """The length of the prefix that all ids in the range share."""
         return ID_BITS - self.free_bits
 
     def add_node(self, node: Contact) -> bool:
-        """Refreshes or adds; False where it had to become a replacement because of fullness."""
+        """Adds or refreshes a contact. Returns False only if the bucket is full."""
         if node.peer in self.nodes:
             self._refresh(self.nodes, node)
             return True
         if not self.admits(node):
-            self._replace_later(node)
+            self._add_replacement(node)
             return True
         if len(self) < self.ksize:
             self.replacement_nodes.pop(node.peer, None)
             self.nodes[node.peer] = node
             return True
-        self._replace_later(node)
+        self._add_replacement(node)
         return False
 
     def admits(self, node: Contact) -> bool:
-        """Whether organisation and subnet still have room among the contacts."""
-        return self._has_share(self.nodes.values(), node)
+        """Whether the contact's organisation and subnet are both below their limits."""
+        return self._is_within_limits(self.nodes.values(), node)
 
     def limit(self, org_share: int) -> None:
-        """Another share for each organisation: of those with more, who was heard last stays."""
+        """Sets the limit per organisation, and evicts the least recently seen contacts above it."""
         self.org_share = org_share
-        for circle in (self.nodes, self.replacement_nodes):
+        for container in (self.nodes, self.replacement_nodes):
             of_org: Counter[Inception] = Counter()
-            for peer, held in reversed(list(circle.items())):
+            for peer, held in reversed(list(container.items())):
                 of_org[held.org] += 1
                 if of_org[held.org] > org_share:
-                    del circle[peer]
+                    del container[peer]
 
     def remove_node(self, node: Contact) -> None:
-        """Removes; the most recent replacement whose share allows it takes the place."""
+        """Removes a contact and promotes the newest replacement that fits the diversity limits."""
         self.replacement_nodes.pop(node.peer, None)
         if self.nodes.pop(node.peer, None) is None:
             return
@@ -89,7 +90,7 @@ class Bucket(KBucket):  # type: ignore[misc]  # kademlia carries no types
                 return
 
     def split(self) -> tuple[Bucket, Bucket]:
-        """Two halves of the same kind; contacts first, then replacements."""
+        """Splits the range in half and distributes the contacts, then the replacements."""
         middle = (self.range[0] + self.range[1]) // 2
         low = Bucket(self.range[0], middle, self.config)
         high = Bucket(middle + 1, self.range[1], self.config)
@@ -101,18 +102,18 @@ class Bucket(KBucket):  # type: ignore[misc]  # kademlia carries no types
             half.add_node(node)
         return low, high
 
-    def _replace_later(self, node: Contact) -> None:
+    def _add_replacement(self, node: Contact) -> None:
         if node.peer in self.replacement_nodes:
             self._refresh(self.replacement_nodes, node)
-        elif self._has_share(self.replacement_nodes.values(), node):
+        elif self._is_within_limits(self.replacement_nodes.values(), node):
             self.replacement_nodes[node.peer] = node
             if len(self.replacement_nodes) > self.max_replacement_nodes:
                 self.replacement_nodes.popitem(last=False)
 
-    def _refresh(self, circle: OrderedDict[PeerId, Contact], node: Contact) -> None:
-        circle[node.peer] = circle.pop(node.peer).updated_by(node).heard(node.heard_at)
+    def _refresh(self, container: OrderedDict[PeerId, Contact], node: Contact) -> None:
+        container[node.peer] = container.pop(node.peer).updated_by(node).heard(node.heard_at)
 
-    def _has_share(self, held: Iterable[Contact], node: Contact) -> bool:
+    def _is_within_limits(self, held: Iterable[Contact], node: Contact) -> bool:
         of_org = of_subnet = 0
         for other in held:
             of_org += other.org == node.org

@@ -1,4 +1,4 @@
-"""Every bound and period of discovery, with its unit and what more or less of it costs."""
+"""Limits and intervals of discovery, with their trade-offs and useful ranges."""
 
 from __future__ import annotations
 
@@ -9,138 +9,155 @@ from hive.errors import ConfigError
 from hive.wire.clock import HOUR_US, MILLISECOND_US, SECOND_US
 
 DATAGRAM_BYTES_MAX = 1_090
-"""Payload that fits a sealed datagram of 1,200 bytes with its header and tag: at most 1,094."""
+"""The largest discovery message. An encrypted datagram of 1,200 bytes can carry 1,094."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscoveryConfig:
-    """Settings of one `Discovery`; the defaults are those of the open internet."""
+    """Settings of one `Discovery`. The defaults suit the open internet."""
 
     k: int = 20
-    """Contacts in a bucket, in an answer and in a result. More survives more churn and costs
-    queries; 8..32."""
+    """Contacts per bucket, reply and result. Higher values tolerate more churn and cost more
+    queries. 8..32.
+    """
     alpha: int = 10
-    """Queries in flight while a lookup approaches. More is faster and wastes more; 3..16."""
+    """Concurrent queries while a lookup converges. Higher is faster but wasteful. 3..16."""
     beta: int = 3
-    """Nearest candidates that must have answered before a path asks all of its k at once; 1..k."""
+    """Nearest candidates that must answer before a path queries all of its k nearest. 1..k."""
     record_paths: int = 4
-    """Disjoint paths of a record read or write. Each costs about k queries more; 1..8."""
+    """Disjoint paths for reading or publishing a record. Each adds about k queries. 1..8."""
     refresh_paths: int = 1
-    """Disjoint paths of a plain lookup or refresh; 1..8."""
+    """Disjoint paths for a plain lookup or refresh. 1..8."""
     region_peers: int = 40
-    """Peers expected in the region of a record key, of whom a read or write asks every one that
-    it hears of, however many Sybils are nearer. More resists more of them; k..4 k."""
+    """Sets the region around a record key: the distance within which this many peers are expected.
+    Reads and publications query every peer found in it, however many Sybils are nearer. k..4 k.
+    """
     diverse_min: int = 10
-    """Of those asked near a record key, how many must be within `contacts_per_org_max` of their
-    organisation before a path is done; 1..k."""
+    """Peers that a record lookup's path must query, counting at most `contacts_per_org_max` per
+    organisation. 1..k.
+    """
     holders_max: int = 128
-    """Peers that one publication stores at, where its key is contested; 2 k..256."""
+    """Peers at which one record is stored when its key is unusually crowded. 2 k..256."""
     split_bits: int = 1
-    """Buckets off our own branch split until their depth is a multiple of it (b in the paper).
-    More shortens lookups and widens the table; 1..5."""
+    """The paper's b: buckets that do not contain this node's id split until their depth is a
+    multiple of it. Higher values shorten lookups and enlarge the table. 1..5.
+    """
 
     contacts_per_org_max: int = 2
-    """Contacts of one org in a bucket, or its even share of k where few orgs were met. Less resists
-    grinding, more suits large orgs; 1..k."""
+    """Contacts per organisation in a bucket, or an even share of k if that is more. Lower values
+    resist id grinding, and higher ones suit large organisations. 1..k.
+    """
     contacts_per_subnet_max: int = 2
-    """Contacts of one IPv4 /24, IPv6 /48 or host name in a bucket; 1..k."""
+    """Contacts per IPv4 /24, IPv6 /48 or host name in a bucket. 1..k."""
     siblings_max: int = 40
-    """Nearest verified contacts kept whatever their bucket; at least 2 k makes k-sets exact."""
+    """Nearest verified contacts that are kept even if their bucket is full. With at least 2 k, the
+    k nearest peers are known exactly.
+    """
     siblings_per_org_max: int = 10
-    """Siblings of one organisation, or its even share where few were met; 1..siblings_max."""
+    """Siblings per organisation, or an even share if that is more. 1..siblings_max."""
     answer_bytes_max: int = DATAGRAM_BYTES_MAX - 32
-    """Bytes of pointers and records in an answer; less makes more pages; 960..1,058."""
+    """Bytes of pointers and records in one reply. Lower values need more pages. 960..1,058."""
     named_max: int = 128
-    """Contacts that we name of one target, over all pages; at least 2 k, so that a lookup sees
-    past k silent dead. More costs the asked, never the asker; 2 k..255."""
+    """Contacts returned for one target over all pages. At least 2 k, so that a lookup can get past
+    k dead ones. The cost falls on the responder. 2 k..255.
+    """
     passers_max: int = 512
-    """Verified contacts kept outside buckets and siblings, so that nobody is introduced twice."""
+    """Recently verified contacts cached beside buckets and siblings, to avoid new handshakes."""
     fails_max: int = 3
-    """Failed exchanges in a row before a contact leaves; one loss never suffices; 2..8."""
+    """Consecutive failed exchanges after which a contact is evicted. 2..8."""
     probe_idle_us: int = 15 * 60 * SECOND_US
-    """Silence after which the oldest contact of a full bucket is pinged for a newcomer's sake."""
+    """Idle time after which a full bucket's oldest contact is pinged to make room for a new one."""
     heard_grain_us: int = SECOND_US
-    """A sign of life this soon after another moves the contact in its bucket's order and notes no
-    time; far below `probe_idle_us`."""
+    """Resolution of a contact's `heard_at`. Activity within this time only reorders the bucket.
+    Must be far below `probe_idle_us`.
+    """
     closeness_margin_bits: int = 24
-    """An id that shares more than log2(network) + this many bits with a target and is not the
-    target is dropped from answers: chance yields one in 2^margin; 16..64."""
+    """An id that shares more than log2(network size) plus this many bits with a target is dropped
+    from replies, unless it is the target. By chance, that happens once in 2^margin. 16..64.
+    """
 
     rto_initial_us: int = 150 * MILLISECOND_US
-    """First retransmission timeout towards a peer whose round trip is unknown; 100..1000 ms."""
+    """Retransmission timeout for a peer whose round-trip time is unknown. 100..1000 ms."""
     rto_min_us: int = 20 * MILLISECOND_US
-    """Floor of the adaptive timeout; below the scheduling noise it only makes duplicates."""
+    """Lower bound of the adaptive timeout. Values below scheduling jitter only cause duplicates."""
     rto_max_us: int = 2 * SECOND_US
-    """Ceiling of the adaptive timeout and of its doubling."""
+    """Upper bound of the adaptive timeout, including its backoff."""
     tries_max: int = 5
-    """Transmissions of one request before the exchange fails; 2..6. At 5 % loss each way, 4 lose
-    one exchange in 11,000, 5 one in 110,000; a lookup has some 30."""
+    """Transmissions of a request before the exchange fails. 2..6. With 5% loss each way, 4 tries
+    lose one exchange in 11,000 and 5 tries one in 110,000. A lookup has about 30 exchanges.
+    """
     estimates_max: int = 1_024
     """Peers whose round-trip estimate is remembered."""
     exchanges_max: int = 4_096
-    """Requests in flight; at least lookups_max * max(paths) * k, so that none is refused."""
+    """Requests in flight. At least lookups_max * max(paths) * k, so that none is refused."""
 
     lookups_max: int = 32
-    """Lookups, reads and publications at one time; those beyond it wait in a queue."""
+    """Concurrent lookups, reads and publications. Further ones are queued."""
     lookups_waiting_max: int = 1_024
-    """Requests waiting for a free lookup; those beyond it finish at once with nothing."""
+    """Size of that queue. Requests beyond it finish immediately with an empty result."""
     lookup_timeout_us: int = 10 * SECOND_US
-    """A lookup ends with what it has; longer waits for more of the dead."""
+    """Time after which a lookup finishes with the results that it has."""
     introduction_timeout_us: int = 4 * SECOND_US
-    """How long the composer may take to establish a session before a lookup goes on without."""
+    """How long a lookup waits for a handshake before it treats the candidate as unreachable."""
     candidates_max: int = 128
-    """Candidates a path remembers; at least 2 k."""
+    """Candidates kept per path. At least 2 k."""
     queries_max: int = 128
-    """Peers one path may introduce or ask; at least 2 k. Bounds what liars can make us do."""
+    """Peers contacted per path, which bounds the work that a liar can cause. At least 2 k."""
     bad_pointers_max: int = 10
-    """Pointers of one answerer that may lead nowhere before the rest of them is ignored."""
+    """Unreachable pointers from one responder after which its other pointers are ignored."""
     hedge_us: int = SECOND_US // 2
-    """Age at which an open query is slow: the next candidate is asked as well; 0.2..1 s."""
+    """Age at which an open query is *slow*, and the next candidate is queried too. 0.2..1 s."""
     patience_us: int = 3 * SECOND_US // 2
-    """Age at which it is in doubt: the lookup waits for it no longer. Less hides the dead sooner
-    and misses more of the slow; above the time of the last retransmission, up to 3 s."""
+    """Age at which an open query is *doubtful*, and the lookup stops waiting for it. Lower values
+    skip dead peers sooner but miss slow ones. From the time of the last retransmission up to 3 s.
+    """
     pages_max: int = 12
-    """Pages asked of one peer in one lookup; six records a page must reach records_per_key_max."""
+    """Pages requested from one peer per lookup. At six records a page, they must cover
+    `records_per_key_max`.
+    """
 
     records_max: int = 8_192
-    """Records kept for others; at the cap the one farthest from us gives way."""
+    """Records stored for other peers. At the limit, the key farthest from this node is evicted."""
     records_per_key_max: int = 64
-    """Records kept under one key (providers of one namespace); at the cap the organisation with
-    the most of them gives way to one with fewer."""
+    """Records stored under one key (the providers of one namespace). At the limit, a record of the
+    organisation with the most is evicted for one with fewer.
+    """
     records_per_org_max: int = 1_024
-    """Records kept for one organisation, over all keys."""
+    """Records stored per organisation, over all keys."""
     records_per_read_max: int = 256
-    """Records by unknown signers that one read gives."""
+    """Records with unknown signers that one read returns."""
     unattested_per_peer_min: int = 4
-    """Of these, how many each answerer may add when others have filled them. Less hides a true one
-    behind few liars that answer first; each costs a kilobyte an answerer; 1..8."""
+    """Records with unknown signers that each responder may still add once that limit is reached, so
+    that liars who answer first cannot hide a true one. Each costs 1 KB per responder. 1..8.
+    """
     unattested_per_slot_max: int = 4
-    """Of these, different ones that say something of the same peer. More finds it among more
-    liars, and makes who seeks it greet more addresses; 1..8."""
+    """Conflicting unverified records returned for one signer. Higher values tolerate more liars,
+    but the caller has more addresses to try. 1..8.
+    """
     records_per_org_read_max: int = 64
-    """Records of one organisation that one read gives; others' are not counted against it."""
+    """Verified records per organisation that one read returns."""
     bad_records_max: int = 8
-    """Badly signed records of one answerer before a read looks at none of it any more."""
+    """Badly signed records from one responder after which a read ignores its records."""
     verifications_max: int = 1_024
-    """Signature batches at the driver; stores beyond it are answered `BUSY`."""
+    """Signature batches awaiting verification. Further store requests get `BUSY`."""
     verifications_per_peer_max: int = 32
-    """Of these, stores asked by one peer."""
+    """The part of `verifications_max` that one peer's store requests may use."""
     sweep_interval_us: int = 5 * 60 * SECOND_US
-    """Period at which expired records are dropped; answers never contain them anyway."""
+    """Time between sweeps of expired records. Replies exclude them even before a sweep."""
     record_lifetime_us: int = 3 * HOUR_US
     """How long a record is kept without being republished."""
     record_lifetime_jitter_us: int = HOUR_US // 4
-    """Random addition to the lifetime, so that holders do not forget at one moment."""
+    """Random addition to the lifetime, so that the copies do not all expire together."""
     republish_interval_us: int = HOUR_US
-    """Period of republishing own records; less than the lifetime, or records vanish."""
+    """Time between republications of this node's records. Must be less than the lifetime."""
     republish_jitter_us: int = HOUR_US // 10
-    """Random addition to that period."""
+    """Random addition to `republish_interval_us`."""
     publications_max: int = 1_024
-    """Own records kept published."""
+    """The most records that this node keeps published."""
     refresh_interval_us: int = 10 * 60 * SECOND_US
-    """Age at which an untouched bucket is refreshed."""
+    """Time without a lookup after which a bucket is refreshed."""
     refresh_jitter_us: int = 60 * SECOND_US
-    """Random addition to that age."""
+    """Random addition to `refresh_interval_us`."""
 
     def __post_init__(self) -> None:
         widest = self.k * max(self.record_paths, self.refresh_paths)
@@ -187,12 +204,12 @@ class DiscoveryConfig:
 
     @classmethod
     def for_internet(cls) -> Self:
-        """Many organisations, hostile subnets, long ways."""
+        """For many organisations, hostile subnets and long round trips."""
         return cls()
 
     @classmethod
     def for_lan(cls) -> Self:
-        """One site, which is one subnet: organisations keep their limits; quick timeouts."""
+        """For one site in one subnet: no subnet limit, and shorter timeouts."""
         return cls(
             contacts_per_subnet_max=20,
             rto_initial_us=100 * MILLISECOND_US,
@@ -201,5 +218,5 @@ class DiscoveryConfig:
 
     @classmethod
     def for_simulation(cls) -> Self:
-        """The internet's rules with small tables, for many peers in one process."""
+        """The internet settings with smaller tables, for many peers in one process."""
         return cls(passers_max=128, records_max=1_024, estimates_max=256, records_per_org_max=256)

@@ -1,4 +1,4 @@
-"""Who can be reached where: addresses, unverified pointers, verified contacts."""
+"""Addresses, pointers (unverified claims of a peer's address) and verified contacts."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ PORT_MAX = 2**16 - 1
 
 _SUBNET_BITS = {4: 24, 6: 48}
 SUBNETS_KEPT: Final = 4_096
-"""Hosts whose subnet is remembered: tables of several machines name the same."""
+"""Size of the cache of host subnets, which all routing tables share."""
 
 
 @part
 @dataclass(frozen=True, slots=True)
 class Address(Part):
-    """Where a peer says it listens; `host` is an IP address or a name."""
+    """An address that a peer advertises. `host` is an IP address or a name."""
 
     host: Annotated[str, Text(HOST_BYTES_MAX)]
     udp_port: Annotated[int, Integer(1, PORT_MAX)]
@@ -37,21 +37,20 @@ POINTER_BYTES_MAX = PEER_ID_BYTES + HOST_BYTES_MAX + 16
 
 
 def pointer_to(peer: PeerId, address: Address) -> bytes:
-    """An unverified claim that a peer listens at an address: its id, then the address.
+    """Encodes a pointer: an unverified claim that `peer` listens at `address`.
 
-    It stays bytes until somebody wants to follow it, because most pointers in answers are to
-    peers already known.
+    Pointers are decoded only when followed, because most are for peers that are already known.
     """
     return peer + encode(address.to_plain())
 
 
 def split_pointer_untrusted(untrusted: bytes) -> tuple[PeerId, bytes]:
-    """The peer that a pointer names, and its address still untrusted."""
+    """Splits a pointer into its peer id and its still encoded address."""
     return PeerId(untrusted[:PEER_ID_BYTES]), untrusted[PEER_ID_BYTES:]
 
 
 def address_from_untrusted(untrusted: bytes) -> Address:
-    """The address part of a pointer; raises `MalformedFrame`."""
+    """Decodes the address part of a pointer. Raises `MalformedFrame`."""
     plain = decode_untrusted(untrusted, Address.SHAPE, bytes_max=POINTER_BYTES_MAX)
     return Address.from_plain(plain)
 
@@ -76,12 +75,12 @@ def to_integer(untrusted_id: bytes) -> int:
 
 @dataclass(frozen=True)
 class Contact(Node):  # type: ignore[misc]  # kademlia carries no types
-    """A peer whose node record and peer record the composer verified; immutable.
+    """An immutable entry for a peer whose node record and peer record were verified.
 
-    `addresses[0]` is the one that was really reached: its subnet counts for diversity.
-    `sequence` is that of the peer record, `rtt_us` the last smoothed round trip (0 unknown),
-    `fails` the exchanges that failed since it last answered, `heard_at` the monotonic
-    microseconds of its last sign of life.
+    `addresses[0]` is the address that was actually reached, and its subnet counts for diversity.
+    `sequence` is the peer record's. `rtt_us` is the smoothed round-trip time, or 0 if unknown.
+    `fails` counts failed exchanges since the last reply. `heard_at` is the monotonic time of the
+    last activity, in microseconds.
     """
 
     peer: PeerId
@@ -110,25 +109,25 @@ class Contact(Node):  # type: ignore[misc]  # kademlia carries no types
         )
 
     def same_home_as(self, node: Node) -> bool:
-        """Whether both are one peer: by identity, as addresses are shared and move."""
+        """Compares by peer id, because addresses can be shared and can change."""
         return bool(self.id == node.id)
 
     def heard(self, now_us: int, rtt_us: int = 0) -> Self:
-        """It gave a sign of life."""
+        """A copy that records activity at `now_us` and resets the failure count."""
         return self._with(fails=0, heard_at=now_us, rtt_us=rtt_us or self.rtt_us)
 
     def failed(self) -> Self:
-        """One more exchange with it failed."""
+        """A copy with one more failed exchange."""
         return self._with(fails=self.fails + 1)
 
     def updated_by(self, newer: Contact) -> Contact:
-        """The newer addresses, unless that record is older; the standing gained so far."""
+        """`newer` with this contact's timings, or this contact if `newer` has an older record."""
         if newer.sequence < self.sequence:
             return self
         return newer._with(rtt_us=self.rtt_us, heard_at=self.heard_at)
 
     def _with(self, **changes: int) -> Self:
-        """A copy with another standing; cheaper than `replace`, as nothing is derived anew."""
+        """A changed copy. Cheaper than `replace`, because derived fields are not recomputed."""
         changed = object.__new__(type(self))
         changed.__dict__.update(self.__dict__)
         changed.__dict__.update(changes)

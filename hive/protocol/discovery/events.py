@@ -1,4 +1,4 @@
-"""What goes into discovery and what comes out."""
+"""The input events and output effects of `Discovery`."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from hive.wire.ids import Inception, PeerId
 
 @dataclass(frozen=True, slots=True)
 class ContactVerified:
-    """A session stands, and node record and peer record behind it verified.
+    """A session is established, and the peer's node record and peer record were verified.
 
-    Answers `Introduce`, and comes unasked when somebody else introduced itself.
+    It is the reply to `Introduce`, and also arrives when the other peer opens the session.
     """
 
     contact: Contact
@@ -23,35 +23,35 @@ class ContactVerified:
 
 @dataclass(frozen=True, slots=True)
 class ContactUnreachable:
-    """An introduction failed: nobody there, or not who it should be."""
+    """A handshake failed: there was no answer, or a different peer answered."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class ContactAlive:
-    """SWIM heard from the peer: a sign of life that spares discovery its own pings."""
+    """SWIM saw the peer alive, so discovery need not ping it."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class ContactSuspected:
-    """SWIM suspects the peer: it is not named to others until it shows a sign of life."""
+    """SWIM suspects the peer. It is left out of replies until it is seen again."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class ContactDied:
-    """SWIM declared the peer dead, or its records ended: it leaves the table at once."""
+    """SWIM declared the peer dead, or its records expired. It is removed from the table."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class ContactMoved:
-    """A verified, newer peer record names other addresses."""
+    """A newer, verified peer record has different addresses."""
 
     peer: PeerId
     addresses: tuple[Address, ...]
@@ -60,7 +60,7 @@ class ContactMoved:
 
 @dataclass(frozen=True, slots=True)
 class LookupRequested:
-    """Find the k nearest peers to a 20-byte target; answered by `LookupFinished`."""
+    """Finds the k nearest peers to a 20-byte target. Answered by `LookupFinished`."""
 
     token: Token
     target: bytes
@@ -68,7 +68,7 @@ class LookupRequested:
 
 @dataclass(frozen=True, slots=True)
 class RecordRequested:
-    """Read the records under a 20-byte key; answered by `RecordFound`."""
+    """Reads the records under a 20-byte key. Answered by `RecordFound`."""
 
     token: Token
     key: bytes
@@ -76,8 +76,9 @@ class RecordRequested:
 
 @dataclass(frozen=True, slots=True)
 class PeerSought:
-    """Find a peer that an attested one named; answered by `RecordFound`, without records where the
-    word of whoever named it led to a session already."""
+    """Locates a peer that `told_by` named. Answered by `RecordFound`, which is empty if the address
+    from `told_by` already led to a session.
+    """
 
     token: Token
     peer: PeerId
@@ -93,7 +94,7 @@ class SearchCancelled:
 
 @dataclass(frozen=True, slots=True)
 class PublishRequested:
-    """Keep this own record (`[body, signature]`) published; answered by `Published`."""
+    """Keeps this node's record (`[body, signature]`) published. Answered by `Published`."""
 
     token: Token
     signed_record: bytes
@@ -101,7 +102,7 @@ class PublishRequested:
 
 @dataclass(frozen=True, slots=True)
 class WithdrawRequested:
-    """Publish this peer's records under the key no longer; copies expire by themselves."""
+    """Stops republishing a record. Existing copies expire on their own."""
 
     key: bytes
     inception: Inception
@@ -109,7 +110,7 @@ class WithdrawRequested:
 
 @dataclass(frozen=True, slots=True)
 class RefreshRequested:
-    """Look up ourselves and then every bucket long untouched: done once after joining."""
+    """Joins the DHT: looks up this node's own id, then refreshes the stale buckets."""
 
 
 DiscoveryEvent: TypeAlias = (
@@ -134,10 +135,10 @@ DiscoveryEvent: TypeAlias = (
 
 @dataclass(frozen=True, slots=True)
 class Introduce:
-    """Asks the composer for a session with an unverified pointer.
+    """Requests a handshake with a peer known only from a pointer.
 
-    Answered by `ContactVerified` (at once, where a session stands already) or
-    `ContactUnreachable`. The address is untrusted: only unicast, only within its budget.
+    Answered by `ContactVerified` (immediately, if a session exists) or `ContactUnreachable`. The
+    address is untrusted, so the caller must allow only unicast and apply a rate limit.
     """
 
     peer: PeerId
@@ -146,7 +147,7 @@ class Introduce:
 
 @dataclass(frozen=True, slots=True)
 class FoundRecord:
-    """A record that a read found; unattested ones have a signer whose chain is not known."""
+    """A record found by a read. `is_attested` is false if its signer's trust chain is unknown."""
 
     signed: SignedRecord
     record: DiscoveryRecord
@@ -163,8 +164,10 @@ class LookupFinished:
 
 @dataclass(frozen=True, slots=True)
 class RecordFound:
-    """The newest record of every slot, several where its signer is unknown, the likeliest first;
-    empty where nobody answered with one."""
+    """The result of a read: the newest record per signer, or nothing.
+
+    For an unknown signer there may be several records, the most likely first.
+    """
 
     token: Token
     records: tuple[FoundRecord, ...]
@@ -172,7 +175,7 @@ class RecordFound:
 
 @dataclass(frozen=True, slots=True)
 class Published:
-    """How many peers keep the record now (republishing says nothing)."""
+    """The number of peers that stored the record. Not emitted for republications."""
 
     token: Token
     stored_count: int

@@ -1,25 +1,22 @@
-"""The discovery machine: Kademlia, sans-I/O.
+"""The sans-I/O Kademlia state machine.
 
-Theory of operation. Peers and record keys share one 160-bit space with the XOR metric. The
-*table* holds verified contacts; the *service* answers finds, reads and stores from it and from
-the record store; *errands* are our own lookups, reads and publications; *rpc* carries both over
-sealed datagrams that may be lost. This module routes events to them and owns the slow timers.
+Peers and record keys share one 160-bit space with the XOR metric. `table` holds the verified
+contacts. `service` answers other peers' requests. `queries` runs this node's lookups, reads and
+publications. `rpc` retransmits requests over encrypted datagrams. This module routes events to them
+and runs the periodic timers. The rules are:
 
-1. A contact enters on `ContactVerified` only. Pointers from answers are introduced first.
-2. SWIM's verdicts come as `ContactAlive`, `ContactSuspected` and `ContactDied`: who lives is
-   probed no more, who is suspected is not named to others, who died leaves.
-   It leaves on `ContactDied`, or after `fails_max` failed exchanges in a row; a first failure
-   starts probes that settle the matter, and meanwhile it is not named to others.
-3. A full bucket prefers whom it has; its oldest contact is probed for a newcomer's sake only
-   after long silence.
-4. Own records are published to the nearest peers and to a set of diverse organisations
-   (`Lookup.holders`), by us alone and again and again; copies expire unless we do.
-5. Records of others are kept and reported as attested only after their signature verified by
-   a key the `KeyBook` gave; never is one cached that was merely read.
-6. Answers of the wrong kind, absurd ones and none at all are one thing: a failed exchange.
+- Only `ContactVerified` adds a contact. A pointer in a reply needs a handshake first.
+- A contact is removed on `ContactDied` or after `fails_max` consecutive failed exchanges. After one
+  failure it is pinged, and after that or `ContactSuspected` it is left out of replies.
+- A full bucket keeps its contacts. The oldest is pinged to make room only after a long silence.
+- Only a record's signer republishes it, to the nearest peers and to the nearest of diverse
+  organisations (`Lookup.holders`). Copies expire otherwise.
+- Another peer's record is stored, or reported as attested, only after its signature is verified
+  with a key from the `KeyBook`. Records that were only read are never cached.
+- A reply of the wrong kind, an invalid reply and no reply all count as a failed exchange.
 
-What the composer does: sessions (`Introduce`), budgets per peer on `Received`, signing own
-records, verifying node and peer records, and keeping restricted namespaces out of here.
+The caller opens sessions (`Introduce`), rate limits `Received`, signs this node's records, verifies
+node and peer records, and keeps restricted namespaces out of the global DHT.
 """
 
 from __future__ import annotations
@@ -52,10 +49,10 @@ from hive.protocol.discovery.events import (
 )
 from hive.protocol.discovery.messages import REQUESTS, Answer, Ping, Pong, decode_message_untrusted
 from hive.protocol.discovery.publications import Publications
-from hive.protocol.discovery.queries import Probing, Purpose, Queries, Wish
+from hive.protocol.discovery.queries import Probing, Purpose, Queries, QuerySpec
 from hive.protocol.discovery.records import KEY_BYTES, KeyBook, Opened, SignedRecord, open_untrusted
 from hive.protocol.discovery.rpc import Exchange, Rpc
-from hive.protocol.discovery.service import Keeping, Service, Verifications
+from hive.protocol.discovery.service import PendingStore, Service, Verifications
 from hive.protocol.discovery.table import Table
 from hive.protocol.machine import Received, Ticked, Token, Verified, earliest
 from hive.wire.clock import MonotonicUs, Now
@@ -65,18 +62,18 @@ from hive.wire.randomness import Stream
 
 @dataclass(slots=True)
 class Counts:
-    """What happened, for metrics."""
+    """Counters for metrics."""
 
     malformed: int = 0
     strays: int = 0
     exchanges_failed: int = 0
     retransmissions: int = 0
     located: int = 0
-    """Peers that others named in a lookup, and that then proved who they are."""
+    """Peers that a lookup learnt of and then completed a handshake with."""
 
 
 class Discovery:
-    """One peer's part in the DHT; see the module's theory of operation."""
+    """One peer's DHT state machine. The module docstring gives its rules."""
 
     def __init__(
         self, own: PeerId, config: DiscoveryConfig, key_book: KeyBook, stream: Stream
@@ -90,46 +87,48 @@ class Discovery:
         self._rpc: Rpc[Purpose] = Rpc(config, stream)
         self._verifications = Verifications(config)
         self._service = Service(own, config, self.table, key_book, self._verifications, stream)
-        self._errands = Queries(
+        self._queries = Queries(
             own, config, self.table, self._rpc, key_book, self._verifications, self._service
         )
         self._probing: dict[PeerId, None] = {}
         self._publications = Publications(config, stream)
-        self._errands.publishing = self._publications.started
+        self._queries.publishing = self._publications.started
         self._refresh_at: int | None = None
         self._sweep_at: int | None = None
         self.deadline: MonotonicUs | None = None
-        """The earliest of all timers; None before the first event."""
+        """The earliest timer, or None before the first event."""
 
     def _next_due(self) -> MonotonicUs | None:
         return earliest(
             self._rpc.deadline,
-            self._errands.deadline,
+            self._queries.deadline,
             self._refresh_at,
             self._sweep_at,
             self._publications.deadline,
         )
 
-    def also_name(self, contact_of: Callable[[PeerId], Contact | None]) -> None:
-        """Who asks for a certain peer is told of it also where only the composer has the contact:
-        tables of a large network have no room for everybody near."""
+    def set_contact_fallback(self, contact_of: Callable[[PeerId], Contact | None]) -> None:
+        """Sets a fallback that finds contacts by id which the routing table has no room for.
+
+        A request for exactly that id is then answered with the contact.
+        """
         self._service.contact_of = contact_of
 
     @property
     def finished_count(self) -> int:
-        """Lookups, reads and publications that came to their end."""
-        return self._errands.finished_count
+        """The number of finished lookups, reads and publications."""
+        return self._queries.finished_count
 
     def is_joining(self) -> bool:
         """Whether the join lookup is running; until it ends the network's size is unknown."""
-        return self._errands.is_joining
+        return self._queries.is_joining
 
     def is_reading(self, key: bytes) -> bool:
         """Whether a read of the key is running or waiting."""
-        return self._errands.is_reading(key)
+        return self._queries.is_reading(key)
 
     def handle(self, event: DiscoveryEvent, now: Now) -> list[DiscoveryEffect]:
-        """Takes one event and gives the effects in their order."""
+        """Handles one event and returns its effects in order."""
         self._start_timers(now)
         effects = self._handle(event, now)
         self.deadline = self._next_due()
@@ -147,7 +146,7 @@ class Discovery:
                 return self._contact_verified(event.contact, now)
             case ContactUnreachable():
                 self.table.failed(event.peer)
-                return self._errands.unreachable(event.peer, now)
+                return self._queries.unreachable(event.peer, now)
             case ContactAlive():
                 self.table.heard(event.peer, now.monotonic_us)
                 return []
@@ -175,22 +174,22 @@ class Discovery:
         match command:
             case LookupRequested():
                 target = _checked_key(command.target)
-                return self._errands.begin(Wish(target, command.token), now)
+                return self._queries.begin(QuerySpec(target, command.token), now)
             case RecordRequested():
                 key = _checked_key(command.key)
-                return self._errands.begin(Wish(key, command.token, is_read=True), now)
+                return self._queries.begin(QuerySpec(key, command.token, is_read=True), now)
             case PeerSought():
-                wish = Wish(command.peer, command.token, is_read=True, told_by=command.told_by)
-                return self._errands.seek(wish, command.told_by, now)
+                wish = QuerySpec(command.peer, command.token, is_read=True, told_by=command.told_by)
+                return self._queries.seek(wish, command.told_by, now)
             case SearchCancelled():
-                return self._errands.cancel_reads(command.peer, now)
+                return self._queries.cancel_reads(command.peer, now)
             case PublishRequested():
                 return self._publish(command, now)
             case WithdrawRequested():
                 self._publications.withdraw(command.key, command.inception)
                 return []
             case RefreshRequested():
-                return self._errands.begin(Wish(self._own, is_join=True), now)
+                return self._queries.begin(QuerySpec(self._own, is_join=True), now)
             case _:
                 assert_never(command)
 
@@ -216,7 +215,7 @@ class Discovery:
         if isinstance(exchange.purpose, Probing) and not isinstance(answer, Pong):
             return self._failed(exchange, now)
         self.table.heard(sender, now.monotonic_us, self._rpc.round_trip_us(sender))
-        effects = self._errands.answered(exchange, answer, now)
+        effects = self._queries.answered(exchange, answer, now)
         return effects + self._after_join(now)
 
     def _failed(self, exchange: Exchange[Purpose], now: Now) -> list[DiscoveryEffect]:
@@ -224,7 +223,7 @@ class Discovery:
         if isinstance(exchange.purpose, Probing):
             self._probing.pop(exchange.peer, None)
         self.table.failed(exchange.peer)
-        effects = self._errands.failed(exchange, now)
+        effects = self._queries.failed(exchange, now)
         return effects + self._probe(exchange.peer, now) + self._after_join(now)
 
     def _probe(self, peer: PeerId, now: Now) -> list[DiscoveryEffect]:
@@ -242,7 +241,7 @@ class Discovery:
         effects: list[DiscoveryEffect] = [*sends]
         for exchange in failed:
             effects += self._failed(exchange, now)
-        effects += self._errands.expire(now)
+        effects += self._queries.expire(now)
         effects += self._after_join(now)
         effects += self._republish(now)
         return effects + self._periodic(now)
@@ -264,9 +263,9 @@ class Discovery:
             self._sweep_at = now.monotonic_us + self._config.sweep_interval_us
 
     def _after_join(self, now: Now) -> list[DiscoveryEffect]:
-        if not self._errands.has_joined:
+        if not self._queries.has_joined:
             return []
-        self._errands.has_joined = False
+        self._queries.has_joined = False
         for bucket in self.table.buckets:
             if not len(bucket):  # the join lookup met nobody there
                 bucket.touch_last_updated(None)
@@ -275,7 +274,7 @@ class Discovery:
     def _refresh(self, now: Now) -> list[DiscoveryEffect]:
         effects: list[DiscoveryEffect] = []
         for bucket in self.table.lonely_buckets(now.monotonic_us):
-            effects += self._errands.begin(Wish(self._target_in(bucket)), now)
+            effects += self._queries.begin(QuerySpec(self._target_in(bucket)), now)
         return effects
 
     def _target_in(self, bucket: Bucket) -> bytes:
@@ -286,18 +285,18 @@ class Discovery:
         purpose = self._verifications.answered(event.token)
         if purpose is None:
             return []
-        if isinstance(purpose, Keeping):
+        if isinstance(purpose, PendingStore):
             return [self._service.verified(purpose, event.verdicts, now)]
-        return self._errands.verified(purpose, event.verdicts, now)
+        return self._queries.verified(purpose, event.verdicts, now)
 
     def _contact_verified(self, contact: Contact, now: Now) -> list[DiscoveryEffect]:
         if contact.peer == self._own:
             return []
-        self.counts.located += self._errands.is_introducing(contact.peer)
+        self.counts.located += self._queries.is_introducing(contact.peer)
         fresh = contact.heard(now.monotonic_us)
         silent = self.table.add_contact(fresh)
         self._publications.met(now, len(self.table))
-        effects = self._errands.contact_verified(fresh, now)
+        effects = self._queries.contact_verified(fresh, now)
         return effects + (self._probe(silent.peer, now) if silent is not None else [])
 
     def _contact_died(self, peer: PeerId, now: Now) -> list[DiscoveryEffect]:
@@ -307,7 +306,7 @@ class Discovery:
         effects: list[DiscoveryEffect] = []
         for exchange in self._rpc.abandon(peer):
             effects += self._failed(exchange, now)
-        return effects + self._errands.unreachable(peer, now) + self._after_join(now)
+        return effects + self._queries.unreachable(peer, now) + self._after_join(now)
 
     def _contact_moved(self, event: ContactMoved) -> list[DiscoveryEffect]:
         known = self.table.contact(event.peer)
@@ -331,7 +330,7 @@ class Discovery:
         if org is not None:
             self._service.keep(opened, org, now)
         self._publications.published(opened, now, len(self.table))
-        return self._errands.begin(Wish(opened.key, token, opened=opened), now)
+        return self._queries.begin(QuerySpec(opened.key, token, opened=opened), now)
 
     def _republish(self, now: Now) -> list[DiscoveryEffect]:
         effects: list[DiscoveryEffect] = []

@@ -1,37 +1,33 @@
-"""One lookup: who are the k nearest to a target?
+"""One iterative lookup of the k peers nearest to a target.
 
-Theory of operation (Maymounkov and Mazières 2002, section 2.3; Baumgart and Mies 2007,
-S/Kademlia, section 4.4):
+It follows Maymounkov and Mazières 2002, section 2.3, with the disjoint paths of S/Kademlia
+(Baumgart and Mies 2007, section 4.4).
 
-A lookup runs on d disjoint paths. Each starts with its share of the contacts we know, and a
-peer belongs to the path that queried it first (its *claim*), so that one liar can mislead one
-path only. A path keeps its candidates in order of distance and has up to alpha queries in
-flight. There is no barrier: every answer frees a place at once. When the beta nearest
-candidates have answered, the path is near, and it queries all of its k nearest that are left
-(the follow-up); nearer candidates learnt meanwhile join them. A path is done when its k
-nearest have answered; who fails is removed and the next candidate moves up. Who stays silent
-for `hedge_us` is slow, and the next candidate is asked as well; after `patience_us` it is in
-doubt and not waited for. A late answer still counts.
+Each of the d paths starts with a share of the known contacts. A peer belongs to the path that
+queries it first (a *claim*), so one liar can mislead only one path. A path has up to alpha queries
+in flight, and each reply frees a slot immediately. Once its beta nearest candidates have answered,
+it queries all of its k nearest, and it is done when those have answered. A candidate that fails is
+removed. One that is silent for `hedge_us` is *slow*, and the next is queried too. After
+`patience_us` it is *doubtful* and no longer waited for, but a late reply still counts.
 
 A *background* lookup (a join, refresh or publication) does not hedge, and has few queries open.
 When many peers join at once, answers are slow because of handshakes, and hedging would add more.
 
-An answer names k, the dead among them, and so reaches only up to a *horizon*. Where the k
-nearest that answered lie partly behind it, the nearest answerers are asked for a further page:
-otherwise those who live just behind many silent dead are never named by anybody.
+A reply lists k peers, including dead ones, so it covers only a limited distance (its *horizon*). If
+the k nearest responders reach beyond that, the nearest are asked for another page. Otherwise a live
+peer just behind many dead ones would never be found.
 
-Records are what liars want to hide, so a lookup for one has *thoroughness*: beyond its k
-nearest a path asks on until enough answered within the share of their organisations, and asks
-every candidate of the region in which `region_peers` are expected. Nothing ends it early: Sybils
-nearer than everybody else, or found first, displace nobody (arXiv 2505.01139).
+Attackers want to hide records, so a record lookup goes further (`Thoroughness`). A path continues
+until enough peers of different organisations have answered, and queries every candidate in the
+region where `region_peers` are expected. It never stops early, so Sybils that are nearer or answer
+first cannot displace honest peers (arXiv 2505.01139).
 
-A candidate without a session must be introduced before it can be asked; that time is part of
-its query and occupies its place in flight. Whoever names peers that cannot be introduced is
-blamed, and at `bad_pointers_max` the rest of what it named is dropped.
+A candidate without a session needs a handshake first, which counts as part of its query. Once
+`bad_pointers_max` of a responder's pointers prove unreachable, its other pointers are dropped.
 
-An answer counts only if its pointers rise strictly in distance. From it are dropped: we
-ourselves, the answerer, and ids nearer to the target than chance allows at the estimated size
-of the network (ground ids; the target itself excepted).
+A reply is valid only if its pointers are in strictly increasing distance. Pointers to this node and
+to the responder are dropped. So are ids other than the target that are nearer to it than chance
+allows at the estimated network size, because they must have been ground.
 """
 
 from __future__ import annotations
@@ -56,7 +52,7 @@ BACKGROUND_OPEN_MAX: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class Thoroughness:
-    """How far beyond the k nearest a path goes: a distance, and a count of diverse answerers."""
+    """How far a path goes beyond the k nearest: a distance, and a number of diverse responders."""
 
     region: int = 0
     diverse_count: int = 0
@@ -86,16 +82,18 @@ class Path:
 
     @property
     def is_done(self) -> bool:
-        """Whether the window has answered, or no query is left and none is open."""
+        """Whether all required candidates answered, or the query limit is reached and
+        none is open.
+        """
         if self._queries >= self._config.queries_max and not self.open:
             return True
-        if self._is_near_one_open():
+        if self._has_open_near_query():
             return False
         trusted = (pair for pair in self.shortlist.heap if not pair[1].is_doubtful)
         return all(c.standing is Standing.ANSWERED for c in self._window(trusted))
 
-    def _is_near_one_open(self) -> bool:
-        """Whether a query to one of the k nearest is open: then no window has answered."""
+    def _has_open_near_query(self) -> bool:
+        """Whether a query to one of the k nearest is open and not yet doubtful."""
         heap, k = self.shortlist.heap, self._width
         for candidate in self.open.values():
             is_near = len(heap) <= k or self.shortlist.distance_of(candidate) < heap[k][0]
@@ -105,7 +103,7 @@ class Path:
 
     @property
     def doubt_at(self) -> int | None:
-        """When an open query becomes slow or doubtful; queries are opened in order of time."""
+        """When the next open query becomes slow or doubtful. `open` is ordered by start time."""
         patience_at: int | None = None
         for candidate in self.open.values():
             if not candidate.is_slow:
@@ -116,21 +114,21 @@ class Path:
         return patience_at
 
     def doubt(self, now_us: int) -> None:
-        """Marks queries that are open too long; their answers still count."""
+        """Marks overdue queries as slow or doubtful. Their replies still count."""
         for candidate in self.open.values():
             age_us = now_us - candidate.queried_at
             candidate.is_slow = age_us >= self._config.hedge_us
             candidate.is_doubtful = age_us >= self._config.patience_us
 
     def next_queries(self, claims: dict[PeerId, Path], now_us: int) -> list[Candidate]:
-        """Whom to query now; claims them."""
+        """Claims and returns the candidates to query now."""
         allowed = self._config.queries_max - self._queries
         if self.open_max is not None:
             open_count = sum(not c.is_doubtful for c in self.open.values())
             if open_count >= self.open_max:
                 return []
             allowed = min(allowed, self.open_max - open_count)
-        nearest = self._nearest_quick(claims)
+        nearest = self._nearest_responsive(claims)
         if all(c.standing is Standing.ANSWERED for c in nearest[: self._config.beta]):
             room = self._config.k
         else:
@@ -146,7 +144,7 @@ class Path:
         self._queries += len(wanted)
         return wanted
 
-    def _nearest_quick(self, claims: dict[PeerId, Path]) -> list[Candidate]:
+    def _nearest_responsive(self, claims: dict[PeerId, Path]) -> list[Candidate]:
         heap = self.shortlist.heap
         if len(claims) > self._queries:
             known = Standing.KNOWN
@@ -155,7 +153,7 @@ class Path:
         return list(self._window(pair for pair in heap if not pair[1].is_slow))
 
     def _window(self, pairs: Iterable[tuple[int, Candidate]]) -> Iterable[Candidate]:
-        """Of candidates, nearest first, those that must answer before the path is done."""
+        """The candidates that must answer before the path is done, nearest first."""
         if self._thoroughness.is_plain:
             return (candidate for _, candidate in islice(pairs, self._config.k))
         return self._wide_window(pairs)
@@ -178,7 +176,7 @@ class Path:
 
 
 class Lookup:
-    """The paths towards one target, and who claimed whom."""
+    """The disjoint paths towards one target, and the path that claimed each peer."""
 
     def __init__(
         self,
@@ -199,7 +197,7 @@ class Lookup:
         self._config = config
         self._nearest_plausible = 1 << max(0, ID_BITS - network_bits - config.closeness_margin_bits)
         self._claims: dict[PeerId, Path] = {}
-        self._blame: dict[PeerId, int] = {}
+        self._bad_pointer_counts: dict[PeerId, int] = {}
         alpha = max(config.beta, config.alpha // path_count)
         self._thoroughness = thoroughness or Thoroughness()
         self._paths = [
@@ -218,17 +216,17 @@ class Lookup:
 
     @property
     def doubt_at(self) -> int | None:
-        """When an open query falls into doubt."""
+        """When the next open query on any path becomes slow or doubtful."""
         times = [at for path in self._paths if (at := path.doubt_at) is not None]
         return min(times, default=None)
 
     def doubt(self, now_us: int) -> None:
-        """Gives up waiting for queries that are open too long."""
+        """Marks the overdue queries on every path."""
         for path in self._paths:
             path.doubt(now_us)
 
     def next_queries(self, now_us: int) -> list[Candidate]:
-        """Whom to introduce or ask now, path by path."""
+        """The candidates to contact now, on all paths."""
         wanted: list[Candidate] = []
         for path in self._paths:
             if path.shortlist.unasked:
@@ -236,12 +234,12 @@ class Lookup:
         return wanted
 
     def candidate(self, peer: PeerId) -> Candidate | None:
-        """The open query of a peer."""
+        """The peer's candidate entry, if a query to it is open."""
         path = self._claims.get(peer)
         return path.open.get(peer) if path is not None else None
 
     def next_pages(self, now_us: int) -> list[Candidate]:
-        """Answerers to be asked for more, as our k nearest reach behind what they have named."""
+        """The responders to ask for another page, because their horizon is too near."""
         answered = sorted(self._answered(), key=lambda c: int(c.long_id ^ self.target.long_id))
         nearest = answered[: self._config.k]
         edge = None
@@ -263,8 +261,8 @@ class Lookup:
     def answered(
         self, peer: PeerId, untrusted_pointers: Sequence[bytes], *, has_more: bool = False
     ) -> bool:
-        """Takes the (last) answer of a peer; False, and it has failed, where it is absurd."""
-        if not self.learnt(peer, untrusted_pointers):
+        """Completes a query with its last page. An invalid page fails it and returns False."""
+        if not self.add_pointers(peer, untrusted_pointers):
             self.failed(peer)
             return False
         candidate = self._claims[peer].open.pop(peer)
@@ -276,11 +274,11 @@ class Lookup:
         candidate.is_slow = candidate.is_doubtful = False
         return True
 
-    def learnt(self, peer: PeerId, untrusted_pointers: Sequence[bytes]) -> bool:
-        """Takes pointers that an open query's peer named; False where they are absurd."""
+    def add_pointers(self, peer: PeerId, untrusted_pointers: Sequence[bytes]) -> bool:
+        """Adds the pointers of one page. Returns False if their distances do not increase."""
         position, farthest = self.target.long_id, -1
         shortlist = self._claims[peer].shortlist
-        is_heeded = self._blame.get(peer, 0) < self._config.bad_pointers_max
+        is_heeded = self._bad_pointer_counts.get(peer, 0) < self._config.bad_pointers_max
         distance_of = shortlist.distances.get
         news: list[Candidate] = []
         for pointer in untrusted_pointers:
@@ -298,27 +296,27 @@ class Lookup:
         return True
 
     def failed(self, peer: PeerId) -> None:
-        """The peer could not be introduced, or did not answer."""
+        """Removes a peer whose handshake or query failed."""
         path = self._claims.get(peer)
         candidate = path.open.pop(peer, None) if path is not None else None
         if path is None or candidate is None:
             return
         path.shortlist.remove([peer])
         if candidate.standing is Standing.INTRODUCING and candidate.source is not None:
-            self._blame_source(candidate.source)
+            self._count_bad_pointer(candidate.source)
 
     def closest(self) -> tuple[Contact, ...]:
         """The k nearest that answered, over all paths, nearest first."""
-        return tuple(nsmallest(self._config.k, self._answerers(), key=self._distance))
+        return tuple(nsmallest(self._config.k, self._responders(), key=self._distance))
 
     def holders(self) -> tuple[Contact, ...]:
-        """Who shall keep a record: the k nearest, and the k nearest of diverse organisations.
+        """The peers at which to store a record.
 
-        Where many ids near the key belong to one organisation the second set reaches beyond
-        them, so that no organisation can hold a key alone. Where a key is contested, more of
-        the region keep it, evenly over its distances, up to `holders_max`.
+        These are the k nearest, plus the k nearest within the limit per organisation, so that no
+        organisation can hold a key alone. If the key is contested, peers spread evenly over its
+        region are added, up to `holders_max`.
         """
-        ordered = sorted(self._answerers(), key=self._distance)
+        ordered = sorted(self._responders(), key=self._distance)
         chosen = {contact.peer: contact for contact in ordered[: self._config.k]}
         of_org: dict[bytes, int] = {}
         diverse_count = 0
@@ -335,7 +333,7 @@ class Lookup:
         return tuple(chosen.values())
 
     def _is_contested(self, ordered: Sequence[Contact]) -> bool:
-        """Whether k peers stand where chance would have put half as many."""
+        """Whether the k nearest peers are more than twice as dense as expected."""
         k = self._config.k
         if len(ordered) < k or not self._thoroughness.region:
             return False
@@ -355,7 +353,7 @@ class Lookup:
             if candidate.standing is Standing.ANSWERED
         ]
 
-    def _answerers(self) -> list[Contact]:
+    def _responders(self) -> list[Contact]:
         return [found.contact for found in self._answered() if found.contact is not None]
 
     def _distance(self, contact: Contact) -> int:
@@ -364,9 +362,9 @@ class Lookup:
     def _is_plausible(self, distance: int) -> bool:
         return distance == 0 or distance >= self._nearest_plausible
 
-    def _blame_source(self, source: PeerId) -> None:
-        self._blame[source] = self._blame.get(source, 0) + 1
-        if self._blame[source] != self._config.bad_pointers_max:
+    def _count_bad_pointer(self, source: PeerId) -> None:
+        self._bad_pointer_counts[source] = self._bad_pointer_counts.get(source, 0) + 1
+        if self._bad_pointer_counts[source] != self._config.bad_pointers_max:
             return
         for path in self._paths:
             path.shortlist.remove(

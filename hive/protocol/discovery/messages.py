@@ -1,14 +1,13 @@
-"""What two peers say to each other: `[kind, request id, …]`, canonical, within one datagram.
+"""DHT messages: `[kind, request id, …]`, canonically encoded, one per datagram.
 
-Answers carry compact pointers (peer id, address: about 42 bytes over IPv4) and not signed
-records (about 250 bytes). A pointer must be introduced before it can be asked anything, and
-the introduction proves node record, peer record and address anyway; a signature beside it
-would add a verification per contact and make five pages of one answer, and prove nothing more.
-Whoever lies with pointers pays: see `bad_pointers_max`. An answer holds what fits into
-`DATAGRAM_BYTES_MAX`; `has_more_…` says that a request with a larger `skip_…` finds the rest.
+Replies carry compact pointers (peer id and address, about 42 bytes for IPv4) instead of signed
+records (about 250 bytes). The handshake that must precede any query verifies the node record, peer
+record and address anyway, so signatures would only add verifications and pages. `bad_pointers_max`
+limits false pointers. A reply holds what fits in `DATAGRAM_BYTES_MAX`, and `has_more…` means that a
+request with a larger `skip…` returns the rest.
 
-Amplification: these messages exist only inside sealed sessions, whose addresses returned a
-cookie; the 3x rule before that is the transport's.
+These messages are sent only within encrypted sessions, whose addresses passed a cookie check, so
+they cannot be used for amplification. Before that, the transport's 3x limit applies.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ Pointers = Annotated[
 @part
 @dataclass(frozen=True, slots=True)
 class Ping(Part):
-    """Are you there?"""
+    """Checks that a peer still answers."""
 
     KIND: ClassVar[int] = 1
     request: RequestId
@@ -46,7 +45,7 @@ class Ping(Part):
 @part
 @dataclass(frozen=True, slots=True)
 class Pong(Part):
-    """I am."""
+    """The reply to `Ping`."""
 
     KIND: ClassVar[int] = 2
     request: RequestId
@@ -55,7 +54,7 @@ class Pong(Part):
 @part
 @dataclass(frozen=True, slots=True)
 class Find(Part):
-    """Whom do you know near this?"""
+    """Requests the contacts nearest to `target` (FIND_NODE), omitting the first `skip`."""
 
     KIND: ClassVar[int] = 3
     request: RequestId
@@ -66,7 +65,7 @@ class Find(Part):
 @part
 @dataclass(frozen=True, slots=True)
 class Found(Part):
-    """These, nearest first, in strictly rising distance."""
+    """The reply to `Find`: pointers in strictly increasing distance from the target."""
 
     KIND: ClassVar[int] = 4
     request: RequestId
@@ -77,7 +76,7 @@ class Found(Part):
 @part
 @dataclass(frozen=True, slots=True)
 class Read(Part):
-    """Which records have you under this key, and whom do you know near it?"""
+    """Requests the records under `key` and the contacts nearest to it (FIND_VALUE)."""
 
     KIND: ClassVar[int] = 5
     request: RequestId
@@ -89,7 +88,7 @@ class Read(Part):
 @part
 @dataclass(frozen=True, slots=True)
 class Records(Part):
-    """These records, and these peers in the room that was left."""
+    """The reply to `Read`: records, and as many pointers as still fit."""
 
     KIND: ClassVar[int] = 6
     request: RequestId
@@ -102,7 +101,7 @@ class Records(Part):
 @part
 @dataclass(frozen=True, slots=True)
 class Store(Part):
-    """Keep this."""
+    """Asks the receiver to store a record."""
 
     KIND: ClassVar[int] = 7
     request: RequestId
@@ -112,7 +111,7 @@ class Store(Part):
 @part
 @dataclass(frozen=True, slots=True)
 class Stored(Part):
-    """Done, or why not: a `StoreVerdict`."""
+    """The reply to `Store`. `verdict` is a `StoreVerdict`."""
 
     KIND: ClassVar[int] = 8
     request: RequestId
@@ -124,10 +123,10 @@ Answer: TypeAlias = Pong | Found | Records | Stored
 Message: TypeAlias = Request | Answer
 
 REQUESTS = (Ping, Find, Read, Store)
-"""The kinds of `Request`, as `isinstance` takes them quickest."""
+"""The `Request` types as a tuple, the fastest form for `isinstance`."""
 
 _REQUEST_KINDS = tuple(bytes((request.KIND,)) for request in REQUESTS)
-"""How the second byte of each reads; the first says how many fields there are."""
+"""The encoded kind of each request. It is a message's second byte, after the array header."""
 
 _MESSAGES: dict[int, type[Message]] = {
     m.KIND: m for m in (Ping, Pong, Find, Found, Read, Records, Store, Stored)
@@ -135,7 +134,7 @@ _MESSAGES: dict[int, type[Message]] = {
 
 
 class _MessageShape:
-    """`[kind, *fields]`, the fields by kind."""
+    """A shape check for `[kind, *fields]` that selects the fields by kind."""
 
     def check(self, value: object) -> None:
         if type(value) is not tuple or not value or type(value[0]) is not int:
@@ -150,23 +149,23 @@ _SHAPE = _MessageShape()
 
 
 def encode_message(message: Message) -> bytes:
-    """The canonical bytes."""
+    """Encodes a message canonically."""
     return encode((message.KIND, *message.to_plain()))
 
 
 def decode_message_untrusted(untrusted: bytes) -> Message:
-    """The inverse of `encode_message`; raises `MalformedFrame`, nothing else."""
+    """The inverse of `encode_message`. Raises only `MalformedFrame`."""
     plain = decode_untrusted(untrusted, _SHAPE, bytes_max=DATAGRAM_BYTES_MAX)
     return _MESSAGES[plain[0]].from_plain(plain[1:])
 
 
 def is_request_untrusted(untrusted: bytes) -> bool:
-    """Whether a message says that it wants an answer; for a price before it is decoded."""
+    """Whether the bytes claim to be a request. Used for rate limiting before decoding."""
     return untrusted[1:2] in _REQUEST_KINDS
 
 
 def fitting(sizes: Sequence[int], bytes_max: int) -> tuple[int, int]:
-    """How many of the first things of such sizes fit into `bytes_max`, and what they take."""
+    """How many leading items of these sizes fit in `bytes_max`, and their total size."""
     used = sum(sizes)
     count = len(sizes)
     while used > bytes_max:
@@ -176,10 +175,10 @@ def fitting(sizes: Sequence[int], bytes_max: int) -> tuple[int, int]:
 
 
 def pointer_sizes(pointers: Sequence[bytes]) -> list[int]:
-    """What each pointer takes in an answer."""
+    """The encoded size of each pointer in a reply."""
     return [len(pointer) + 2 for pointer in pointers]
 
 
 def record_sizes(signed: Sequence[SignedRecord]) -> list[int]:
-    """What each record takes in an answer, at most."""
+    """An upper bound on the encoded size of each record in a reply."""
     return [len(each.body) + len(each.signature) + 6 for each in signed]

@@ -1,9 +1,9 @@
-"""Own records kept published: each has a slot, is published again and again, and ends.
+"""The schedule on which this node republishes its records.
 
-Only who signed a record publishes it, so that copies of the gone expire. The period has a
-random part, so that a fleet started together does not publish together. A record that reached fewer
-than k peers is published again whenever the number of contacts has doubled or reached k, so that
-the first nodes of a network can be found as it grows.
+Only the signer republishes a record, so the records of a departed peer expire. The interval has
+jitter, so that nodes started together do not publish together. A record that reached fewer than k
+peers is published again whenever the number of contacts has doubled or reached k, so that the first
+nodes of a network can be found as it grows.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ REPEAT_US: Final = 10 * SECOND_US
 
 @dataclass(frozen=True, slots=True)
 class Publication:
-    """An own record and when it is due again."""
+    """One of this node's records, and when to republish it."""
 
     opened: Opened
     due_at: int
     is_scarce: bool
-    """Whether fewer peers were known than should keep it."""
+    """Whether fewer than k peers were known when it was published."""
     known_count: int = 0
 
 
 class Publications:
-    """The newest own record of each slot, at most `publications_max`."""
+    """This node's newest record per key and signer, at most `publications_max` in total."""
 
     def __init__(self, config: DiscoveryConfig, stream: Stream) -> None:
         self._config = config
@@ -44,19 +44,18 @@ class Publications:
 
     @property
     def deadline(self) -> int | None:
-        """When the next one is due."""
+        """When the next republication is due."""
         return min((publication.due_at for publication in self._kept.values()), default=None)
 
     def is_outdated(self, opened: Opened) -> bool:
-        """Whether a newer record of its slot is kept; raises `StateError` where all are taken."""
+        """Whether a newer version is published. Raises `StateError` at `publications_max`."""
         known = self._kept.get((opened.key, opened.record.inception))
         if known is None and len(self._kept) >= self._config.publications_max:
             raise StateError("too many records are published", hint="publications_max")
         return known is not None and opened.rank < known.opened.rank
 
     def published(self, opened: Opened, now: Now, known_count: int) -> None:
-        """Notes that a record goes out now, while so many peers are known; the next time is a
-        period and a jitter later."""
+        """Records a publication made with `known_count` contacts, and schedules the next one."""
         due_at = now.monotonic_us + self._config.republish_interval_us + self._jitter_us()
         is_scarce = known_count < self._config.k
         self._has_scarce = self._has_scarce or is_scarce
@@ -73,7 +72,9 @@ class Publications:
         return self._stream.below(self._config.republish_jitter_us + 1)
 
     def met(self, now: Now, known_count: int) -> None:
-        """So many peers are known now: what fewer heard of is due before long."""
+        """Brings forward the records that were published with far fewer than `known_count`
+        contacts.
+        """
         if not self._has_scarce:
             return
         self._has_scarce = known_count < self._config.k
@@ -83,11 +84,11 @@ class Publications:
                 self._kept[slot] = replace(each, due_at=min(each.due_at, soon), is_scarce=False)
 
     def withdraw(self, key: bytes, inception: Inception) -> None:
-        """Publishes it no longer."""
+        """Stops republishing a record."""
         self._kept.pop((key, inception), None)
 
     def due(self, now: Now) -> list[Opened]:
-        """What must go out again; what has ended is dropped instead."""
+        """Returns the records to republish now, and drops those that have expired."""
         late = [p.opened for p in self._kept.values() if p.due_at <= now.monotonic_us]
         for opened in late:
             if opened.has_ended(now.wall_us):

@@ -49,7 +49,7 @@ from hive.protocol.discovery.messages import (
 from hive.protocol.discovery.reading import Reading
 from hive.protocol.discovery.records import KeyBook, Opened
 from hive.protocol.discovery.rpc import Exchange, Rpc
-from hive.protocol.discovery.service import Attesting, Service, Verifications
+from hive.protocol.discovery.service import PendingRead, Service, Verifications
 from hive.protocol.discovery.shortlist import Candidate, Standing
 from hive.protocol.discovery.storage import StoreVerdict
 from hive.protocol.discovery.table import Table
@@ -63,7 +63,7 @@ SEARCHES_PER_SOURCE_MAX: Final = 2
 
 @dataclass(frozen=True, slots=True)
 class Querying:
-    """A find or read of an errand: the page asked for, and how many pointers in all."""
+    """Purpose of a `Find` or `Read`: its query, its page, and the total of pointers wanted."""
 
     errand: int
     pointers_wanted: int
@@ -71,7 +71,7 @@ class Querying:
     skip_pointers: int = 0
 
     def request(self, target: bytes, *, is_read: bool) -> Callable[[int], Request]:
-        """The message, but for its request id."""
+        """A function that builds the request from its request id."""
         if not is_read:
             return partial(Find, target=target, skip=self.skip_pointers)
         return partial(
@@ -79,7 +79,7 @@ class Querying:
         )
 
     def next_page(self, answer: Found | Records, *, has_news: bool) -> Querying | None:
-        """What to ask next of a peer that did not say all that is wanted."""
+        """The request for the peer's next page, or None if no more is needed."""
         skip_pointers = self.skip_pointers + len(answer.pointers)
         is_short = bool(answer.pointers) and skip_pointers < self.pointers_wanted
         if isinstance(answer, Found):
@@ -95,34 +95,34 @@ class Querying:
 
 @dataclass(frozen=True, slots=True)
 class Storing:
-    """A store of an errand's record."""
+    """Purpose of a `Store` that is part of a publication."""
 
     errand: int
 
 
 @dataclass(frozen=True, slots=True)
 class Asking:
-    """A question to whoever named a peer: where is it?"""
+    """Purpose of a `Find` sent to the contact that named `peer`, to learn its address."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class Repairing:
-    """A store that corrects a holder of an older record; nobody waits for it."""
+    """Purpose of a `Store` that updates a stale copy (read repair). Its reply is ignored."""
 
 
 @dataclass(frozen=True, slots=True)
 class Probing:
-    """A ping that settles whether a contact still answers."""
+    """Purpose of a `Ping` that checks whether a contact still answers."""
 
 
 Purpose: TypeAlias = Querying | Storing | Asking | Repairing | Probing
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
-    """What an errand is for: a lookup, a read (`is_read`) or a publication (`opened`)."""
+class QuerySpec:
+    """A request for a lookup, a read (`is_read`) or a publication (`opened`)."""
 
     target: bytes
     token: Token | None = None
@@ -134,15 +134,15 @@ class Wish:
 
     @property
     def is_for_record(self) -> bool:
-        """Whether liars gain by misleading it: then it takes disjoint paths."""
+        """Whether it reads or publishes a record, and therefore uses `record_paths`."""
         return self.is_read or self.opened is not None
 
     def reads(self, key: bytes) -> bool:
         """Whether it is a read of this key."""
         return self.is_read and self.target == key
 
-    def in_vain(self) -> list[DiscoveryEffect]:
-        """Its answer where nothing could be done."""
+    def empty_result(self) -> list[DiscoveryEffect]:
+        """The effect that answers the request with an empty result, if it has a token."""
         if self.token is None:
             return []
         if self.is_read:
@@ -154,9 +154,9 @@ class Wish:
 
 @dataclass(slots=True)
 class Query:
-    """One wish under way."""
+    """A lookup, read or publication in progress."""
 
-    wish: Wish
+    wish: QuerySpec
     lookup: Lookup
     ends_at: int
     reading: Reading | None
@@ -166,12 +166,12 @@ class Query:
 
     @property
     def doubt_at(self) -> int | None:
-        """When an open query of its lookup falls into doubt."""
+        """When the lookup's next open query becomes slow or doubtful."""
         return None if self.has_found else self.lookup.doubt_at
 
 
 class Queries:
-    """All errands, those that wait, and the introductions they need."""
+    """The running and queued queries, and the handshakes that they wait for."""
 
     def __init__(
         self,
@@ -191,47 +191,49 @@ class Queries:
         self._verifications = verifications
         self._service = service
         self._number = 0
-        self._errands: dict[int, Query] = {}
-        self._waiting: list[Wish] = []
+        self._queries: dict[int, Query] = {}
+        self._waiting: list[QuerySpec] = []
         self._handshakes: dict[PeerId, int] = {}
-        self._named: dict[PeerId, Wish] = {}
-        """Peers that somebody named, until the word of that one has proved true or false."""
+        self._searches: dict[PeerId, QuerySpec] = {}
+        """Searches waiting for the address from the contact that named the peer, or for its
+        handshake.
+        """
         self.publishing: Callable[[Opened, Now, int], None] = lambda opened, now, count: None
         """Called with the size of the table when the lookup of a publication starts."""
         self.has_joined = False
         self.finished_count = 0
 
     def __len__(self) -> int:
-        return len(self._errands)
+        return len(self._queries)
 
     @property
     def is_joining(self) -> bool:
         """Whether the lookup of our own id is running."""
-        return bool(self._errands) and any(each.wish.is_join for each in self._errands.values())
+        return bool(self._queries) and any(each.wish.is_join for each in self._queries.values())
 
     def is_introducing(self, peer: PeerId) -> bool:
-        """Whether an errand waits for a peer that it was told of."""
+        """Whether a query is waiting for a handshake with the peer."""
         return peer in self._handshakes
 
     @property
     def deadline(self) -> int | None:
-        """When an errand or introduction runs out; both begin in order of time."""
-        times = [errand.ends_at for errand in self._errands.values()]
+        """The next query or handshake timeout. `_handshakes` is ordered by deadline."""
+        times = [running.ends_at for running in self._queries.values()]
         times += list(self._handshakes.values())[:1]
-        for errand in self._errands.values():
-            times += [] if errand.doubt_at is None else [errand.doubt_at]
+        for running in self._queries.values():
+            times += [] if running.doubt_at is None else [running.doubt_at]
         return min(times, default=None)
 
-    def begin(self, wish: Wish, now: Now) -> list[DiscoveryEffect]:
-        """Starts an errand, or lets it wait for a free place."""
+    def begin(self, wish: QuerySpec, now: Now) -> list[DiscoveryEffect]:
+        """Starts a query, or queues it if it may not start yet."""
         if not self._may_start(wish):
             if len(self._waiting) >= self._config.lookups_waiting_max:
-                return wish.in_vain()
+                return wish.empty_result()
             self._waiting.append(wish)
             return []
         if wish.is_read and not len(self._table) and not self._service.live(wish.target, now):
-            self.finished_count += 1  # nobody to ask, and nothing kept here
-            return wish.in_vain()
+            self.finished_count += 1  # no contacts and no local record
+            return wish.empty_result()
         if wish.opened is not None:
             self.publishing(wish.opened, now, len(self._table))
         paths = self._config.record_paths if wish.is_for_record else self._config.refresh_paths
@@ -252,11 +254,11 @@ class Queries:
             reading.take_verified([kept.opened for kept in self._service.live(wish.target, now)])
         self._number += 1
         ends_at = now.monotonic_us + self._config.lookup_timeout_us
-        self._errands[self._number] = Query(wish, lookup, ends_at, reading)
+        self._queries[self._number] = Query(wish, lookup, ends_at, reading)
         return self._advance(self._number, now)
 
-    def _may_start(self, wish: Wish) -> bool:
-        if len(self._errands) >= self._config.lookups_max:
+    def _may_start(self, wish: QuerySpec) -> bool:
+        if len(self._queries) >= self._config.lookups_max:
             return False
         if wish.told_by in self._busy_sources():
             return False
@@ -264,57 +266,59 @@ class Queries:
 
     def _busy_sources(self) -> list[PeerId]:
         """The contacts for whose names no further read may start."""
-        counts = Counter(errand.wish.told_by for errand in self._errands.values())
+        counts = Counter(running.wish.told_by for running in self._queries.values())
         return [peer for peer, count in counts.items() if peer and count >= SEARCHES_PER_SOURCE_MAX]
 
-    def _next_waiting(self) -> Wish | None:
-        """Takes the oldest wish whose source is not busy, if it may start."""
+    def _next_waiting(self) -> QuerySpec | None:
+        """Takes the oldest queued request whose source is not busy, if it may start."""
         busy = self._busy_sources()
         for index, wish in enumerate(self._waiting):
             if wish.told_by not in busy:
                 return self._waiting.pop(index) if self._may_start(wish) else None
         return None
 
-    def seek(self, wish: Wish, told_by: PeerId, now: Now) -> list[DiscoveryEffect]:
-        """Looks for a peer: first by asking who named it."""
+    def seek(self, wish: QuerySpec, told_by: PeerId, now: Now) -> list[DiscoveryEffect]:
+        """Locates a peer, starting with a `Find` to the contact that named it."""
         peer = PeerId(wish.target)
-        if peer in self._named:
-            return wish.in_vain()
+        if peer in self._searches:
+            return wish.empty_result()
         make = partial(Find, target=peer, skip=0)
         send = self._rpc.ask(told_by, make, Asking(peer), now.monotonic_us)
         if send is None:
             return self.begin(wish, now)
-        self._named[peer] = wish
+        self._searches[peer] = wish
         return [send]
 
-    def _told(self, peer: PeerId, answer: Answer | None, now: Now) -> list[DiscoveryEffect]:
-        """Follows the word of whoever named a peer; where it has none, the network is asked."""
-        if peer not in self._named:
+    def _follow_referral(
+        self, peer: PeerId, answer: Answer | None, now: Now
+    ) -> list[DiscoveryEffect]:
+        """Tries the address from the contact that named `peer`, or else starts a full read."""
+        if peer not in self._searches:
             return []
         nearest = answer.pointers[:1] if isinstance(answer, Found) else ()
         for named, untrusted_address in map(split_pointer_untrusted, nearest):
             effects = self._introduce(peer, untrusted_address, now) if named == peer else None
             if effects is not None:
                 return effects
-        return self.begin(self._named.pop(peer), now)
+        return self.begin(self._searches.pop(peer), now)
 
     def is_reading(self, key: bytes) -> bool:
         """Whether a read of the key is running or waiting."""
-        running = (errand.wish for errand in self._errands.values())
-        return any(wish.reads(key) for wish in (*running, *self._waiting))
+        started = (running.wish for running in self._queries.values())
+        return any(wish.reads(key) for wish in (*started, *self._waiting))
 
     def cancel_reads(self, key: bytes, now: Now) -> list[DiscoveryEffect]:
         """Ends every read of the key without a result."""
         effects: list[DiscoveryEffect] = []
         for wish in [wish for wish in self._waiting if wish.reads(key)]:
             self._waiting.remove(wish)
-            effects += self._spared(wish)
-        for number, errand in list(self._errands.items()):
-            if errand.wish.reads(key):
-                effects += [*errand.wish.in_vain(), *self._end(number, now)]
+            effects += self._finish_empty(wish)
+        for number, running in list(self._queries.items()):
+            if running.wish.reads(key):
+                effects += [*running.wish.empty_result(), *self._end(number, now)]
         return effects
 
-    def _thoroughness(self, wish: Wish) -> Thoroughness | None:
+    def _thoroughness(self, wish: QuerySpec) -> Thoroughness | None:
         if not wish.is_for_record:
             return None
         config = self._config
@@ -325,117 +329,117 @@ class Queries:
         return Thoroughness(region, min(config.diverse_min, config.k, possible), width)
 
     def contact_verified(self, contact: Contact, now: Now) -> list[DiscoveryEffect]:
-        """A session stands: whoever waits for it asks."""
+        """Sends the queries that were waiting for a session with this contact."""
         self._handshakes.pop(contact.peer, None)
-        sought = self._named.pop(contact.peer, None)
-        effects = [] if sought is None else self._spared(sought)
-        for number, errand in list(self._errands.items()):
-            candidate = errand.lookup.candidate(contact.peer)
+        sought = self._searches.pop(contact.peer, None)
+        effects = [] if sought is None else self._finish_empty(sought)
+        for number, running in list(self._queries.items()):
+            candidate = running.lookup.candidate(contact.peer)
             if candidate is not None and candidate.standing is Standing.INTRODUCING:
-                self._ask(number, errand, candidate, contact, now, effects)
+                self._ask(number, running, candidate, contact, now, effects)
         return effects
 
     def unreachable(self, peer: PeerId, now: Now) -> list[DiscoveryEffect]:
-        """No session came about."""
+        """Handles a failed handshake."""
         self._handshakes.pop(peer, None)
         effects: list[DiscoveryEffect] = []
-        for number, errand in list(self._errands.items()):
-            if errand.lookup.candidate(peer) is not None:
-                errand.lookup.failed(peer)
+        for number, running in list(self._queries.items()):
+            if running.lookup.candidate(peer) is not None:
+                running.lookup.failed(peer)
                 effects += self._advance(number, now)
-        sought = self._named.pop(peer, None)
+        sought = self._searches.pop(peer, None)
         return effects if sought is None else [*effects, *self.begin(sought, now)]
 
-    def _spared(self, wish: Wish) -> list[DiscoveryEffect]:
+    def _finish_empty(self, wish: QuerySpec) -> list[DiscoveryEffect]:
         self.finished_count += 1
-        return wish.in_vain()
+        return wish.empty_result()
 
     def answered(
         self, exchange: Exchange[Purpose], answer: Answer, now: Now
     ) -> list[DiscoveryEffect]:
-        """Takes the answer to a query or store."""
+        """Handles the reply to a find, read or store."""
         purpose = exchange.purpose
         match purpose:
             case Querying():
-                return self._queried(exchange.peer, purpose, answer, now)
+                return self._on_query_reply(exchange.peer, purpose, answer, now)
             case Storing():
                 is_kept = isinstance(answer, Stored) and answer.verdict == StoreVerdict.STORED
                 return self._stored(purpose.errand, exchange.peer, is_kept=is_kept, now=now)
             case Asking():
-                return self._told(purpose.peer, answer, now)
+                return self._follow_referral(purpose.peer, answer, now)
             case _:
                 return []
 
     def failed(self, exchange: Exchange[Purpose], now: Now) -> list[DiscoveryEffect]:
-        """An exchange got no answer, or an absurd one."""
+        """Handles an exchange that got no valid reply."""
         purpose = exchange.purpose
         match purpose:
-            case Querying(errand=number) if number in self._errands:
-                self._errands[number].lookup.failed(exchange.peer)
+            case Querying(errand=number) if number in self._queries:
+                self._queries[number].lookup.failed(exchange.peer)
                 return self._advance(number, now)
             case Storing():
                 return self._stored(purpose.errand, exchange.peer, is_kept=False, now=now)
             case Asking():
-                return self._told(purpose.peer, None, now)
+                return self._follow_referral(purpose.peer, None, now)
             case _:
                 return []
 
     def verified(
-        self, attesting: Attesting, verdicts: Sequence[bool], now: Now
+        self, attesting: PendingRead, verdicts: Sequence[bool], now: Now
     ) -> list[DiscoveryEffect]:
-        """Takes the verdicts on what a read found."""
-        errand = self._errands.get(attesting.errand)
-        if errand is None or errand.reading is None:
+        """Handles the verification results for records that a read found."""
+        running = self._queries.get(attesting.errand)
+        if running is None or running.reading is None:
             return []
-        errand.reading.take_verdicts(attesting.digests, verdicts)
+        running.reading.take_verdicts(attesting.digests, verdicts)
         return self._advance(attesting.errand, now)
 
     def expire(self, now: Now) -> list[DiscoveryEffect]:
-        """Ends introductions and errands whose time is up."""
+        """Times out overdue handshakes and queries."""
         effects: list[DiscoveryEffect] = []
         late = [p for p, due_at in self._handshakes.items() if due_at <= now.monotonic_us]
         for peer in late:
             effects += self.unreachable(peer, now)
-        for number, errand in list(self._errands.items()):
-            if errand.doubt_at is not None and errand.doubt_at <= now.monotonic_us:
-                errand.lookup.doubt(now.monotonic_us)
+        for number, running in list(self._queries.items()):
+            if running.doubt_at is not None and running.doubt_at <= now.monotonic_us:
+                running.lookup.doubt(now.monotonic_us)
                 effects += self._advance(number, now)
-        over = [n for n, errand in self._errands.items() if errand.ends_at <= now.monotonic_us]
+        over = [n for n, running in self._queries.items() if running.ends_at <= now.monotonic_us]
         for number in over:
-            if number in self._errands:
+            if number in self._queries:
                 effects += self._next_stage(number, now, is_late=True)
         return effects
 
     def _advance(self, number: int, now: Now) -> list[DiscoveryEffect]:
-        errand = self._errands[number]
-        if errand.has_found:
-            return self._next_stage(number, now, is_late=False) if errand.reading else []
+        running = self._queries[number]
+        if running.has_found:
+            return self._next_stage(number, now, is_late=False) if running.reading else []
         effects: list[DiscoveryEffect] = []
-        while candidates := errand.lookup.next_queries(now.monotonic_us):
+        while candidates := running.lookup.next_queries(now.monotonic_us):
             for candidate in candidates:
                 contact = self._table.contact(candidate.id)
                 if contact is not None:
-                    self._ask(number, errand, candidate, contact, now, effects)
+                    self._ask(number, running, candidate, contact, now, effects)
                 elif (
                     found := self._introduce(candidate.id, candidate.untrusted_address, now)
                 ) is None:
-                    errand.lookup.failed(candidate.id)
+                    running.lookup.failed(candidate.id)
                 else:
                     effects += found
-        if not errand.lookup.is_done:
+        if not running.lookup.is_done:
             return effects
-        for candidate in errand.lookup.next_pages(now.monotonic_us):
+        for candidate in running.lookup.next_pages(now.monotonic_us):
             wanted = candidate.pointer_count + self._config.k
             query = Querying(number, wanted, SKIP_MAX, candidate.pointer_count)
-            self._query(errand, candidate.id, query, now, effects)
-        if errand.lookup.is_done:
+            self._query(running, candidate.id, query, now, effects)
+        if running.lookup.is_done:
             effects += self._next_stage(number, now, is_late=False)
         return effects
 
     def _introduce(
         self, peer: PeerId, untrusted_address: bytes, now: Now
     ) -> list[DiscoveryEffect] | None:
-        """Wants a session, unless that is under way; None where the address is none."""
+        """Requests a handshake unless one is in progress. Returns None for a malformed address."""
         if peer in self._handshakes:
             return []
         try:
@@ -448,7 +452,7 @@ class Queries:
     def _ask(
         self,
         number: int,
-        errand: Query,
+        running: Query,
         candidate: Candidate,
         contact: Contact,
         now: Now,
@@ -456,49 +460,49 @@ class Queries:
     ) -> None:
         candidate.standing = Standing.ASKED
         candidate.contact = contact
-        self._query(errand, contact.peer, Querying(number, self._config.k), now, effects)
+        self._query(running, contact.peer, Querying(number, self._config.k), now, effects)
 
     def _query(
         self,
-        errand: Query,
+        running: Query,
         peer: PeerId,
         query: Querying,
         now: Now,
         effects: list[DiscoveryEffect],
     ) -> None:
-        make = query.request(errand.wish.target, is_read=errand.wish.is_read)
+        make = query.request(running.wish.target, is_read=running.wish.is_read)
         send = self._rpc.ask(peer, make, query, now.monotonic_us)
         if send is not None:
             effects.append(send)
 
-    def _queried(
+    def _on_query_reply(
         self, peer: PeerId, query: Querying, answer: Answer, now: Now
     ) -> list[DiscoveryEffect]:
-        errand = self._errands.get(query.errand)
-        candidate = errand.lookup.candidate(peer) if errand is not None else None
-        if errand is None or candidate is None:
+        running = self._queries.get(query.errand)
+        candidate = running.lookup.candidate(peer) if running is not None else None
+        if running is None or candidate is None:
             return []
         effects: list[DiscoveryEffect] = []
         has_news = True
-        if isinstance(answer, Records) and errand.reading is not None:
-            seen_count = errand.reading.seen_count
-            effects += self._attest(query.errand, errand.reading, peer, answer, now)
-            has_news = errand.reading.seen_count > seen_count
+        if isinstance(answer, Records) and running.reading is not None:
+            seen_count = running.reading.seen_count
+            effects += self._verify_records(query.errand, running.reading, peer, answer, now)
+            has_news = running.reading.seen_count > seen_count
         if isinstance(answer, (Found, Records)):
-            self._turn_page(errand, candidate, query, answer, has_news, now, effects)
+            self._on_page(running, candidate, query, answer, has_news, now, effects)
         else:
-            errand.lookup.failed(peer)
+            running.lookup.failed(peer)
         return effects + self._advance(query.errand, now)
 
-    def _attest(
+    def _verify_records(
         self, number: int, reading: Reading, peer: PeerId, answer: Records, now: Now
     ) -> list[DiscoveryEffect]:
         checks, digests = reading.take(peer, answer.records, now.wall_us)
-        return [self._verifications.ask(checks, Attesting(number, digests))] if checks else []
+        return [self._verifications.ask(checks, PendingRead(number, digests))] if checks else []
 
-    def _turn_page(
+    def _on_page(
         self,
-        errand: Query,
+        running: Query,
         candidate: Candidate,
         query: Querying,
         answer: Found | Records,
@@ -511,40 +515,40 @@ class Queries:
         next_page = query.next_page(answer, has_news=has_news)
         if next_page is None or candidate.pages >= self._config.pages_max:
             has_more = answer.has_more if isinstance(answer, Found) else answer.has_more_pointers
-            errand.lookup.answered(candidate.id, answer.pointers, has_more=has_more)
-        elif errand.lookup.learnt(candidate.id, answer.pointers):
-            self._query(errand, candidate.id, next_page, now, effects)
+            running.lookup.answered(candidate.id, answer.pointers, has_more=has_more)
+        elif running.lookup.add_pointers(candidate.id, answer.pointers):
+            self._query(running, candidate.id, next_page, now, effects)
         else:
-            errand.lookup.failed(candidate.id)
+            running.lookup.failed(candidate.id)
 
     def _next_stage(self, number: int, now: Now, *, is_late: bool) -> list[DiscoveryEffect]:
-        errand = self._errands[number]
-        if errand.reading is not None:
-            errand.has_found = True
-            if errand.reading.is_waiting and not is_late:
+        running = self._queries[number]
+        if running.reading is not None:
+            running.has_found = True
+            if running.reading.is_waiting and not is_late:
                 return []
-            effects = self._repair(errand, now)
-            records = errand.reading.newest()
-            if errand.wish.token is not None:
-                effects.append(RecordFound(errand.wish.token, records))
+            effects = self._repair(running, now)
+            records = running.reading.newest()
+            if running.wish.token is not None:
+                effects.append(RecordFound(running.wish.token, records))
             return effects + self._end(number, now)
-        if errand.wish.opened is not None:
-            if not errand.has_found:
-                return self._begin_storing(number, errand, errand.wish.opened, now)
-            return self._end_storing(number, errand, now)
+        if running.wish.opened is not None:
+            if not running.has_found:
+                return self._begin_storing(number, running, running.wish.opened, now)
+            return self._end_storing(number, running, now)
         effects = []
-        if errand.wish.token is not None:
-            effects.append(LookupFinished(errand.wish.token, errand.lookup.closest()))
-        self.has_joined = self.has_joined or errand.wish.is_join
+        if running.wish.token is not None:
+            effects.append(LookupFinished(running.wish.token, running.lookup.closest()))
+        self.has_joined = self.has_joined or running.wish.is_join
         return effects + self._end(number, now)
 
     def _begin_storing(
-        self, number: int, errand: Query, opened: Opened, now: Now
+        self, number: int, running: Query, opened: Opened, now: Now
     ) -> list[DiscoveryEffect]:
-        errand.has_found = True
-        errand.ends_at = now.monotonic_us + self._config.lookup_timeout_us
+        running.has_found = True
+        running.ends_at = now.monotonic_us + self._config.lookup_timeout_us
         effects: list[DiscoveryEffect] = []
-        for contact in errand.lookup.holders():
+        for contact in running.lookup.holders():
             send = self._rpc.ask(
                 contact.peer,
                 partial(Store, signed=opened.signed),
@@ -552,32 +556,32 @@ class Queries:
                 now.monotonic_us,
             )
             if send is not None:
-                errand.storing[contact.peer] = None
+                running.storing[contact.peer] = None
                 effects.append(send)
-        return effects if errand.storing else self._end_storing(number, errand, now)
+        return effects if running.storing else self._end_storing(number, running, now)
 
     def _stored(
         self, number: int, peer: PeerId, *, is_kept: bool, now: Now
     ) -> list[DiscoveryEffect]:
-        errand = self._errands.get(number)
-        if errand is None:
+        running = self._queries.get(number)
+        if running is None:
             return []
-        errand.storing.pop(peer, None)
-        errand.stored_count += is_kept
-        return [] if errand.storing else self._end_storing(number, errand, now)
+        running.storing.pop(peer, None)
+        running.stored_count += is_kept
+        return [] if running.storing else self._end_storing(number, running, now)
 
-    def _end_storing(self, number: int, errand: Query, now: Now) -> list[DiscoveryEffect]:
+    def _end_storing(self, number: int, running: Query, now: Now) -> list[DiscoveryEffect]:
         effects: list[DiscoveryEffect] = []
-        if errand.wish.token is not None:
-            effects.append(Published(errand.wish.token, errand.stored_count))
+        if running.wish.token is not None:
+            effects.append(Published(running.wish.token, running.stored_count))
         return effects + self._end(number, now)
 
-    def _repair(self, errand: Query, now: Now) -> list[DiscoveryEffect]:
+    def _repair(self, running: Query, now: Now) -> list[DiscoveryEffect]:
         effects: list[DiscoveryEffect] = []
-        if errand.reading is None:
+        if running.reading is None:
             return effects
-        nearest = [contact.peer for contact in errand.lookup.closest()]
-        for peer, opened in errand.reading.stale_holders(nearest):
+        nearest = [contact.peer for contact in running.lookup.closest()]
+        for peer, opened in running.reading.stale_holders(nearest):
             make = partial(Store, signed=opened.signed)
             send = self._rpc.ask(peer, make, Repairing(), now.monotonic_us)
             if send is not None:
@@ -585,7 +589,7 @@ class Queries:
         return effects
 
     def _end(self, number: int, now: Now) -> list[DiscoveryEffect]:
-        del self._errands[number]
+        del self._queries[number]
         self.finished_count += 1
         effects: list[DiscoveryEffect] = []
         while self._waiting and (wish := self._next_waiting()) is not None:

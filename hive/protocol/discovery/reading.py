@@ -1,14 +1,13 @@
-"""What one read has found: verified, awaiting its signature, or by an unknown signer.
+"""The records found by one read: verified, awaiting verification, or from an unknown signer.
 
-Bounds are counted apart, so that nobody's flood hides another's record: for each peer that
-answers, what it passes on and how much of that was badly signed (a little is honest: keys
-rotate); for each organisation, what proved true; and in all, what cannot be proven here.
+The limits are separate, so that one party's flood cannot hide another's record. Each responder has
+a limit on records and on bad signatures (a few are normal after a key rotation). Each organisation
+has a limit on verified records, and unverifiable records have a total limit.
 
-Of a slot whose signer is unknown nobody here can tell the true record, and the highest sequence is
-anybody's to write: what each answerer says of it is one voice, and several records are given, those
-with the most voices first. Whoever uses them finds out. Among many signers that are unknown, those
-of whom few speak while many speak of another are left out: liars are fewer than those who keep a
-record, and would drown it in others.
+A record from an unknown signer cannot be verified, and anyone can forge a high sequence number.
+Each responder therefore has one vote per slot, and several versions are returned, those with the
+most votes first, for the caller to try. A slot with fewer than half the votes of the leading slot
+is left out: liars are fewer than a record's holders, but could bury it in invented ones.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ _Slot = tuple[str, Inception]
 
 
 class Reading:
-    """The records of one key, newest by slot."""
+    """Collects the records of one key, and keeps the newest per slot."""
 
     def __init__(self, key: bytes, key_book: KeyBook, config: DiscoveryConfig) -> None:
         self._key = key
@@ -39,22 +38,22 @@ class Reading:
         self._bad_of_sender: dict[PeerId, int] = {}
         self._pending: dict[Digest, tuple[Opened, PeerId]] = {}
         self._attested: dict[Inception | None, dict[_Slot, Opened]] = {}
-        self._hearsay: dict[_Slot, dict[PeerId, Opened]] = {}
-        self._first_heard_of: Counter[PeerId] = Counter()
+        self._votes: dict[_Slot, dict[PeerId, Opened]] = {}
+        self._slots_added: Counter[PeerId] = Counter()
         self._holders: dict[PeerId, dict[_Slot, tuple[int, int]]] = {}
 
     @property
     def is_waiting(self) -> bool:
-        """Whether signatures are at the driver."""
+        """Whether any signature is awaiting verification."""
         return bool(self._pending)
 
     @property
     def seen_count(self) -> int:
-        """How many different records were seen: a page without news needs no next page."""
+        """The number of distinct records seen. Paging stops at a page that adds none."""
         return len(self._seen)
 
     def take_verified(self, held: Iterable[Opened]) -> None:
-        """Takes records of our own store, which were verified when they came."""
+        """Adds records from the local store, which were verified when they were stored."""
         for opened in held:
             self._seen[opened.digest] = True
             self._keep(opened)
@@ -62,7 +61,7 @@ class Reading:
     def take(
         self, sender: PeerId, untrusted: Sequence[SignedRecord], wall_us: int
     ) -> tuple[list[Check], tuple[Digest, ...]]:
-        """Takes what a peer answered; gives the signatures that need verifying."""
+        """Adds a peer's records. Returns the signature checks to run, and an id for each."""
         checks: list[Check] = []
         digests: list[Digest] = []
         for signed in untrusted:
@@ -76,7 +75,7 @@ class Reading:
             is_new = self._has_room(sender, identity)
             if key is None or org is None:
                 if identity in self._seen:
-                    self._hear(sender, opened)
+                    self._vote(sender, opened)
             elif is_new and is_org_true(opened, org):
                 self._pending[identity] = opened, sender
                 checks.append(check_of(opened, key))
@@ -89,7 +88,7 @@ class Reading:
             ranks[opened.slot] = opened.rank
 
     def _has_room(self, sender: PeerId, identity: Digest) -> bool:
-        """Whether the record is new and its bringer within bounds."""
+        """Counts the record as seen if it is new and its sender is within its limits."""
         of_sender = self._of_sender.get(sender, 0)
         bad_count = self._bad_of_sender.get(sender, 0)
         if (
@@ -102,23 +101,25 @@ class Reading:
         self._seen[identity] = True
         return True
 
-    def _hear(self, sender: PeerId, opened: Opened) -> None:
-        """One voice a peer and slot; equal records are kept once."""
-        voices = self._hearsay.get(opened.slot)
-        if voices is None:
-            is_full = len(self._hearsay) >= self._config.records_per_read_max
-            if is_full and self._first_heard_of[sender] >= self._config.unattested_per_peer_min:
+    def _vote(self, sender: PeerId, opened: Opened) -> None:
+        """Records the sender's one vote for an unverifiable slot. Equal records share an object."""
+        votes = self._votes.get(opened.slot)
+        if votes is None:
+            is_full = len(self._votes) >= self._config.records_per_read_max
+            if is_full and self._slots_added[sender] >= self._config.unattested_per_peer_min:
                 return
-            self._first_heard_of[sender] += 1
-            voices = self._hearsay[opened.slot] = {}
-        same = (each for each in voices.values() if each.signed == opened.signed)
-        known = voices.get(sender)
+            self._slots_added[sender] += 1
+            votes = self._votes[opened.slot] = {}
+        same = (each for each in votes.values() if each.signed == opened.signed)
+        known = votes.get(sender)
         if known is None or known.rank < opened.rank:
-            voices[sender] = next(same, opened)
+            votes[sender] = next(same, opened)
 
     def take_verdicts(self, digests: Sequence[Digest], verdicts: Sequence[bool]) -> None:
-        """Takes the verdicts on a batch, in its order; without verdicts nobody looked at it, and
-        another may bring the same."""
+        """Applies a batch's verification results, in order.
+
+        No verdicts means that the batch was not checked, so the same records may be received again.
+        """
         if not verdicts:
             for identity in digests:
                 self._pending.pop(identity, None)
@@ -131,15 +132,15 @@ class Reading:
                 self._bad_of_sender[sender] = self._bad_of_sender.get(sender, 0) + 1
 
     def newest(self) -> tuple[FoundRecord, ...]:
-        """The newest attested record of each slot; of slots without any, what most peers say."""
+        """The newest verified record of each slot, then the most voted unverifiable ones."""
         attested = self._newest_attested()
-        hearsay = [voices for slot, voices in self._hearsay.items() if slot not in attested]
-        hearsay.sort(key=len, reverse=True)
+        unverified = [votes for slot, votes in self._votes.items() if slot not in attested]
+        unverified.sort(key=len, reverse=True)
         heard = [
             FoundRecord(opened.signed, opened.record, False)
-            for voices in hearsay
-            if 2 * len(voices) >= len(hearsay[0])
-            for opened in _loudest(voices.values())[: self._config.unattested_per_slot_max]
+            for votes in unverified
+            if 2 * len(votes) >= len(unverified[0])
+            for opened in _by_votes(votes.values())[: self._config.unattested_per_slot_max]
         ]
         return (
             *(FoundRecord(o.signed, o.record, True) for o in attested.values()),
@@ -150,7 +151,7 @@ class Reading:
         return {slot: o for share in self._attested.values() for slot, o in share.items()}
 
     def stale_holders(self, peers: Iterable[PeerId]) -> list[tuple[PeerId, Opened]]:
-        """Which of these peers answered with an older record than the newest attested one."""
+        """The (peer, newest record) pairs for the `peers` that returned an outdated record."""
         attested = self._newest_attested()
         return [
             (peer, newest)
@@ -173,9 +174,9 @@ class Reading:
         return opened if is_fitting else None
 
 
-def _loudest(voices: Iterable[Opened]) -> list[Opened]:
-    """The different records, those of most voices first, the newer among equals."""
-    counts = Counter(voices)
+def _by_votes(votes: Iterable[Opened]) -> list[Opened]:
+    """The distinct records, ordered by votes and then by recency."""
+    counts = Counter(votes)
     return sorted(counts, key=lambda each: (counts[each], each.rank), reverse=True)
 
 

@@ -1,9 +1,9 @@
-"""Signed records of the DHT: who is where, and who provides a namespace.
+"""The signed DHT records: peer addresses and namespace providers.
 
-A record travels as `[body, signature]` by the node key of the peer it names. Its key follows
-from its body, so nobody chooses a place for it. Newest is the highest signed sequence; of two
-with one sequence the smaller digest wins, so that all readers agree. Records of restricted
-namespaces have no place in the global DHT: see `scoped`.
+A record is sent as `[body, signature]`, signed with the node key of the peer that it describes. Its
+DHT key is derived from its body, so the signer cannot choose where it is stored. The highest
+sequence number wins, and on a tie the smaller digest, so all readers agree. Records of restricted
+namespaces never enter the global DHT (see `scoped`).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ KEY_BYTES = PEER_ID_BYTES
 @record("peer", 1, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class PeerRecord(Record):
-    """A peer says where it listens; `sequence` rises with every change."""
+    """A peer's addresses. `sequence` increases with every change."""
 
     inception: Annotated[Inception, Octets(DIGEST_BYTES, DIGEST_BYTES)]
     org: Annotated[Inception, Octets(DIGEST_BYTES, DIGEST_BYTES)]
@@ -38,7 +38,7 @@ class PeerRecord(Record):
 @record("provider", 1, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class ProviderRecord(Record):
-    """A peer says that it serves a namespace until `not_after` (wall microseconds)."""
+    """A peer's claim to serve a namespace until `not_after` (wall-clock microseconds)."""
 
     namespace: Annotated[Digest, Octets(DIGEST_BYTES, DIGEST_BYTES)]
     inception: Annotated[Inception, Octets(DIGEST_BYTES, DIGEST_BYTES)]
@@ -53,7 +53,7 @@ DiscoveryRecord: TypeAlias = PeerRecord | ProviderRecord
 @part
 @dataclass(frozen=True, slots=True)
 class SignedRecord(Part):
-    """The bytes of a record as they were signed, and the signature over their id."""
+    """A record's encoded body, and the signature over the body's id."""
 
     body: Annotated[bytes, Octets(1, BODY_BYTES_MAX)]
     signature: Annotated[bytes, Octets(SIGNATURE_BYTES, SIGNATURE_BYTES)]
@@ -70,7 +70,7 @@ class SignedRecord(Part):
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """A well-formed record that nobody has verified yet."""
+    """A parsed record with its id and DHT key. Parsing does not verify the signature."""
 
     signed: SignedRecord
     record: DiscoveryRecord
@@ -79,43 +79,43 @@ class Opened:
 
     @property
     def slot(self) -> tuple[str, Inception]:
-        """What it replaces under its key: the same kind of record by the same peer."""
+        """The record's kind and signer. Under one key, it replaces records with the same slot."""
         return self.record.LABEL, self.record.inception
 
     @property
     def rank(self) -> tuple[int, int]:
-        """Greater is newer; equal sequences are ordered by digest, the smaller above."""
+        """A sort key by which newer records are greater. A smaller digest wins a tie."""
         return self.record.sequence, -int.from_bytes(self.digest, "big")
 
     def has_ended(self, wall_us: int) -> bool:
-        """Whether it says itself that it is over."""
+        """Whether it is a provider record that has passed its `not_after`."""
         return isinstance(self.record, ProviderRecord) and self.record.not_after <= wall_us
 
 
 class KeyBook(Protocol):
-    """What discovery asks of those who know attested peers; answers are of this moment."""
+    """The current keys and organisations of peers with a verified trust chain."""
 
     def signing_key(self, inception: Inception) -> tuple[int, bytes] | None:
-        """Algorithm and key that sign for a peer now; None where its chain is not known good."""
+        """The peer's current algorithm and public key, or None without a valid chain."""
 
     def org_of(self, inception: Inception) -> Inception | None:
-        """The organisation that the peer's verified node record names."""
+        """The organisation in the peer's verified node record."""
 
 
 def provider_key(namespace: Digest) -> bytes:
-    """Where the providers of a namespace (its key digest) are found."""
+    """The DHT key for the providers of a namespace, given the digest of its name."""
     return digest("hive/provider-key", namespace)[:KEY_BYTES]
 
 
 def record_key(found: DiscoveryRecord) -> bytes:
-    """Where a record belongs."""
+    """The DHT key under which a record is stored."""
     if isinstance(found, PeerRecord):
         return peer_id(found.inception, found.org)
     return provider_key(found.namespace)
 
 
 def open_untrusted(signed: SignedRecord) -> Opened:
-    """Parses the body; raises `MalformedFrame` where it is neither kind of record."""
+    """Parses the body. Raises `MalformedFrame` unless it is a peer or provider record."""
     found: DiscoveryRecord
     try:
         found = PeerRecord.from_body_untrusted(signed.body)

@@ -1,21 +1,18 @@
-"""Exchanges: one request, its retransmissions, one answer.
+"""Request and reply over datagrams. An *exchange* is one request, its retries and its reply.
 
-Request ids are random and bound to the peer asked: an answer from anybody else, or a second one,
-finds no exchange and changes nothing. Their last bits count the tries, so an answer says which
-transmission it belongs to, and each gives a true sample of the round trip: a peer that is slower
-than it was is waited for, where Karn's rule would ask it again and again and make it slower still.
+Request ids are random and bound to the peer, so duplicates and replies from others are ignored. The
+low bits of the id number the transmission, so every reply gives a valid round-trip sample. Karn's
+rule would discard those samples and keep retransmitting to a peer that has become slow.
 
-The retransmission timeout follows RFC 6298 in integer microseconds (srtt, rttvar), with a floor and
-ceiling of our own. Towards a peer never asked it is what all others together take, where that is
-more than usual, up to `hedge_us`: liars who answer late make us wait for nobody else. The second
-try waits as long as the first, as one silence is rather a loss than a delay; from then on the
-timeout doubles. Where no try was answered, the next request to that peer begins with the longest
-wait of the last: else who is so busy that it answers after the last try is never heard, and asked
-five times for each question.
+The retransmission timeout follows RFC 6298 in integer microseconds, with its own bounds. A new peer
+gets the estimate over all peers, capped at `hedge_us` so that slow liars cannot inflate it, and at
+least `rto_initial_us`. The second try waits as long as the first, because one missed reply is more
+likely a loss than a delay; then the timeout doubles. After a failed exchange, the next one with
+that peer starts at the last timeout. Otherwise a very slow peer would get every request five times
+and never answer in time.
 
-Who looks at a timeout late was busy, and the answer may lie unread: it waits as long once more
-before it repeats itself. Requests are idempotent, so a duplicate at the other side is harmless. An
-exchange fails after `tries_max` transmissions; what a failure means is the caller's business.
+If this node handles a timeout late, the reply may be waiting unread, so it extends the timeout
+once. Requests are idempotent. An exchange fails after `tries_max` transmissions.
 """
 
 from __future__ import annotations
@@ -34,14 +31,14 @@ from hive.wire.randomness import Stream
 
 REQUEST_BITS: Final = 64
 TRY_BITS: Final = 3
-"""Of these the last, for the number of the try: up to eight."""
+"""The low bits of a request id that number the transmission, which allows eight."""
 
 Purpose = TypeVar("Purpose")
 
 
 @dataclass(slots=True)
 class Exchange(Generic[Purpose]):
-    """A request in flight; times in monotonic microseconds."""
+    """A request in flight. Times are in monotonic microseconds."""
 
     peer: PeerId
     make: Callable[[int], Request]
@@ -51,11 +48,11 @@ class Exchange(Generic[Purpose]):
     sent_at: list[int] = field(default_factory=list)
     """When each try was sent."""
     is_granted: bool = False
-    """Whether this try was given more time because we were late ourselves."""
+    """Whether this try's timeout was already extended because this node was late."""
 
 
 class Rpc(Generic[Purpose]):
-    """All exchanges under way."""
+    """The exchanges in flight, and the round-trip estimates."""
 
     def __init__(self, config: DiscoveryConfig, stream: Stream) -> None:
         self._config = config
@@ -63,10 +60,10 @@ class Rpc(Generic[Purpose]):
         self._exchanges: dict[int, Exchange[Purpose]] = {}
         self._timers: list[tuple[int, int]] = []
         self._estimates: dict[PeerId, tuple[int, int]] = {}
-        self._everybody: tuple[int, int] | None = None
-        """The same over all peers."""
-        self._silent: BoundedMap[PeerId, int] = BoundedMap(config.estimates_max)
-        """How long the last request waited for peers that did not answer it."""
+        self._overall_estimate: tuple[int, int] | None = None
+        """The round-trip estimate over all peers."""
+        self._backed_off: BoundedMap[PeerId, int] = BoundedMap(config.estimates_max)
+        """The last timeout used for each peer whose latest exchange failed."""
 
     def __len__(self) -> int:
         return len(self._exchanges)
@@ -85,20 +82,20 @@ class Rpc(Generic[Purpose]):
     def ask(
         self, peer: PeerId, make: Callable[[int], Request], purpose: Purpose, now_us: int
     ) -> Send | None:
-        """Begins an exchange; None where `exchanges_max` are under way."""
+        """Starts an exchange. Returns None if `exchanges_max` are in flight."""
         if len(self._exchanges) >= self._config.exchanges_max:
             return None
-        request = self._fresh()
+        request = self._new_request_id()
         while request in self._exchanges:
-            request = self._fresh()
+            request = self._new_request_id()
         exchange = self._exchanges[request] = Exchange(peer, make, purpose, self.timeout_us(peer))
         return self._send(request, exchange, now_us)
 
-    def _fresh(self) -> int:
+    def _new_request_id(self) -> int:
         return self._stream.bits(REQUEST_BITS - TRY_BITS) << TRY_BITS
 
     def _send(self, request: int, exchange: Exchange[Purpose], now_us: int) -> Send:
-        """The next try."""
+        """Sends the next try and sets its timeout."""
         payload = encode_message(exchange.make(request + len(exchange.sent_at)))
         exchange.sent_at.append(now_us)
         exchange.is_granted = False
@@ -110,18 +107,18 @@ class Rpc(Generic[Purpose]):
         heappush(self._timers, (due_at, request))
 
     def answered(self, sender: PeerId, request: int, now_us: int) -> Exchange[Purpose] | None:
-        """Ends the exchange that this answer belongs to; None for strays and duplicates."""
+        """Ends and returns the exchange for a reply. Returns None for a stray or duplicate."""
         number = request % (1 << TRY_BITS)
         exchange = self._exchanges.get(request - number)
         if exchange is None or exchange.peer != sender or number >= len(exchange.sent_at):
             return None
         del self._exchanges[request - number]
-        self._silent.pop(sender)
+        self._backed_off.pop(sender)
         self._sample(sender, now_us - exchange.sent_at[number])
         return exchange
 
     def expire(self, now_us: int) -> tuple[list[Send], list[Exchange[Purpose]]]:
-        """What to send again now, and which exchanges have failed."""
+        """Returns the retransmissions that are due and the exchanges that have failed."""
         sends: list[Send] = []
         failed: list[Exchange[Purpose]] = []
         while (deadline := self.deadline) is not None and deadline <= now_us:
@@ -134,7 +131,7 @@ class Rpc(Generic[Purpose]):
                 continue
             if len(exchange.sent_at) >= self._config.tries_max:
                 failed.append(self._exchanges.pop(request))
-                self._silent.put(exchange.peer, exchange.rto_us)
+                self._backed_off.put(exchange.peer, exchange.rto_us)
                 continue
             if len(exchange.sent_at) > 1:
                 exchange.rto_us = min(2 * exchange.rto_us, self._config.rto_max_us)
@@ -147,34 +144,34 @@ class Rpc(Generic[Purpose]):
         return [self._exchanges.pop(request) for request in requests]
 
     def round_trip_us(self, peer: PeerId) -> int:
-        """The smoothed round trip; 0 where unknown."""
+        """The peer's smoothed round-trip time, or 0 if unknown."""
         return self._estimates.get(peer, (0, 0))[0]
 
     def timeout_us(self, peer: PeerId) -> int:
-        """The retransmission timeout of a fresh request: RFC 6298 section 2, clamped."""
-        silent_us = self._silent.get(peer)
+        """The retransmission timeout for a new request: RFC 6298 section 2, clamped."""
+        silent_us = self._backed_off.get(peer)
         if silent_us is not None:
             return silent_us
         config, known = self._config, self._estimates.get(peer)
         if known is not None:
-            return min(max(_wanted(known), config.rto_min_us), config.rto_max_us)
-        usual_us = _wanted(self._everybody) if self._everybody else 0
+            return min(max(_timeout_of(known), config.rto_min_us), config.rto_max_us)
+        usual_us = _timeout_of(self._overall_estimate) if self._overall_estimate else 0
         return max(min(usual_us, config.hedge_us), config.rto_initial_us)
 
     def _sample(self, peer: PeerId, sample_us: int) -> None:
         self._estimates[peer] = _smoothed(self._estimates.pop(peer, None), sample_us)
-        self._everybody = _smoothed(self._everybody, sample_us)
+        self._overall_estimate = _smoothed(self._overall_estimate, sample_us)
         if len(self._estimates) > self._config.estimates_max:
             del self._estimates[next(iter(self._estimates))]
 
 
-def _wanted(estimate: tuple[int, int]) -> int:
+def _timeout_of(estimate: tuple[int, int]) -> int:
     smoothed, variation = estimate
     return smoothed + max(1_000, 4 * variation)
 
 
 def _smoothed(known: tuple[int, int] | None, sample_us: int) -> tuple[int, int]:
-    """The round trip and its variation with one more sample."""
+    """Updates the (smoothed round-trip time, variation) pair with a sample."""
     if known is None:
         return sample_us, sample_us // 2
     smoothed, variation = known

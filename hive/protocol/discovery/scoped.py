@@ -1,13 +1,13 @@
-"""The DHT of an admissible set: discovery whose world is only those who may hold a namespace.
+"""A separate DHT for the peers that may hold a restricted namespace (its *admissible set*).
 
-A restricted namespace has no record in the global DHT (P7). Its providers are found by a machine of
-this module, one for each admissible set, that differs from the global one in whom it knows:
+A restricted namespace has no record in the global DHT (invariant P7). Its providers are found
+through one `ScopedDiscovery` per admissible set, which adds three rules:
 
-1. Contacts enter only where `admits` says that their verified record puts them in the set; whoever
-   else a member names counts as unreachable, so nothing is asked of it or stored at it.
-2. The same is asked anew of each message, coming and going: who left the set is not heard and
-   hears nothing more. Between two members it travels in their own sealed box, as all datagrams do.
-3. Each message ends in the tag of its set, as a node may lie in several.
+- A contact is added only if its verified record places it in the set. Any other peer counts as
+  unreachable, so nothing is requested from it or stored at it.
+- Every message is checked again, in both directions, so a peer that leaves the set is cut off. Like
+  all datagrams, the messages are encrypted end to end.
+- Each message ends with the tag of its set, because a node may be in several.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ TAG_BYTES: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """An admissible set by its regions, sorted; without any it is everybody.
+    """An admissible set, given by its sorted regions. With no regions it admits every peer.
 
-    `region_of` says where a peer stands at this moment by its verified record; None: unknown.
+    `region_of` returns the region in a peer's current verified record, or None if it is unknown.
     """
 
     regions: tuple[str, ...]
@@ -46,15 +46,15 @@ class Scope:
 
     @property
     def tag(self) -> bytes:
-        """What its messages end in; those of the global DHT have none."""
+        """The suffix of this set's messages. Empty for the global DHT."""
         return digest("hive/scope", encode(self.regions))[:TAG_BYTES] if self.regions else b""
 
     def admits(self, peer: PeerId) -> bool:
-        """Whether a peer lies in the set."""
+        """Whether the peer is in the set."""
         return not self.regions or self.region_of(peer) in self.regions
 
     def excludes(self, peer: PeerId) -> bool:
-        """Whether a peer is known to stand elsewhere."""
+        """Whether the peer's region is known and outside the set."""
         return self.region_of(peer) is not None and not self.admits(peer)
 
 
@@ -71,7 +71,7 @@ class ScopedDiscovery(Discovery):
         self._tag = scope.tag
 
     def handle(self, event: DiscoveryEvent, now: Now) -> list[DiscoveryEffect]:
-        """Takes one event; contacts and messages from outside the set go no further."""
+        """Handles one event, dropping contacts and messages that are outside the set."""
         admits = self._scope.admits
         if isinstance(event, Received):
             if not admits(event.sender) or not event.untrusted_payload.endswith(self._tag):

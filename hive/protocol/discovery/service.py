@@ -1,8 +1,8 @@
-"""The answering side: what others ask of us.
+"""The server side of the DHT: answers other peers' requests.
 
-Every request comes from an attested peer through a sealed session. Answers name only contacts
-that have not failed since they last answered us. A store is judged cheap first: shape, end,
-signer known, organisation true, place and rank, and only then its signature, by the driver.
+Every request comes from a verified peer over an encrypted session. Replies list only contacts with
+no failure since their last reply. A store request is checked cheapest first: format, expiry, known
+signer, organisation, capacity and sequence number, and finally the signature.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from hive.protocol.discovery.messages import (
     record_sizes,
 )
 from hive.protocol.discovery.records import KeyBook, Opened, SignedRecord, open_untrusted
-from hive.protocol.discovery.storage import Kept, RecordStore, StoreVerdict
+from hive.protocol.discovery.storage import RecordStore, StoredRecord, StoreVerdict
 from hive.protocol.discovery.table import Table
 from hive.protocol.machine import Check, Send, Token, Verify
 from hive.wire.clock import Now
@@ -42,12 +42,12 @@ from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.randomness import Stream
 
 _RECORD_BYTES = 900
-"""Of that, room for records, so that an answer also leads on; one record always fits."""
+"""The part of `answer_bytes_max` for records. It fits any record and leaves room for pointers."""
 
 
 @dataclass(frozen=True, slots=True)
-class Keeping:
-    """A store waiting for its signature."""
+class PendingStore:
+    """A store request awaiting signature verification."""
 
     sender: PeerId
     request: int
@@ -56,41 +56,41 @@ class Keeping:
 
 
 @dataclass(frozen=True, slots=True)
-class Attesting:
-    """A read waiting for signatures."""
+class PendingRead:
+    """A read's records awaiting signature verification."""
 
     errand: int
     digests: tuple[Digest, ...]
 
 
 class Verifications:
-    """Signature batches at the driver."""
+    """The signature batches that the driver is verifying."""
 
     def __init__(self, config: DiscoveryConfig) -> None:
         self._config = config
         self._numbers = count(1)
-        self._waiting: dict[Token, Keeping | Attesting] = {}
+        self._waiting: dict[Token, PendingStore | PendingRead] = {}
         self._of_sender: dict[PeerId, int] = {}
 
     def is_full_for(self, sender: PeerId) -> bool:
-        """Whether a store of this peer has to be refused for now."""
+        """Whether a store request from this peer must get `BUSY`."""
         return (
             len(self._waiting) >= self._config.verifications_max
             or self._of_sender.get(sender, 0) >= self._config.verifications_per_peer_max
         )
 
-    def ask(self, checks: Sequence[Check], purpose: Keeping | Attesting) -> Verify:
-        """Hands a batch to the driver."""
+    def ask(self, checks: Sequence[Check], purpose: PendingStore | PendingRead) -> Verify:
+        """Registers a batch and returns its `Verify` effect."""
         token = Token(next(self._numbers))
         self._waiting[token] = purpose
-        if isinstance(purpose, Keeping):
+        if isinstance(purpose, PendingStore):
             self._of_sender[purpose.sender] = self._of_sender.get(purpose.sender, 0) + 1
         return Verify(token, tuple(checks))
 
-    def answered(self, token: Token) -> Keeping | Attesting | None:
-        """What the batch was for."""
+    def answered(self, token: Token) -> PendingStore | PendingRead | None:
+        """Removes a finished batch and returns its purpose."""
         purpose = self._waiting.pop(token, None)
-        if isinstance(purpose, Keeping):
+        if isinstance(purpose, PendingStore):
             self._of_sender[purpose.sender] -= 1
             if not self._of_sender[purpose.sender]:
                 del self._of_sender[purpose.sender]
@@ -98,18 +98,18 @@ class Verifications:
 
 
 def check_of(opened: Opened, key: tuple[int, bytes]) -> Check:
-    """The signature of a record as a check."""
+    """The signature check for a record, with the given algorithm and public key."""
     algorithm, public_key = key
     return Check(algorithm, public_key, opened.record.LABEL, opened.digest, opened.signed.signature)
 
 
 def is_org_true(opened: Opened, org: Inception | None) -> bool:
-    """Whether a record that names an organisation names its signer's; else it chose its key."""
+    """Whether the record names its signer's organisation. A false one would change its DHT key."""
     return org is not None and getattr(opened.record, "org", org) == org
 
 
 class Service:
-    """Answers requests and keeps records."""
+    """Answers requests and stores records."""
 
     def __init__(
         self,
@@ -127,10 +127,10 @@ class Service:
         self._stream = stream
         self.store = RecordStore(own, config)
         self.contact_of: Callable[[PeerId], Contact | None] = lambda peer: None
-        """Finds contacts that the table has no room for, by their ids."""
+        """Finds a contact by id that the routing table has no room for."""
 
     def handle(self, sender: PeerId, request: Request, now: Now) -> Send | Verify:
-        """Answers a request, now or after its signature was verified."""
+        """Returns the reply, or a `Verify` if a record's signature must be checked first."""
         match request:
             case Ping():
                 return _send(sender, Pong(request.request))
@@ -143,26 +143,28 @@ class Service:
             case _:
                 assert_never(request)
 
-    def verified(self, keeping: Keeping, verdicts: Sequence[bool], now: Now) -> Send:
-        """Keeps a record whose signature held; the place is judged again as time has passed.
-        Without a verdict nobody looked: its sender may come again."""
+    def verified(self, keeping: PendingStore, verdicts: Sequence[bool], now: Now) -> Send:
+        """Finishes a store request after verification, checking the capacity again.
+
+        No verdict means that the signature was not checked; the reply is then `BUSY`.
+        """
         verdict = StoreVerdict.BAD_SIGNATURE if verdicts else StoreVerdict.BUSY
         if verdicts == (True,):
             verdict = self.keep(keeping.opened, keeping.org, now)
         return _send(keeping.sender, Stored(keeping.request, verdict))
 
     def keep(self, opened: Opened, org: Inception, now: Now) -> StoreVerdict:
-        """Keeps a verified record if its place allows it."""
+        """Stores a verified record, unless it is stale or there is no room."""
         verdict = self.store.verdict_on(opened, org)
         if verdict is StoreVerdict.STORED:
             jitter_us = self._stream.below(self._config.record_lifetime_jitter_us + 1)
             kept_at = now.monotonic_us
             expires_at = kept_at + self._config.record_lifetime_us + jitter_us
-            self.store[opened.key] = Kept(opened, org, kept_at, expires_at)
+            self.store[opened.key] = StoredRecord(opened, org, kept_at, expires_at)
         return verdict
 
-    def live(self, key: bytes, now: Now) -> list[Kept]:
-        """The records under a key that have not ended and whose signer still stands."""
+    def live(self, key: bytes, now: Now) -> list[StoredRecord]:
+        """The unexpired records under a key whose signers are still valid."""
         return [
             kept
             for kept in self.store.get(key) or ()
@@ -172,7 +174,7 @@ class Service:
         ]
 
     def _find(self, sender: PeerId, request: Find) -> Found:
-        named = self._named(sender, request.target, request.skip)
+        named = self._page_of_pointers(sender, request.target, request.skip)
         pointers = self._fitting_pointers(named, self._config.answer_bytes_max)
         return Found(request.request, pointers, len(pointers) < len(named))
 
@@ -180,7 +182,7 @@ class Service:
         held = [kept.opened.signed for kept in self.live(request.key, now)][request.skip_records :]
         count, used = fitting(record_sizes(held[:RECORDS_MAX]), _RECORD_BYTES)
         records = tuple(held[:count])
-        named = self._named(sender, request.key, request.skip_pointers)
+        named = self._page_of_pointers(sender, request.key, request.skip_pointers)
         pointers = self._fitting_pointers(named, self._config.answer_bytes_max - used)
         return Records(
             request.request,
@@ -195,8 +197,8 @@ class Service:
         count, _ = fitting(pointer_sizes(whole), bytes_max)
         return tuple(whole[:count])
 
-    def _named(self, sender: PeerId, target: bytes, first: int) -> list[bytes]:
-        """The contacts of one page and one more, which says that there are more."""
+    def _page_of_pointers(self, sender: PeerId, target: bytes, first: int) -> list[bytes]:
+        """One page of pointers, plus one extra that shows whether more exist."""
         count = min(first + self._config.k + 1, self._config.named_max)
         nearest = self._table.nearest(to_integer(target), count, (sender,), fails_most=0)
         if target != sender and not (nearest and nearest[0].peer == target):
@@ -205,14 +207,14 @@ class Service:
         return [contact.pointer for contact in nearest[first:]]
 
     def _store(self, sender: PeerId, request: Store, now: Now) -> Send | Verify:
-        judged = self._judge(sender, request.signed, now)
+        judged = self._check_store(sender, request.signed, now)
         if isinstance(judged, StoreVerdict):
             return _send(sender, Stored(request.request, judged))
         opened, org, key = judged
-        keeping = Keeping(sender, request.request, opened, org)
+        keeping = PendingStore(sender, request.request, opened, org)
         return self._verifications.ask([check_of(opened, key)], keeping)
 
-    def _judge(
+    def _check_store(
         self, sender: PeerId, untrusted: SignedRecord, now: Now
     ) -> StoreVerdict | tuple[Opened, Inception, tuple[int, bytes]]:
         try:
@@ -230,14 +232,19 @@ class Service:
         if (verdict := self.store.verdict_on(opened, org)) is not StoreVerdict.STORED:
             return verdict
         if self.store.held(opened) is not None:
-            return self._keep_again(sender, opened, org, now)
+            return self._refresh_record(sender, opened, org, now)
         if self._verifications.is_full_for(sender):
             return StoreVerdict.BUSY
         return opened, org, key
 
-    def _keep_again(self, sender: PeerId, opened: Opened, org: Inception, now: Now) -> StoreVerdict:
-        """The same bytes again: only a peer itself prolongs its own peer record's life, so that
-        nobody else keeps alive who has gone; a provider record ends by its own `not_after`."""
+    def _refresh_record(
+        self, sender: PeerId, opened: Opened, org: Inception, now: Now
+    ) -> StoreVerdict:
+        """Handles a record that is already stored.
+
+        Only its own peer may extend a peer record's lifetime, so others cannot keep a departed
+        peer's record alive. Anyone may extend a provider record, because `not_after` ends it.
+        """
         if opened.record.LABEL == "provider" or sender == opened.key:
             return self.keep(opened, org, now)
         return StoreVerdict.STORED

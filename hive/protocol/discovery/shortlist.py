@@ -1,7 +1,7 @@
-"""The candidates of one lookup path: upstream's `NodeHeap`, bounded, with constant-time membership.
+"""The candidates of one lookup path: a bounded `NodeHeap` with constant-time membership tests.
 
-A sorted list is a heap, so what upstream reads of `heap` stays true. Candidates beyond
-`candidates_max` fall off at the far end; who failed is removed and never returns.
+`heap` is kept sorted, which is a valid heap for the base class. Beyond `candidates_max`, the
+farthest candidate is dropped. A removed candidate can never be added again.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from hive.wire.ids import PeerId
 
 
 class Standing(Enum):
-    """How far a path has come with a candidate."""
+    """The progress of the query to a candidate."""
 
     KNOWN = auto()
     INTRODUCING = auto()
@@ -30,7 +30,7 @@ class Standing(Enum):
 
 @dataclass(eq=False)
 class Candidate(Node):  # type: ignore[misc]  # kademlia carries no types
-    """A peer that a lookup may ask; `source` is who named it (None: our own table)."""
+    """A peer that a lookup may query. `source` named it, or is None for the routing table."""
 
     id: PeerId
     untrusted_address: bytes
@@ -40,14 +40,14 @@ class Candidate(Node):  # type: ignore[misc]  # kademlia carries no types
     pages: int = 0
     pointer_count: int = 0
     horizon: int | None = None
-    """Distance up to which the peer has named all it knows; None where that is everybody."""
+    """The distance up to which the peer has listed its contacts, or None if it listed all."""
     queried_at: int = 0
     is_slow: bool = False
     is_doubtful: bool = False
     long_id: int = field(init=False)
 
     untrusted_pointer: bytes = field(init=False)
-    """As it was first named; most answers name it by the same bytes."""
+    """The pointer as first received. Most replies repeat exactly these bytes."""
 
     def __post_init__(self) -> None:
         self.long_id = to_integer(self.id)
@@ -56,16 +56,16 @@ class Candidate(Node):  # type: ignore[misc]  # kademlia carries no types
 
 
 class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
-    """Candidates in order of distance to the target, the first `maxsize` of them visible.
+    """Candidates in order of distance to the target.
 
-    Who is in doubt (asked long ago, silent) is held, but not visible.
+    Iteration yields the first `maxsize` that are not doubtful.
     """
 
     heap: list[tuple[int, Candidate]]
     distances: dict[bytes, int]
-    """Of the pointers of those who are held: most pointers of an answer are among them."""
+    """The distance of each candidate, by pointer. Most pointers in a reply are found here."""
     unasked: dict[PeerId, None]
-    """Who is held and was not claimed yet."""
+    """The candidates that have not been claimed yet."""
 
     def __init__(self, target: Node, k: int, candidates_max: int) -> None:
         super().__init__(target, k)
@@ -75,7 +75,7 @@ class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
         self.distances, self.unasked = {}, {}
 
     def push(self, nodes: Candidate | list[Candidate]) -> None:
-        """Adds candidates that are neither held nor removed; the farthest fall off."""
+        """Adds candidates not seen before, and drops the farthest beyond the limit."""
         for node in nodes if isinstance(nodes, list) else [nodes]:
             if self.has_met(node.id):
                 continue
@@ -88,7 +88,7 @@ class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
                 self._forget(self.heap.pop()[1])
 
     def remove(self, peers: Iterable[PeerId]) -> None:
-        """Removes for good."""
+        """Removes candidates and prevents them from being added again."""
         for peer in peers:
             self._removed[peer] = None
             node = self._held.get(peer)
@@ -97,7 +97,7 @@ class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
                 self._forget(node)
 
     def popleft(self) -> Candidate | None:
-        """Takes the nearest away."""
+        """Removes and returns the nearest candidate."""
         if not self.heap:
             return None
         node = self.heap.pop(0)[1]
@@ -105,15 +105,14 @@ class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
         return node
 
     def get_node(self, node_id: PeerId) -> Candidate | None:
-        """The candidate of that id."""
         return self._held.get(node_id)
 
     def has_met(self, peer: PeerId) -> bool:
-        """Whether the peer is held or was removed."""
+        """Whether the peer is a candidate or was removed."""
         return peer in self._held or peer in self._removed
 
     def walk(self) -> list[Candidate]:
-        """Every candidate held, nearest first, visible or not."""
+        """All candidates, nearest first, including those that iteration skips."""
         return [node for _, node in self.heap]
 
     def __iter__(self) -> Iterator[Candidate]:
@@ -124,7 +123,7 @@ class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
         return node.id in self._held
 
     def distance_of(self, node: Candidate) -> int:
-        """From the target."""
+        """The candidate's XOR distance from the target."""
         position: int = self.node.long_id
         return position ^ node.long_id
 

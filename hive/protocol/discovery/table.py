@@ -1,15 +1,15 @@
-"""The routing table: upstream's `RoutingTable` without its defects.
+"""The routing table, derived from the `kademlia` package's `RoutingTable`.
 
-Buckets halve the id space along our own branch and `find_neighbors` visits them in true XOR
-order, so it gives exactly the k nearest that are held (upstream walks left and right and stops
-early). Beside the buckets stand the siblings, the nearest contacts of all whatever their
-bucket (S/Kademlia, section 4.2: they make the k-set around us exact), and the passers-by,
-contacts verified during lookups, which need no second introduction. Only verified contacts
-enter; a contact leaves after `fails_max` failed exchanges in a row or on SWIM's verdict.
+`find_neighbors` visits buckets in XOR order, so it returns exactly the k nearest contacts; the base
+class walks left and right and stops early. Two more sets are kept beside the buckets. `siblings`
+are the nearest contacts regardless of bucket (S/Kademlia, section 4.2). `passers` are recently
+verified contacts, cached to avoid a second handshake. Only verified contacts are added. One is
+removed after `fails_max` consecutive failed exchanges, or when SWIM declares it dead.
 
-No organisation takes more than its share of a bucket and of the siblings, so that ids ground near
-ours gain it nothing. Where few organisations were met, that is an even share, so that a federation
-of one or two fills its tables as well; with every new one who has more than its share gives it up.
+Each organisation is limited to a share of every bucket and of the siblings, so grinding ids near
+this node gains nothing. With few known organisations the share is an even split, so that a
+federation of one or two can still fill its tables. Each new organisation shrinks the share, and
+contacts above it are evicted.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.wire.ids import Inception, PeerId
 
 ORGS_MET_MAX: Final = 4_096
-"""Organisations remembered; more only make their shares no smaller."""
+"""Organisations remembered for computing shares. Shares reach their minimum far below this."""
 FAILS_ANY: Final = 1 << 30
-"""A contact leaves long before."""
+"""A failure limit that every contact meets."""
 
 
 class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
-    """Every contact we know, by nearness."""
+    """All known contacts, indexed by distance."""
 
     buckets: list[Bucket]
 
@@ -46,18 +46,20 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         super().__init__(None, config.k, self.own)
 
     def flush(self) -> None:
-        """Forgets everybody; the one bucket ends at the last id (upstream: one beyond it)."""
+        """Empties the table. The first bucket ends at the last id, not one past it as
+        in the base.
+        """
         self.buckets = [Bucket(0, 2**ID_BITS - 1, self.config)]
         self.siblings: dict[PeerId, Contact] = {}
         self.passers: dict[PeerId, Contact] = {}
-        self._orgs_met: BoundedMap[Inception, None] = BoundedMap(ORGS_MET_MAX)
+        self._known_orgs: BoundedMap[Inception, None] = BoundedMap(ORGS_MET_MAX)
         self._siblings_per_org = self.config.siblings_per_org_max
 
     def contact(self, peer: PeerId) -> Contact | None:
-        """The verified contact of that id, in whichever circle it stands."""
-        for circle in self._circles(peer):
-            if peer in circle:
-                return circle[peer]
+        """Looks a contact up in its bucket, the siblings, the passers and the replacements."""
+        for container in self._containers(peer):
+            if peer in container:
+                return container[peer]
         return None
 
     def get_bucket_for(self, node: Node) -> int:
@@ -70,23 +72,25 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         return bisect_right(self.buckets, position, key=lambda held: held.range[0]) - 1
 
     def add_contact(self, node: Contact) -> Contact | None:
-        """Adds or refreshes; gives a silent contact whose place the newcomer could take."""
+        """Adds or refreshes a contact. If its bucket is full, may return an idle
+        contact to ping.
+        """
         if node.peer == self.own.id:
             return None
         known = self.contact(node.peer)
         if known is not None:
             node = known.updated_by(node).heard(node.heard_at)
-        self._meet(node.org)
+        self._add_org(node.org)
         self._add_sibling(node)
         self._add_passer(node)
         return self._add_to_buckets(node)
 
-    def _meet(self, org: Inception) -> None:
-        """A new organisation makes the others' shares smaller, and nobody keeps more than that."""
-        if org in self._orgs_met:
+    def _add_org(self, org: Inception) -> None:
+        """Recomputes the shares for a new organisation, and evicts the contacts above them."""
+        if org in self._known_orgs:
             return
-        self._orgs_met.put(org, None)
-        config, count = self.config, len(self._orgs_met)
+        self._known_orgs.put(org, None)
+        config, count = self.config, len(self._known_orgs)
         share = max(config.contacts_per_org_max, -(-config.k // count))
         for bucket in self.buckets:
             bucket.limit(share)
@@ -98,19 +102,19 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
                 del self.siblings[held.peer]
 
     def remove_contact(self, node: Node) -> None:
-        """Forgets a peer in every circle."""
+        """Removes a peer from its bucket, the siblings and the passers."""
         self.siblings.pop(node.id, None)
         self.passers.pop(node.id, None)
         self.buckets[self.get_bucket_for(node)].remove_node(node)
 
     def heard(self, peer: PeerId, now_us: int, rtt_us: int = 0) -> None:
-        """A sign of life: the contact becomes the most recent of its bucket."""
-        if self._was_just_heard(peer, now_us):
+        """Records activity, which makes the contact the most recent in its bucket."""
+        if self._reorder_if_recent(peer, now_us):
             return
         self._update(peer, lambda contact: contact.heard(now_us, rtt_us), is_recent=True)
 
-    def _was_just_heard(self, peer: PeerId, now_us: int) -> bool:
-        """Whether only its place in the order has to change."""
+    def _reorder_if_recent(self, peer: PeerId, now_us: int) -> bool:
+        """Fast path: if `heard_at` is recent enough, only reorders the contact and returns True."""
         nodes = self.buckets[self._index_at(int.from_bytes(peer, "big"))].nodes
         known = nodes.get(peer)
         if known is None or known.fails or now_us - known.heard_at >= self.config.heard_grain_us:
@@ -121,7 +125,7 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         return True
 
     def failed(self, peer: PeerId) -> None:
-        """A failed exchange: the contact leaves at `fails_max` in a row, not before."""
+        """Counts a failed exchange, and removes the contact at `fails_max` consecutive failures."""
         known = self.contact(peer)
         if known is None:
             return
@@ -131,13 +135,13 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
             self._update(peer, Contact.failed, is_recent=False)
 
     def suspected(self, peer: PeerId) -> None:
-        """A verdict of others, who may err: it counts as one failure and never evicts alone."""
+        """Counts a SWIM suspicion as a first failure. It may be wrong, so it never evicts alone."""
         known = self.contact(peer)
         if known is not None and known.fails == 0:
             self._update(peer, Contact.failed, is_recent=False)
 
     def touch(self, target: Node, now_us: int) -> None:
-        """Notes a lookup of the target."""
+        """Records a lookup in the target's bucket."""
         self.buckets[self.get_bucket_for(target)].touch_last_updated(now_us)
 
     def lonely_buckets(self, now_us: int = 0) -> list[Bucket]:
@@ -148,7 +152,7 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
     def find_neighbors(
         self, node: Node, k: int | None = None, exclude: Node | None = None
     ) -> list[Contact]:
-        """The k nearest contacts to the node, nearest first; neither itself nor `exclude`."""
+        """The k contacts nearest to `node`, nearest first, other than `node` and `exclude`."""
         without = (node.id,) if exclude is None else (node.id, exclude.id)
         return self.nearest(node.long_id, self.config.k if k is None else k, without)
 
@@ -159,7 +163,7 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         without: Collection[PeerId] = (),
         fails_most: int = FAILS_ANY,
     ) -> list[Contact]:
-        """The `count` nearest of buckets and siblings with at most so many failures."""
+        """The `count` nearest bucket contacts and siblings with at most `fails_most` failures."""
         pool, missing_count = dict(self.siblings), count + len(without)
         for bucket in self._in_order(position):
             pool.update(bucket.nodes)
@@ -181,7 +185,7 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         )
 
     def network_bits(self) -> int:
-        """About log2 of the number of peers, from the density around our own id."""
+        """An estimate of log2 of the network size, from the density of ids around this node."""
         position: int = self.own.long_id
         near = nsmallest(self.config.k, (c.long_id ^ position for c in self.siblings.values()))
         if not near:
@@ -189,20 +193,20 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         return max(0, ID_BITS - near[-1].bit_length() + len(near).bit_length())
 
     def region_of(self, peer_count: int) -> int:
-        """The distance from any target within which about so many peers are expected."""
+        """The distance from any target within which about `peer_count` peers are expected."""
         position: int = self.own.long_id
         near = nsmallest(self.config.k, (c.long_id ^ position for c in self.siblings.values()))
         return min(2**ID_BITS - 1, near[-1] * peer_count // len(near)) if near else 0
 
     def org_count(self) -> int:
-        """Organisations among buckets and siblings."""
+        """The number of organisations in the buckets and siblings."""
         held = [contact for bucket in self.buckets for contact in bucket.nodes.values()]
         return len({contact.org: None for contact in (*held, *self.siblings.values())})
 
     def __len__(self) -> int:
         return sum(map(len, self.buckets))
 
-    def _circles(self, peer: PeerId) -> tuple[MutableMapping[PeerId, Contact], ...]:
+    def _containers(self, peer: PeerId) -> tuple[MutableMapping[PeerId, Contact], ...]:
         bucket = self.buckets[self._index_at(int.from_bytes(peer, "big"))]
         return bucket.nodes, self.siblings, self.passers, bucket.replacement_nodes
 
@@ -210,12 +214,12 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         self, peer: PeerId, change: Callable[[Contact], Contact], *, is_recent: bool
     ) -> None:
         changed: Contact | None = None
-        for circle in self._circles(peer):
-            if peer in circle:
-                changed = changed or change(circle[peer])
+        for container in self._containers(peer):
+            if peer in container:
+                changed = changed or change(container[peer])
                 if is_recent:
-                    del circle[peer]
-                circle[peer] = changed
+                    del container[peer]
+                container[peer] = changed
 
     def _add_sibling(self, node: Contact) -> None:
         position = self.own.long_id

@@ -1,4 +1,4 @@
-"""A deterministic virtual network of discovery machines: latency, loss, introductions, liars."""
+"""A deterministic network of `Discovery` machines, with latency, loss, handshakes and liars."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ INTRODUCTION_RTO_US = 150 * MILLISECOND_US
 
 
 def signature_of(inception: bytes, label: str, identity: bytes) -> bytes:
-    """A stand-in for Ed25519: only who knows the inception's secret could make it."""
+    """A fast stand-in for an Ed25519 signature, derived from the signer's inception."""
     return hashlib.sha512(b"secret" + inception + label.encode() + identity).digest()
 
 
@@ -57,7 +57,7 @@ def is_good(check: Check) -> bool:
 
 @dataclass
 class Book:
-    """Everybody who was attested, and by which organisation."""
+    """A `KeyBook` that maps each verified peer to its organisation."""
 
     orgs: dict[Inception, Inception] = field(default_factory=dict)
 
@@ -70,7 +70,7 @@ class Book:
 
 @dataclass
 class Resident:
-    """One peer of the world."""
+    """One simulated peer."""
 
     index: int
     inception: Inception
@@ -98,7 +98,7 @@ def make_contact(index: int, org_name: str | None = None, name: str | None = Non
 
 
 class World:
-    """All peers, the wires between them, and one clock."""
+    """The simulated peers, their network and a virtual clock."""
 
     def __init__(
         self,
@@ -127,7 +127,7 @@ class World:
         self._trace = hashlib.sha256()
         self._unsettled: dict[PeerId, Callable[[Resident], None]] = {}
 
-    # people
+    # Peers.
 
     def add(self, index: int, org_name: str | None = None, name: str | None = None) -> Resident:
         contact = make_contact(index, org_name, name)
@@ -145,7 +145,7 @@ class World:
         self.tell(other, ContactVerified(one.contact))
 
     def populate(self, count: int, seeds: int = 3) -> list[Resident]:
-        """Peers join one after the other by `seeds` introductions and a refresh."""
+        """Joins peers one by one, each with `seeds` initial contacts and a refresh."""
         added: list[Resident] = []
         for index in range(count):
             newcomer = self.add(index)
@@ -158,9 +158,9 @@ class World:
         return added
 
     def settle(self, count: int, *, known_per_bucket: int = 20) -> list[Resident]:
-        """A network that has long been there: tables as years of lookups would leave them.
+        """Adds peers with the routing tables of a long-running network.
 
-        A resident's table is filled when it is first spoken to, so thousands cost little.
+        A table is filled when its peer gets its first event, so thousands of peers are cheap.
         """
         added = [self.add(index) for index in range(count)]
         everybody = sorted(added, key=lambda one: one.peer)
@@ -192,7 +192,7 @@ class World:
                 self.introduce(one, other)
 
     def introduce(self, one: Resident, other: Resident) -> None:
-        """A session, and a contact on one side."""
+        """Opens a session, and adds `other` to the table of `one` only."""
         self._sessions[one.peer, other.peer] = self._sessions[other.peer, one.peer] = None
         one.machine.handle(ContactVerified(other.contact), self.clock())
 
@@ -201,7 +201,7 @@ class World:
         alive = [r.peer for r in self.residents.values() if r.is_alive and r.peer != without]
         return sorted(alive, key=lambda p: int.from_bytes(p, "big") ^ position)[:count]
 
-    # commands
+    # Commands.
 
     def lookup(self, resident: Resident, target: bytes) -> tuple[LookupFinished, int]:
         effect, took_us = self._command(resident, lambda t: LookupRequested(t, target))
@@ -209,16 +209,16 @@ class World:
         return effect, took_us
 
     def lookup_all(self, resident: Resident, target: bytes) -> list[PeerId]:
-        """Everybody who answered a lookup, result or not."""
-        began = len(resident.machine._errands)
+        """Runs a lookup and returns every peer that answered, not only the k nearest."""
+        began = len(resident.machine._queries)
         assert began == 0
         self._token += 1
         self.tell(resident, LookupRequested(Token(self._token), target))
-        (errand,) = resident.machine._errands._errands.values()
+        (errand,) = resident.machine._queries._queries.values()
         while self._token not in self.finished:
             self._step()
         del self.finished[self._token]
-        return [contact.peer for contact in errand.lookup._answerers()]
+        return [contact.peer for contact in errand.lookup._responders()]
 
     def read(self, resident: Resident, key: bytes) -> tuple[RecordFound, int]:
         effect, took_us = self._command(resident, lambda t: RecordRequested(t, key))
@@ -243,7 +243,7 @@ class World:
         effect, at_us = self.finished.pop(token)
         return effect, at_us - began_us
 
-    # time
+    # Time.
 
     @property
     def trace(self) -> str:

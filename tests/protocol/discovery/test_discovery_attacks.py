@@ -1,6 +1,6 @@
-"""The attacks of many: crowds around a key, floods of records, ground ids, replays.
+"""Coordinated attacks: Sybils around a key, record floods, ground ids and replays.
 
-Each has its twin where that is cheap: with the rule removed, the attack succeeds.
+Where it is cheap, a control test shows that the attack succeeds without the defence.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def distance(peer: bytes, key: bytes) -> int:
 def crowd_around(
     world: World, people: list[Resident], key: bytes, size: int, org_count: int
 ) -> list[Resident]:
-    """Sybils nearer to the key than every honest peer, each known to some of them."""
+    """Adds Sybils nearer to the key than any honest peer, each known to 12 of `people`."""
     limit = distance(world.nearest(key, 1)[0], key)
     sybils: list[Resident] = []
     for number in count():
@@ -72,7 +72,7 @@ def namespace_key(name: bytes) -> tuple[bytes, bytes]:
     return namespace, provider_key(namespace)
 
 
-# disjoint paths, at a size where one path does not suffice
+# Disjoint paths, in a network too large for one path.
 
 
 def nearest_honest_share(paths: int) -> float:
@@ -98,7 +98,7 @@ def nearest_honest_share(paths: int) -> float:
 
 
 @pytest.mark.slow
-def test_four_disjoint_paths_find_who_one_path_misses() -> None:
+def test_four_disjoint_paths_find_a_peer_that_one_path_misses() -> None:
     one, four = nearest_honest_share(1), nearest_honest_share(4)
     print(f"\nN=1000, 20 % colluders and 45 nearest: asked the nearest honest d=1 {one} d=4 {four}")
     assert one <= 0.7
@@ -106,7 +106,7 @@ def test_four_disjoint_paths_find_who_one_path_misses() -> None:
 
 
 @pytest.mark.slow
-def test_half_of_a_thousand_colluding_hide_nobody() -> None:
+def test_the_nearest_honest_peer_is_found_with_half_of_the_network_colluding() -> None:
     world = World(61, config=DiscoveryConfig(refresh_paths=4))
     people = world.settle(1_000)
     honest = [one for one in people if one.index % 2]
@@ -119,7 +119,7 @@ def test_half_of_a_thousand_colluding_hide_nobody() -> None:
         assert nearest.peer in [contact.peer for contact in finished.contacts]
 
 
-# crowds around a key
+# Sybils around a key.
 
 
 def share_read(world: World, people: list[Resident], size: int, org_count: int) -> float:
@@ -134,9 +134,7 @@ def share_read(world: World, people: list[Resident], size: int, org_count: int) 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("size", "org_count"), [(45, 3), (45, 45), (150, 5), (150, 75)])
-def test_a_crowd_of_sybils_nearest_to_a_key_denies_less_than_one_percent(
-    size: int, org_count: int
-) -> None:
+def test_sybils_around_a_key_block_under_one_percent_of_reads(size: int, org_count: int) -> None:
     world = World(62)
     share = share_read(world, world.settle(300), size, org_count)
     print(f"\n{size} Sybils of {org_count} orgs nearest to the key: {share:.3f} of reads right")
@@ -144,7 +142,7 @@ def test_a_crowd_of_sybils_nearest_to_a_key_denies_less_than_one_percent(
 
 
 @pytest.mark.slow
-def test_without_region_and_diversity_the_larger_crowd_denies_every_read(
+def test_without_region_and_diversity_rules_sybils_block_most_reads(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(Queries, "_thoroughness", lambda self, wish: None)
@@ -152,7 +150,7 @@ def test_without_region_and_diversity_the_larger_crowd_denies_every_read(
     assert share_read(world, world.settle(300), 150, 75) <= 0.1
 
 
-def test_reads_of_a_contested_key_stay_bounded() -> None:
+def test_a_read_of_a_contested_key_sends_a_bounded_number_of_messages() -> None:
     world = World(63)
     people = world.settle(300)
     namespace, key = namespace_key(b"contested")
@@ -164,10 +162,10 @@ def test_reads_of_a_contested_key_stay_bounded() -> None:
     assert plain <= 2 * (4 * DiscoveryConfig().queries_max)
 
 
-# the table
+# The routing table.
 
 
-def test_a_hundred_thousand_ground_ids_gain_two_places_a_bucket_of_a_victims_table() -> None:
+def test_ground_ids_gain_at_most_two_entries_per_bucket() -> None:
     victim = make_contact(0)
     table = Table(victim.peer, DiscoveryConfig())
     for index in range(1, 400):
@@ -191,7 +189,7 @@ def test_a_hundred_thousand_ground_ids_gain_two_places_a_bucket_of_a_victims_tab
     assert siblings <= DiscoveryConfig().siblings_per_org_max
 
 
-# floods of records
+# Record floods.
 
 
 def flood_answers(
@@ -213,7 +211,7 @@ def flood_answers(
 
 
 @pytest.mark.parametrize("kind", ["forged", "unattested", "one org"])
-def test_a_flood_of_records_by_liars_hides_no_honest_one(kind: str) -> None:
+def test_a_record_flood_does_not_hide_an_honest_record(kind: str) -> None:
     world = World(64)
     people = world.populate(40)
     namespace, key = namespace_key(b"flooded")
@@ -236,8 +234,8 @@ def test_a_flood_of_records_by_liars_hides_no_honest_one(kind: str) -> None:
     assert len(found.records) <= 1 + 256
 
 
-def test_one_liar_hides_no_peer_whose_records_are_not_known_here() -> None:
-    """Nobody can tell which record is true: a higher sequence is anybody's to write."""
+def test_one_liar_cannot_hide_the_record_of_an_unknown_signer() -> None:
+    """The reader cannot verify these records, and anyone can forge a higher sequence number."""
     world = World(68)
     people = world.populate(24)
     author, reader = people[3], people[11]
@@ -263,8 +261,8 @@ def test_one_liar_hides_no_peer_whose_records_are_not_known_here() -> None:
     assert len(found.records) == 2, "of all that one peer says of another, one counts"
 
 
-def test_few_liars_that_answer_first_hide_no_provider_whom_nobody_here_can_vouch_for() -> None:
-    """Each invents as many providers as one may tell, and repeats those of the others."""
+def test_liars_that_answer_first_cannot_hide_an_unverifiable_provider() -> None:
+    """Each liar invents as many providers as its limit allows, and repeats the others' too."""
     world = World(69)
     namespace, key = namespace_key(b"drowned")
     reading = Reading(key, Book(), world.config)
@@ -279,8 +277,8 @@ def test_few_liars_that_answer_first_hide_no_provider_whom_nobody_here_can_vouch
     assert [each.signed for each in reading.newest()] == [true]
 
 
-def test_a_record_that_nobody_looked_at_is_kept_by_nobody_and_may_be_brought_again() -> None:
-    """Its first bringer could not pay for the signature: that must not hide it from a read."""
+def test_a_record_with_no_verdict_is_not_stored_and_can_be_received_again() -> None:
+    """Verification is skipped when the sender is over its budget. That must not hide the record."""
     world = World(67)
     author, reader = world.add(1), world.add(2)
     true = signed(peer_record(author))
@@ -300,7 +298,7 @@ def test_a_record_that_nobody_looked_at_is_kept_by_nobody_and_may_be_brought_aga
     assert reader.machine._service.store.get(author.peer) is None
 
 
-# rollback and replay
+# Rollback and replay.
 
 
 def test_oversized_stale_and_foreign_values_are_never_returned_and_never_cached() -> None:
@@ -329,7 +327,7 @@ def state_of(resident: Resident) -> tuple[object, ...]:
     return sorted(table), sorted(machine.table.siblings), sorted(map(repr, records))
 
 
-def test_no_recorded_message_replayed_after_a_restart_changes_anything() -> None:
+def test_messages_replayed_after_a_restart_change_nothing() -> None:
     world = World(66)
     people = world.populate(20)
     victim, recorded = people[4], []

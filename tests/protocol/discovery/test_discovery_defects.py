@@ -1,4 +1,4 @@
-"""The defects of upstream 2.2.3, one by one: each test shows that ours lacks it."""
+"""Regression tests for seven defects of `kademlia` 2.2.3, which hive builds on."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def small(count: int = 16, seed: int = 21) -> tuple[World, list[Resident]]:
 
 
 def store_at(world: World, holder: Resident, sender: Resident, what: SignedRecord) -> StoreVerdict:
-    """One store, its verification answered at once."""
+    """Sends one store request, verifies it inline and returns the verdict."""
     payload = encode_message(Store(7, what))
     effects = holder.machine.handle(Received(sender.peer, payload), world.clock())
     if isinstance(effects[0], Verify):
@@ -59,7 +59,7 @@ def store_at(world: World, holder: Resident, sender: Resident, what: SignedRecor
 
 
 def lies(world: World, liars: list[Resident], payload: bytes) -> None:
-    """From now on these peers answer every request with the payload, its request id put in."""
+    """Makes `liars` answer every request with `payload`, with the request id filled in."""
     names = {liar.peer: None for liar in liars}
 
     def answer(resident: Resident, event: Received) -> list[Send] | None:
@@ -71,10 +71,10 @@ def lies(world: World, liars: list[Resident], payload: bytes) -> None:
     world.liar = answer
 
 
-# 1: no authentication; a majority of forged values won
+# Defect 1: no authentication, so a majority of forged values won.
 
 
-def test_defect_1_forged_values_are_neither_kept_nor_returned() -> None:
+def test_defect_1_forged_values_are_neither_stored_nor_returned() -> None:
     world, people = small(20)
     author, reader, forger = people[1], people[2], people[3]
     world.publish(author, peer_record(author, sequence=1))
@@ -87,7 +87,7 @@ def test_defect_1_forged_values_are_neither_kept_nor_returned() -> None:
     assert [f.record for f in found.records] == [peer_record(author, sequence=1)]
 
 
-def test_defect_1_three_sybils_answering_a_forgery_change_no_read() -> None:
+def test_defect_1_a_forgery_returned_by_nearby_sybils_changes_no_read() -> None:
     world, people = small(43)
     author = people[1]
     world.publish(author, peer_record(author))
@@ -110,7 +110,7 @@ def test_defect_1_three_sybils_answering_a_forgery_change_no_read() -> None:
         assert [f.record for f in found.records] == [peer_record(author)]
 
 
-# 2: odd types and junk answers made every read fail or hang
+# Defect 2: unexpected types and junk replies made every read fail or hang.
 
 
 @pytest.mark.parametrize(
@@ -127,7 +127,7 @@ def test_defect_1_three_sybils_answering_a_forgery_change_no_read() -> None:
         b"",
     ],
 )
-def test_defect_2_one_peer_with_malformed_answers_spoils_nothing(payload: bytes) -> None:
+def test_defect_2_malformed_replies_from_one_peer_do_not_break_reads(payload: bytes) -> None:
     world, people = small(16)
     lies(world, [people[5]], payload)
     for author in people[6:9]:
@@ -136,7 +136,7 @@ def test_defect_2_one_peer_with_malformed_answers_spoils_nothing(payload: bytes)
         assert [f.record for f in found.records] == [peer_record(author)]
 
 
-def test_defect_2_a_thousand_junk_contacts_do_not_fit_an_answer_and_bound_the_work() -> None:
+def test_defect_2_junk_contacts_do_not_stall_a_lookup() -> None:
     world, people = small(16)
     liar = people[5]
 
@@ -158,10 +158,10 @@ def test_defect_2_a_thousand_junk_contacts_do_not_fit_an_answer_and_bound_the_wo
         assert took_us < 8_000_000
 
 
-# 3: amplification, and tables grown by forged pings
+# Defect 3: amplification, and tables filled by forged pings.
 
 
-def test_defect_3_no_answer_outgrows_a_datagram_and_strangers_never_enter_the_table() -> None:
+def test_defect_3_replies_fit_a_datagram_and_pings_add_no_contacts() -> None:
     world, people = small(40)
     observer = people[0]
     before = len(observer.machine.table)
@@ -175,7 +175,7 @@ def test_defect_3_no_answer_outgrows_a_datagram_and_strangers_never_enter_the_ta
     assert world.sent_bytes_max <= DATAGRAM_BYTES_MAX
 
 
-# 4: neighbours by left and right walk (recall .80); see also test_discovery_table
+# Defect 4: walking buckets left and right found only 80% of the nearest contacts.
 
 
 def test_defect_4_neighbours_are_complete_at_two_hundred_contacts() -> None:
@@ -191,10 +191,10 @@ def test_defect_4_neighbours_are_complete_at_two_hundred_contacts() -> None:
         assert table.find_neighbors(target) == truth
 
 
-# 5: re-seen peers were not moved up and new addresses never learnt; handover hashed twice
+# Defect 5: known peers kept their old position and address, and keys were hashed twice.
 
 
-def test_defect_5_a_peer_seen_again_is_most_recent_and_known_at_its_new_address() -> None:
+def test_defect_5_a_known_peer_is_moved_to_the_end_and_its_address_updated() -> None:
     world = World(23)
     observer = world.add(0)
     for index in (1, 2, 3):
@@ -209,7 +209,7 @@ def test_defect_5_a_peer_seen_again_is_most_recent_and_known_at_its_new_address(
     assert observer.machine.table.buckets[0].get_nodes()[-1].peer == make_contact(2).peer
 
 
-def test_defect_5_a_record_has_one_key_wherever_it_travels() -> None:
+def test_defect_5_every_holder_stores_a_record_under_the_same_key() -> None:
     world, people = small(30)
     namespace = digest("test/namespace", b"n")
     author = people[4]
@@ -222,10 +222,10 @@ def test_defect_5_a_record_has_one_key_wherever_it_travels() -> None:
         assert [kept.opened.key for kept in held] == [key]
 
 
-# 6: dead neighbours raised; old values overwrote new ones; replacements of 5 k
+# Defect 6: dead neighbours raised, old values overwrote new ones, and 5 k replacements were kept.
 
 
-def test_defect_6_publishing_among_the_dead_says_zero_and_raises_nothing() -> None:
+def test_defect_6_publishing_to_dead_peers_reports_zero_copies() -> None:
     world, people = small(8)
     for other in people[1:]:
         other.is_alive = False
@@ -245,7 +245,7 @@ def test_defect_6_an_older_record_never_replaces_a_newer() -> None:
     assert [f.record.sequence for f in found.records] == [5]
 
 
-def test_defect_6_a_reader_corrects_a_holder_of_an_older_record() -> None:
+def test_defect_6_a_read_repairs_a_stale_copy() -> None:
     world, people = small(20)
     author = people[1]
     world.publish(author, peer_record(author, sequence=1))
@@ -272,11 +272,10 @@ def test_defect_6_replacements_are_at_most_k() -> None:
         assert len(bucket.replacement_nodes) <= 20
 
 
-# 7: one lost datagram removed a contact and cost five seconds: test_discovery_network;
-#    here the narrow rule
+# Defect 7: one lost datagram removed a contact and cost five seconds.
 
 
-def test_defect_7_a_lost_datagram_costs_a_retransmission_and_no_contact() -> None:
+def test_defect_7_a_lost_datagram_is_retransmitted_and_evicts_no_contact() -> None:
     world, people = small(30)
     world.loss_percent = 10
     before = [len(r.machine.table) for r in people]
@@ -289,7 +288,7 @@ def test_defect_7_a_lost_datagram_costs_a_retransmission_and_no_contact() -> Non
     assert all(len(r.machine.table) >= n for r, n in zip(people, before, strict=True))
 
 
-def test_importing_what_we_use_of_upstream_starts_nothing() -> None:
+def test_importing_the_kademlia_package_starts_no_thread_or_event_loop() -> None:
     script = (
         "import sys, threading, hive.protocol.discovery.kademlia;"
         "import asyncio.events as e;"

@@ -1,4 +1,4 @@
-"""Liars, grinders and junk: what discovery survives."""
+"""Discovery under colluding peers, ground ids and malformed messages."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ CONFIG = DiscoveryConfig()
 
 
 def collude(world: World, colluders: list[Resident]) -> None:
-    """From now on they name only each other, keep nothing and say they did."""
+    """Makes the colluders return only each other, and acknowledge stores without storing."""
     names = {colluder.peer: colluder for colluder in colluders}
 
     def nearest(target: bytes) -> tuple[bytes, ...]:
@@ -62,7 +62,7 @@ def collude(world: World, colluders: list[Resident]) -> None:
 
 
 @pytest.mark.slow
-def test_reads_are_right_with_forty_percent_colluders() -> None:
+def test_reads_are_correct_with_forty_percent_colluders() -> None:
     world = World(51)
     people = world.populate(150)
     honest = [r for r in people if r.index % 5 not in (1, 3)]
@@ -116,7 +116,7 @@ def test_disjoint_paths_find_the_nearest_honest_peer() -> None:
 
 
 @pytest.mark.slow
-def test_forty_five_sybils_nearest_to_a_key_deny_less_than_one_percent() -> None:
+def test_forty_five_sybils_around_a_key_block_under_one_percent_of_reads() -> None:
     world = World(53)
     people = world.populate(120)
     namespace = digest("test/namespace", b"eclipsed")
@@ -156,7 +156,7 @@ def pointers(*peers: bytes) -> list[bytes]:
     return [pointer_to(PeerId(peer), make_contact(1).addresses[0]) for peer in peers]
 
 
-def test_answer_that_does_not_rise_in_distance_is_a_failure() -> None:
+def test_a_reply_not_in_increasing_distance_fails_the_query() -> None:
     far, near = b"\x70" + bytes(19), b"\x60" + bytes(19)
     for wrong in (pointers(far, near), pointers(near, near)):
         lookup, peer = lookup_at()
@@ -165,14 +165,14 @@ def test_answer_that_does_not_rise_in_distance_is_a_failure() -> None:
         assert lookup.closest() == ()
 
 
-def test_ourselves_and_the_answerer_are_excluded() -> None:
+def test_pointers_to_this_node_and_the_responder_are_dropped() -> None:
     lookup, peer = lookup_at()
     named = sorted([make_contact(0).peer, peer])
     assert lookup.answered(peer, pointers(*named)) is True
     assert lookup.next_queries(0) == []
 
 
-def test_implausibly_near_ids_are_dropped_and_the_target_itself_is_not() -> None:
+def test_implausibly_near_ids_are_dropped_except_the_target() -> None:
     lookup, peer = lookup_at(network_bits=8)
     ground = b"\x00" * 5 + b"\x01" + bytes(14)
     plausible = b"\x00\x01" + bytes(18)
@@ -180,7 +180,7 @@ def test_implausibly_near_ids_are_dropped_and_the_target_itself_is_not() -> None
     assert [c.id for c in lookup.next_queries(0)] == [bytes(20), plausible]
 
 
-def test_who_names_the_absent_is_blamed_and_the_rest_of_its_pointers_ignored() -> None:
+def test_a_source_of_unreachable_pointers_has_its_other_pointers_dropped() -> None:
     lookup, liar = lookup_at()
     named = pointers(*(bytes([n]) + b"\xaa" * 19 for n in range(1, 21)))
     lookup.answered(liar, named)
@@ -193,7 +193,7 @@ def test_who_names_the_absent_is_blamed_and_the_rest_of_its_pointers_ignored() -
     assert lookup.is_done
 
 
-def test_lookup_towards_an_endless_liar_is_bounded() -> None:
+def test_a_lookup_is_bounded_when_a_liar_keeps_inventing_peers() -> None:
     world = World(54)
     people = world.populate(6)
     liar = people[1]
@@ -223,7 +223,7 @@ def test_lookup_towards_an_endless_liar_is_bounded() -> None:
     assert len(finished.contacts) >= 4
 
 
-# hostile bytes
+# Hostile bytes.
 
 plain = st.recursive(
     st.integers(0, 2**64 - 1) | st.binary(max_size=40) | st.text(max_size=8) | st.booleans(),
@@ -278,7 +278,7 @@ def test_no_payload_raises_or_grows_the_table(payload: bytes) -> None:
     seed=st.integers(0, 100),
     is_read=st.booleans(),
 )
-def test_no_answer_raises_or_keeps_a_lookup_from_ending(
+def test_no_reply_raises_or_keeps_a_lookup_from_ending(
     lies: list[tuple[object, ...]], seed: int, *, is_read: bool
 ) -> None:
     world = World(seed)
@@ -305,8 +305,10 @@ def test_no_answer_raises_or_keeps_a_lookup_from_ending(
     assert took_us <= CONFIG.lookup_timeout_us
 
 
-def test_a_record_on_a_page_of_pointers_does_not_make_us_ask_beyond_the_last_number() -> None:
-    """A page of pointers is asked for behind all records; a liar answers it with one more."""
+def test_a_hostile_page_cannot_push_the_skip_fields_out_of_range() -> None:
+    """A request for pointers only sets `skip_records` to its maximum; a liar still
+    adds a record.
+    """
     asked = Querying(errand=1, pointers_wanted=40, skip_records=SKIP_MAX, skip_pointers=20)
     record = SignedRecord(b"body", b"signature")
     lie = Records(7, (record,), (bytes(21),), has_more_records=True, has_more_pointers=True)

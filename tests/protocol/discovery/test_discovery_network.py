@@ -1,4 +1,4 @@
-"""A virtual network of 300: latency and exactness of lookups, with loss and introductions."""
+"""Latency and accuracy of lookups in a network of 300 peers, with loss and handshakes."""
 
 from __future__ import annotations
 
@@ -39,7 +39,9 @@ def crowd() -> tuple[World, list[Resident]]:
 
 
 def measure(world: World, people: list[Resident], count: int) -> tuple[float, float, float, float]:
-    """p50 and p99 in ms, recall of the true k-set, share of exact k-sets."""
+    """Returns p50 and p99 in ms, the recall of the true k nearest, and the share of
+    exact results.
+    """
     stream = Stream(b"measure", f"{world.loss_percent} {world.introduction_trips}")
     times, hits, exact = [], 0, 0
     for _ in range(count):
@@ -59,12 +61,13 @@ def measure(world: World, people: list[Resident], count: int) -> tuple[float, fl
 @pytest.mark.parametrize(
     ("loss", "p50_ms", "p99_ms"), [(0, 230, 320), (2, 270, 700), (5, 360, 2_400)]
 )
-def test_lookup_finds_the_true_k_set_in_time(
+def test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound(
     crowd: tuple[World, list[Resident]], loss: int, p50_ms: int, p99_ms: int
 ) -> None:
     world, people = crowd
     world.loss_percent, world.introduction_trips = loss, 0
-    p50, p99, recall, exact = measure(world, people, 200)  # of 100, the p99 is the maximum
+    # With only 100 lookups, the p99 would be the maximum.
+    p50, p99, recall, exact = measure(world, people, 200)
     print(
         f"\nlookup N=300 loss {loss} %: p50 {p50:.0f} ms p99 {p99:.0f} ms "
         f"recall {recall:.4f} exact {exact:.3f}"
@@ -76,7 +79,7 @@ def test_lookup_finds_the_true_k_set_in_time(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("trips", "p50_ms"), [(1, 420), (2, 560)])
-def test_introductions_are_part_of_the_query_and_lose_nothing(trips: int, p50_ms: int) -> None:
+def test_handshake_delays_do_not_reduce_recall(trips: int, p50_ms: int) -> None:
     world = World(3, introduction_trips=trips)
     people = world.populate(120)
     world.loss_percent = 2
@@ -89,7 +92,7 @@ def test_introductions_are_part_of_the_query_and_lose_nothing(trips: int, p50_ms
     assert p50 <= p50_ms
 
 
-def test_who_introduces_itself_was_not_located_by_a_lookup() -> None:
+def test_an_incoming_handshake_does_not_count_as_a_located_peer() -> None:
     world = World(3)
     one, other = world.populate(2)
     before = one.machine.counts.located
@@ -123,7 +126,7 @@ def test_every_read_finds_what_was_published_at_five_percent_loss(
     world.loss_percent = 0
 
 
-def test_lookups_survive_the_death_of_a_third() -> None:
+def test_lookups_stay_accurate_when_a_third_of_the_peers_are_dead() -> None:
     world = World(5)
     people = world.populate(120)
     for resident in people[::3]:
@@ -136,7 +139,7 @@ def test_lookups_survive_the_death_of_a_third() -> None:
     assert recall >= 0.999
 
 
-def test_dead_contact_is_probed_and_leaves_without_swim() -> None:
+def test_a_dead_contact_is_probed_and_evicted_without_swim() -> None:
     world = World(6)
     people = world.populate(30)
     people[7].is_alive = False
@@ -146,7 +149,7 @@ def test_dead_contact_is_probed_and_leaves_without_swim() -> None:
         assert resident.machine.table.contact(people[7].peer) is None
 
 
-def test_verdict_of_swim_removes_at_once_and_a_new_address_is_learnt() -> None:
+def test_a_move_updates_a_contact_and_a_swim_death_removes_it() -> None:
     world = World(7)
     people = world.populate(10)
     observer, subject = people[0], people[1]
@@ -158,7 +161,7 @@ def test_verdict_of_swim_removes_at_once_and_a_new_address_is_learnt() -> None:
     assert observer.machine.table.contact(subject.peer) is None
 
 
-def test_death_during_a_lookup_ends_its_query() -> None:
+def test_a_death_during_a_lookup_ends_the_query_to_that_peer() -> None:
     world = World(8)
     people = world.populate(10)
     world.tell(people[0], LookupRequested(Token(900), people[1].peer))
@@ -170,14 +173,14 @@ def test_death_during_a_lookup_ends_its_query() -> None:
     assert finished.contacts == ()
 
 
-def test_lookup_of_a_lonely_peer_ends_at_once() -> None:
+def test_a_lookup_without_contacts_ends_immediately() -> None:
     world = World(9)
     only = world.add(0)
     finished, took_us = world.lookup(only, bytes(20))
     assert (finished.contacts, took_us) == ((), 0)
 
 
-def test_two_lookups_share_one_introduction() -> None:
+def test_concurrent_lookups_share_handshakes() -> None:
     world = World(10)
     people = world.populate(40)
     newcomer = world.add(500)
@@ -212,11 +215,11 @@ def test_own_records_are_republished_and_a_withdrawn_one_expires() -> None:
     assert world.read(reader, author.peer)[0].records == ()
 
 
-@pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_the_first_of_a_network_is_on_record_where_it_has_grown(
-    is_twin: bool, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("is_mutant", [False, True], ids=["product", "mutant"])
+def test_the_first_nodes_record_is_republished_as_the_network_grows(
+    is_mutant: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    if is_twin:
+    if is_mutant:
         monkeypatch.setattr(Publications, "met", lambda *arguments: None)
     world = World(12)
     first, second = (world.add(index) for index in range(2))
@@ -231,7 +234,7 @@ def test_the_first_of_a_network_is_on_record_where_it_has_grown(
     holders = [
         one for one in world.residents.values() if one.machine._service.store.get(first.peer)
     ]
-    assert (len(holders) >= world.config.k) is not is_twin
+    assert (len(holders) >= world.config.k) is not is_mutant
 
 
 def small_history(seed: int) -> str:
@@ -265,7 +268,7 @@ def test_history_does_not_depend_on_the_hash_seed() -> None:
     assert traces[0] == traces[1] == small_history(42) + "\n"
 
 
-def test_contact_is_not_verified_twice() -> None:
+def test_a_contact_verified_twice_is_stored_once() -> None:
     world = World(12)
     one, other = world.add(0), world.add(1)
     world.acquaint(one, other)
@@ -286,7 +289,7 @@ def test_the_first_node_publishes_again_in_a_network_smaller_than_k() -> None:
     assert all(one.machine._service.store.get(first.peer) for one in later)
 
 
-def test_a_join_asks_no_further_peers_because_answers_are_slow() -> None:
+def test_a_join_does_not_hedge_slow_queries() -> None:
     world = World(13)
     newcomer = world.add(0)
     for index in range(1, 30):

@@ -1,4 +1,4 @@
-"""Records: keys, signatures, order, expiry, storage bounds, and what a read reports."""
+"""DHT records: keys, signatures, ordering, expiry, storage limits and read results."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from hive.protocol.discovery.records import (
     provider_key,
     record_key,
 )
-from hive.protocol.discovery.storage import Kept, RecordStore, StoreVerdict
+from hive.protocol.discovery.storage import RecordStore, StoredRecord, StoreVerdict
 from hive.protocol.machine import Token
 from hive.wire.clock import HOUR_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import Inception, RecordId, digest, peer_id
@@ -61,7 +61,7 @@ def test_provider_record_has_golden_bytes() -> None:
     )
 
 
-def test_key_follows_from_the_record() -> None:
+def test_the_dht_key_is_derived_from_the_record() -> None:
     _, _, author = pair()
     record = peer_record(author)
     assert record_key(record) == peer_id(author.inception, author.org) == author.peer
@@ -70,7 +70,7 @@ def test_key_follows_from_the_record() -> None:
     assert provider_key(NAMESPACE) == digest("hive/provider-key", NAMESPACE)[:20]
 
 
-def test_signed_form_is_body_and_signature_and_bounded() -> None:
+def test_a_signed_record_round_trips_and_has_a_size_limit() -> None:
     _, _, author = pair()
     one = signed(peer_record(author))
     assert SignedRecord.from_bytes_untrusted(one.to_bytes()) == one
@@ -86,7 +86,7 @@ def test_record_without_address_is_malformed() -> None:
     assert store_at(world, holder, author, signed(naked)) is StoreVerdict.MALFORMED
 
 
-def test_unknown_signer_is_refused_on_put() -> None:
+def test_a_record_from_an_unknown_signer_is_not_stored() -> None:
     world, holder, author = pair()
     del world.book.orgs[author.inception]
     verdict = store_at(world, holder, author, signed(peer_record(author)))
@@ -94,14 +94,14 @@ def test_unknown_signer_is_refused_on_put() -> None:
     assert len(holder.machine._service.store) == 0
 
 
-def test_record_that_names_a_foreign_org_to_choose_its_key_is_refused() -> None:
+def test_a_record_that_names_another_organisation_is_refused() -> None:
     world, holder, author = pair()
     other = identity("x", "another org")[1]
     lying = replace(peer_record(author), org=other)
     assert store_at(world, holder, author, signed(lying)) is StoreVerdict.FOREIGN_ORG
 
 
-def test_ended_provider_record_is_refused_and_never_answered() -> None:
+def test_an_expired_provider_record_is_refused_and_not_served() -> None:
     world, holder, author = pair()
     short = provider_record(author, NAMESPACE, lives_us=world.now_us + 1_000)
     assert store_at(world, holder, author, signed(short)) is StoreVerdict.STORED
@@ -110,20 +110,20 @@ def test_ended_provider_record_is_refused_and_never_answered() -> None:
     assert holder.machine._service.live(provider_key(NAMESPACE), world.clock()) == []
 
 
-def test_unknown_signer_is_reported_unattested_on_get_and_never_cached() -> None:
+def test_a_record_from_an_unknown_signer_is_read_as_unattested_and_not_cached() -> None:
     world, people = small(12)
     author, reader = people[1], people[2]
     world.publish(author, peer_record(author))
     reader.machine._service.store.__init__(reader.peer, world.config)
     strangers = Book({i: o for i, o in world.book.orgs.items() if i != author.inception})
-    for part in (reader.machine, reader.machine._service, reader.machine._errands):
+    for part in (reader.machine, reader.machine._service, reader.machine._queries):
         part._key_book = strangers
     found, _ = world.read(reader, author.peer)
     assert [f.is_attested for f in found.records] == [False]
     assert len(reader.machine._service.store) == 0
 
 
-def test_read_of_an_attested_record_caches_nothing_either() -> None:
+def test_reading_an_attested_record_does_not_cache_it() -> None:
     world, people = small(40)
     author = people[1]
     world.publish(author, peer_record(author))
@@ -134,7 +134,7 @@ def test_read_of_an_attested_record_caches_nothing_either() -> None:
         assert len(reader.machine._service.store) == before
 
 
-def test_revoked_signers_record_is_no_longer_answered() -> None:
+def test_a_revoked_signers_record_is_no_longer_served() -> None:
     world, people = small(12)
     author, reader = people[1], people[2]
     world.publish(author, peer_record(author))
@@ -151,7 +151,7 @@ def test_newest_sequence_wins_a_read() -> None:
     assert [f.record.sequence for f in found.records] == [4]
 
 
-def test_one_sequence_signed_twice_is_resolved_alike_everywhere() -> None:
+def test_all_holders_resolve_a_sequence_tie_the_same_way() -> None:
     world, people = small(12)
     author = people[1]
     twins = [signed(peer_record(author, 3, host)) for host in ("192.0.2.1", "192.0.2.2")]
@@ -164,7 +164,7 @@ def test_one_sequence_signed_twice_is_resolved_alike_everywhere() -> None:
         assert [kept.opened.signed for kept in held] == [winner]
 
 
-def test_only_the_peer_itself_prolongs_the_life_of_its_record() -> None:
+def test_only_a_peer_itself_extends_the_lifetime_of_its_record() -> None:
     world = World(32)
     holder, author, other = world.add(0), world.add(1), world.add(2)
     record = signed(peer_record(author))
@@ -190,19 +190,19 @@ def test_copies_expire_with_jitter() -> None:
     assert 0 < spread <= config.record_lifetime_jitter_us + 1_000_000
 
 
-def kept(number: int, org: int = 0, key_of: bytes | None = None) -> Kept:
+def kept(number: int, org: int = 0, key_of: bytes | None = None) -> StoredRecord:
     inception, org_inception, _ = identity(f"s{number}", f"o{org}")
     namespace = digest("test/ns", key_of if key_of is not None else b"%d" % number)
     record = ProviderRecord(namespace, inception, org_inception, 1, WALL_START_US * 2)
-    return Kept(open_untrusted(signed(record)), org_inception, 0, 10**12)
+    return StoredRecord(open_untrusted(signed(record)), org_inception, 0, 10**12)
 
 
-def fill(store: RecordStore, items: list[Kept]) -> None:
+def fill(store: RecordStore, items: list[StoredRecord]) -> None:
     for item in items:
         store[item.opened.key] = item
 
 
-def test_store_is_bounded_per_key_per_org_and_in_all() -> None:
+def test_the_store_is_bounded_per_key_per_org_and_in_total() -> None:
     own = identity("own", "own")[2]
     config = DiscoveryConfig(records_max=50, records_per_key_max=5, records_per_org_max=10)
     crowded = RecordStore(own, config)
@@ -220,8 +220,8 @@ def test_store_is_bounded_per_key_per_org_and_in_all() -> None:
     assert sorted(key for key, _ in whole) == sorted(item.opened.key for item in items[:50])
 
 
-def test_a_full_store_is_not_gone_through_at_each_ask(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It is asked for room before any signature is looked at, so whoever asks pays for little."""
+def test_a_full_store_is_not_scanned_for_each_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The capacity check precedes the signature check, so it must be cheap."""
     store = RecordStore(identity("own", "own")[2], DiscoveryConfig(records_max=50))
     fill(store, [kept(n, org=n) for n in range(90)])
     items, looked_at = [kept(n, org=n) for n in range(100, 140)], list[bytes]()
@@ -234,7 +234,7 @@ def test_a_full_store_is_not_gone_through_at_each_ask(monkeypatch: pytest.Monkey
     assert len(looked_at) <= 50 + 2 * len(items)
 
 
-def test_store_forgets_what_expired_and_counts_it_out() -> None:
+def test_expired_records_are_dropped_and_no_longer_counted() -> None:
     store = RecordStore(identity("own", "own")[2], DiscoveryConfig())
     fill(store, [kept(n) for n in range(10)])
     assert store.get(b"nothing here") is None
@@ -262,7 +262,7 @@ def test_stores_waiting_for_verification_are_bounded_per_peer() -> None:
     assert busy == 100 - asked
 
 
-def test_our_own_mistakes_are_state_errors() -> None:
+def test_invalid_local_commands_raise_state_error() -> None:
     world, holder, _ = pair()
     with pytest.raises(StateError):
         holder.machine.handle(PublishRequested(Token(1), b"junk"), world.clock())
@@ -270,7 +270,7 @@ def test_our_own_mistakes_are_state_errors() -> None:
         holder.machine.handle(RecordRequested(Token(1), b"short"), world.clock())
 
 
-def test_publishing_an_older_record_says_zero() -> None:
+def test_publishing_an_outdated_record_reports_zero_copies() -> None:
     world, people = small(8)
     author = people[1]
     world.publish(author, peer_record(author, sequence=5))

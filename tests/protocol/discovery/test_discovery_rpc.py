@@ -1,4 +1,4 @@
-"""Exchanges: ids bound to peers, retransmission, adaptive timeouts."""
+"""Exchanges: request ids bound to peers, retransmission and adaptive timeouts."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def begin(now_us: int = 0) -> tuple[Rpc[str], int]:
     return rpc, message.request
 
 
-def test_answer_counts_only_from_the_peer_that_was_asked() -> None:
+def test_a_reply_is_accepted_only_from_the_queried_peer() -> None:
     rpc, request = begin()
     assert rpc.answered(OTHER, request, 1) is None
     assert rpc.answered(PEER, request + 1, 1) is None
@@ -31,7 +31,7 @@ def test_answer_counts_only_from_the_peer_that_was_asked() -> None:
     assert exchange.purpose == "why"
 
 
-def test_second_answer_changes_nothing() -> None:
+def test_a_duplicate_reply_is_ignored() -> None:
     rpc, request = begin()
     assert rpc.answered(PEER, request, 50_000) is not None
     estimate = rpc.timeout_us(PEER)
@@ -40,7 +40,7 @@ def test_second_answer_changes_nothing() -> None:
     assert rpc.deadline is None
 
 
-def test_retransmission_doubles_from_the_third_try_and_fails_after_the_last() -> None:
+def test_the_timeout_doubles_from_the_third_try_and_the_last_try_fails() -> None:
     rpc, _ = begin()
     times, failed = [], []
     while rpc.deadline is not None:
@@ -51,15 +51,15 @@ def test_retransmission_doubles_from_the_third_try_and_fails_after_the_last() ->
     assert [exchange.peer for exchange in failed] == [PEER]
 
 
-def test_who_comes_late_itself_gives_the_answer_time_to_be_read() -> None:
+def test_a_timeout_handled_late_is_extended_once() -> None:
     rpc, request = begin()
     assert rpc.expire(150_000 + 90_000) == ([], [])
     assert rpc.deadline == 240_000 + 90_000
-    assert len(rpc.expire(330_000 + 90_000)[0]) == 1  # once only: else who is always late is deaf
+    assert len(rpc.expire(330_000 + 90_000)[0]) == 1  # not extended a second time
     assert rpc.answered(PEER, request, 500_000) is not None
 
 
-def test_tick_too_early_does_nothing() -> None:
+def test_an_early_tick_does_nothing() -> None:
     rpc, _ = begin()
     assert rpc.expire(149_999) == ([], [])
     assert rpc.deadline == 150_000
@@ -78,7 +78,9 @@ def test_timeout_follows_rfc_6298() -> None:
 
 
 @pytest.mark.parametrize(("number", "round_trip_us"), [(0, 160_000), (1, 10_000)])
-def test_an_answer_says_which_try_it_belongs_to(number: int, round_trip_us: int) -> None:
+def test_the_round_trip_is_measured_from_the_try_that_was_answered(
+    number: int, round_trip_us: int
+) -> None:
     rpc, request = begin()
     (again,), _ = rpc.expire(150_000)
     ids = request, decode_message_untrusted(again.payload).request
@@ -86,14 +88,14 @@ def test_an_answer_says_which_try_it_belongs_to(number: int, round_trip_us: int)
     assert rpc.round_trip_us(PEER) == round_trip_us
 
 
-def test_an_answer_to_a_try_that_was_not_made_changes_nothing() -> None:
+def test_a_reply_to_a_try_that_was_never_sent_is_ignored() -> None:
     rpc, request = begin()
     rpc.expire(150_000)
     assert rpc.answered(PEER, request + 2, 160_000) is None
     assert len(rpc) == 1
 
 
-def test_a_peer_that_became_slow_is_waited_for_and_not_asked_again_and_again() -> None:
+def test_the_timeout_adapts_to_a_peer_that_became_slow() -> None:
     rpc, request = begin()
     rpc.answered(PEER, request, 1_000)
     tries = []
@@ -110,7 +112,7 @@ def test_a_peer_that_became_slow_is_waited_for_and_not_asked_again_and_again() -
     assert tries[1:] == [1] * 18
 
 
-def test_where_everybody_is_slow_a_stranger_is_waited_for_too() -> None:
+def test_a_new_peer_gets_the_clamped_timeout_of_all_peers() -> None:
     rpc, request = begin()
     rpc.answered(PEER, request, 100_000)
     assert rpc.timeout_us(OTHER) == 100_000 + 4 * 50_000
@@ -139,13 +141,13 @@ def test_exchanges_and_estimates_are_bounded() -> None:
     assert asked == len(rpc) == 256
 
 
-def test_abandoned_peer_leaves_no_exchange() -> None:
+def test_abandoning_a_peer_ends_its_exchanges() -> None:
     rpc, _ = begin()
     assert [exchange.purpose for exchange in rpc.abandon(PEER)] == ["why"]
     assert rpc.deadline is None
 
 
-def test_who_answers_after_the_last_try_is_waited_for_the_next_time() -> None:
+def test_after_a_failed_exchange_the_next_one_starts_with_a_long_timeout() -> None:
     rpc, _ = begin()
     while rpc.deadline is not None:
         rpc.expire(rpc.deadline)

@@ -1,4 +1,4 @@
-"""The DHT of an admissible set: nothing of it reaches anybody else, and nobody else is heard."""
+"""The DHT of an admissible set exchanges no messages with peers outside the set."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ NAME = name_digest("acme/patients")
 
 
 class Divided(World):
-    """Thirty peers, every third outside the set; all run its machine, and the first few met."""
+    """Thirty peers, every third outside the set. The first `met_count` know each other."""
 
     def __init__(self, seed: int, met_count: int = 30) -> None:
         super().__init__(seed)
@@ -63,41 +63,41 @@ def record_of(author: Resident) -> SignedRecord:
     return signed(ProviderRecord(NAME, author.inception, author.org, 1, WALL_START_US + 10**11))
 
 
-@pytest.fixture(params=[False, True], ids=["product", "twin"])
-def is_twin(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> bool:
+@pytest.fixture(params=[False, True], ids=["product", "mutant"])
+def is_mutant(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> bool:
     if request.param:
         monkeypatch.setattr(Scope, "admits", lambda self, peer: True)
     return request.param
 
 
-def test_members_find_who_provides_and_no_byte_goes_to_anybody_else(is_twin: bool) -> None:
+def test_members_find_a_provider_and_send_nothing_outside_the_set(is_mutant: bool) -> None:
     world = Divided(71)
     author, reader = world.people[1], world.people[20]
     assert world.provide(author) >= 15
     assert world.providers(reader) == [author.inception]
-    assert ("us" in world.regions_told) == is_twin
+    assert ("us" in world.regions_told) == is_mutant
     assert max(len(send.payload) for _, send in world.said) <= PAYLOAD_BYTES_MAX
 
 
-def test_who_is_outside_reads_nothing_and_stores_nothing(is_twin: bool) -> None:
+def test_an_outsider_can_neither_read_nor_store(is_mutant: bool) -> None:
     world = Divided(72)
     member, outsider = world.people[1], world.people[3]
     world.provide(member)
-    assert bool(world.providers(outsider)) == is_twin
+    assert bool(world.providers(outsider)) == is_mutant
     store = encode_message(Store(8, record_of(outsider))) + world.scope.tag
-    assert bool(member.machine.handle(Received(outsider.peer, store), world.clock())) == is_twin
+    assert bool(member.machine.handle(Received(outsider.peer, store), world.clock())) == is_mutant
 
 
-def test_a_member_that_leaves_the_set_is_told_nothing_more(is_twin: bool) -> None:
+def test_a_member_that_leaves_the_set_gets_no_more_messages(is_mutant: bool) -> None:
     world = Divided(73, met_count=12)
     moved = world.people[4].peer
     world.regions[moved] = "ap"
     world.provide(world.people[1])
     assert world.providers(world.people[7]) == [world.people[1].inception]
-    assert ("ap" in world.regions_told) == is_twin
+    assert ("ap" in world.regions_told) == is_mutant
 
 
-def test_an_inadmissible_peer_named_by_a_member_is_never_asked(is_twin: bool) -> None:
+def test_an_outsider_named_by_a_member_is_never_queried(is_mutant: bool) -> None:
     world = Divided(74, met_count=6)
     reader, outsider = world.people[1], world.people[9]
     effects = reader.machine.handle(RecordRequested(Token(1), provider_key(NAME)), world.clock())
@@ -108,11 +108,11 @@ def test_an_inadmissible_peer_named_by_a_member_is_never_asked(is_twin: bool) ->
     for effect in reader.machine.handle(Received(asked.receiver, lie), world.clock()):
         world._perform(reader, effect)
     world.run(until_us=world.now_us + 10_000_000)
-    assert (outsider.peer in [send.receiver for _, send in world.said]) == is_twin
-    assert (reader.machine.table.contact(outsider.peer) is not None) == is_twin
+    assert (outsider.peer in [send.receiver for _, send in world.said]) == is_mutant
+    assert (reader.machine.table.contact(outsider.peer) is not None) == is_mutant
 
 
-def test_a_message_of_another_set_is_not_heard() -> None:
+def test_a_message_tagged_for_another_set_is_ignored() -> None:
     world = Divided(75, met_count=3)
     one, other = world.people[1:3]
     store = encode_message(Store(8, record_of(other)))

@@ -1,4 +1,4 @@
-"""A peer that somebody named is asked for where its name came from, and then everywhere."""
+"""Locating a peer: first through the contact that named it, then through a full read."""
 
 from __future__ import annotations
 
@@ -23,17 +23,17 @@ from hive.protocol.machine import Received, Send, Token
 
 @dataclass
 class Scene:
-    """Many who know each other, one of them sought by a newcomer who knows the teller only."""
+    """A network in which `newcomer` knows only `teller` and is looking for `sought`."""
 
     world: World
     newcomer: Resident
     teller: Resident
     sought: Resident
     answer: Callable[[Resident, Received], list[Send] | None] = lambda resident, event: None
-    """What anybody says otherwise than honest machines do."""
+    """Overrides a peer's reply. None means that the peer answers honestly."""
 
     def seek(self) -> tuple[RecordFound, int]:
-        """What comes of it, and how many questions it cost."""
+        """Runs the search, and returns its result and the number of requests sent."""
         asked = []
 
         def hear(resident: Resident, event: Received) -> list[Send] | None:
@@ -65,7 +65,7 @@ def scene() -> Scene:
     return Scene(world, newcomer, teller, sought)
 
 
-def test_whoever_named_a_peer_is_all_that_is_asked(scene: Scene) -> None:
+def test_only_the_contact_that_named_a_peer_is_queried(scene: Scene) -> None:
     found, question_count = scene.seek()
     assert scene.is_met
     assert found.records == ()
@@ -73,7 +73,9 @@ def test_whoever_named_a_peer_is_all_that_is_asked(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize("says", ["nobody", "a wrong place", "nothing"])
-def test_where_its_word_leads_nowhere_the_network_is_asked(scene: Scene, says: str) -> None:
+def test_a_full_read_follows_if_the_contact_gives_no_working_address(
+    scene: Scene, says: str
+) -> None:
     teller, sought = scene.teller, scene.sought
     ghost = pointer_to(make_contact(999).peer, make_contact(999).addresses[0])
 
@@ -87,13 +89,13 @@ def test_where_its_word_leads_nowhere_the_network_is_asked(scene: Scene, says: s
         return [Send(event.sender, encode_message(Found(message.request, pointers, False)))]
 
     scene.answer = lie
-    sought.is_alive = says != "a wrong place"  # where the teller says, nobody answers
+    sought.is_alive = says != "a wrong place"  # the address from the teller is dead
     found, question_count = scene.seek()
     assert [each.record for each in found.records] == [peer_record(sought)]
     assert question_count > 20
 
 
-def test_names_that_come_twice_are_sought_once(scene: Scene) -> None:
+def test_a_second_search_for_the_same_peer_is_not_started(scene: Scene) -> None:
     first, again = (
         scene.newcomer.machine.handle(
             PeerSought(Token(number), scene.sought.peer, scene.teller.peer), scene.world.clock()
@@ -117,12 +119,12 @@ def test_cancelling_a_search_answers_its_running_and_waiting_reads_and_no_others
     assert machine.is_reading(scene.teller.peer)
 
 
-def test_one_contacts_names_are_read_two_at_a_time_and_delay_no_other_read(scene):
+def test_reads_for_peers_named_by_one_contact_run_two_at_a_time_and_delay_no_other(scene):
     world, newcomer = scene.world, scene.newcomer
-    queries, running = newcomer.machine._errands, []
+    queries, running = newcomer.machine._queries, []
 
     def watch(resident, event):
-        running.append([errand.wish.told_by for errand in queries._errands.values()])
+        running.append([errand.wish.told_by for errand in queries._queries.values()])
 
     world.liar = watch
     tokens = [Token(1_000 + number) for number in range(8)]
@@ -137,9 +139,9 @@ def test_one_contacts_names_are_read_two_at_a_time_and_delay_no_other_read(scene
     assert max(sources.count(scene.teller.peer) for sources in running) == 2
 
 
-def test_a_peer_is_named_also_where_only_the_composer_has_the_contact(scene: Scene) -> None:
+def test_a_contact_outside_the_table_is_returned_from_the_fallback(scene: Scene) -> None:
     kept, stranger = scene.teller, make_contact(777)
-    kept.machine.also_name(lambda peer: stranger if peer == stranger.peer else None)
+    kept.machine.set_contact_fallback(lambda peer: stranger if peer == stranger.peer else None)
     asked = Find(request=5, target=stranger.peer, skip=0)
     received = Received(scene.newcomer.peer, encode_message(asked))
     (answer,) = kept.machine.handle(received, scene.world.clock())
@@ -149,9 +151,9 @@ def test_a_peer_is_named_also_where_only_the_composer_has_the_contact(scene: Sce
     assert found.pointers[0] == stranger.pointer
 
 
-def test_who_failed_is_not_named_though_the_composer_has_the_contact(scene: Scene) -> None:
+def test_a_suspected_contact_is_not_returned_from_the_fallback(scene: Scene) -> None:
     kept, sought = scene.teller.machine, scene.sought
-    kept.also_name(lambda peer: sought.contact if peer == sought.peer else None)
+    kept.set_contact_fallback(lambda peer: sought.contact if peer == sought.peer else None)
     kept.handle(ContactSuspected(sought.peer), scene.world.clock())
     asked = Received(scene.newcomer.peer, encode_message(Find(5, sought.peer, 0)))
     (answer,) = kept.handle(asked, scene.world.clock())

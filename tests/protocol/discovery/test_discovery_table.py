@@ -1,4 +1,4 @@
-"""Buckets, table and shortlist: upstream's own expectations, and the rules it lacks."""
+"""Buckets, table and shortlist: the base classes' behaviour, and the rules that hive adds."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ OWN = PeerId(bytes(20))
 
 
 def contact(number: int, org: int | None = None, subnet: int | None = None) -> Contact:
-    """A contact at position `number`, alone in its organisation and subnet unless told."""
+    """A contact at position `number`, by default with its own organisation and subnet."""
     org = number if org is None else org
     subnet = number if subnet is None else subnet
     host = f"fd00:{subnet >> 16 & 0xFFFF:x}:{subnet & 0xFFFF:x}::1"
@@ -44,7 +44,7 @@ def random_table(count: int, config: DiscoveryConfig = CONFIG) -> tuple[Table, l
     return table, contacts
 
 
-# upstream's own expectations (kademlia/tests/test_routing.py, test_node.py)
+# Behaviour that the `kademlia` package tests too (test_routing.py, test_node.py).
 
 
 def test_split_puts_each_node_into_its_half() -> None:
@@ -62,7 +62,7 @@ def test_split_halves_do_not_overlap() -> None:
     assert isinstance(left, Bucket)
 
 
-def test_full_bucket_refuses() -> None:
+def test_a_full_bucket_refuses_a_new_contact() -> None:
     small = bucket(0, 10, 2)
     assert small.add_node(contact(1)) is True
     assert small.add_node(contact(2)) is True
@@ -70,7 +70,7 @@ def test_full_bucket_refuses() -> None:
     assert len(small) == 2
 
 
-def test_removed_contact_is_followed_by_newest_replacement() -> None:
+def test_the_newest_replacement_takes_the_place_of_a_removed_contact() -> None:
     small = bucket(0, 100, 3)
     contacts = [contact(number) for number in range(1, 6)]
     for one in contacts:
@@ -108,7 +108,7 @@ def test_shortlist_shows_at_most_k_in_order_of_distance() -> None:
     assert [one.long_id for one in heap] == [0, 1, 2, 3, 4]
 
 
-def test_shortlist_shows_the_next_when_one_is_removed_and_never_takes_it_back() -> None:
+def test_a_removed_candidate_is_replaced_by_the_next_and_never_added_again() -> None:
     heap = Shortlist(Node(OWN), 5, 40)
     nodes = candidates(10)
     heap.push(nodes)
@@ -123,11 +123,11 @@ def test_shortlist_is_bounded_and_drops_the_farthest() -> None:
     assert [one.long_id for one in heap.walk()] == list(range(12))
 
 
-# what upstream lacks
+# Rules that hive adds.
 
 
 @pytest.mark.parametrize("count", [20, 200, 600])
-def test_neighbours_are_exactly_the_nearest_held(count: int) -> None:
+def test_neighbours_are_exactly_the_nearest_contacts_in_the_table(count: int) -> None:
     table, _ = random_table(count)
     held = [one for each in table.buckets for one in each.get_nodes()]
     held += [one for one in table.siblings.values() if one not in held]
@@ -148,7 +148,7 @@ def test_known_contact_is_refreshed_in_order_and_address() -> None:
     assert small.get_nodes()[-1].ip == "192.0.2.1"
 
 
-def test_older_record_does_not_bring_back_an_old_address() -> None:
+def test_an_older_record_does_not_restore_an_old_address() -> None:
     table = Table(OWN, CONFIG)
     table.add_contact(replace(contact(9), sequence=5, addresses=(Address("192.0.2.5", 1, 1),)))
     table.add_contact(replace(contact(9), sequence=4, addresses=(Address("192.0.2.4", 1, 1),)))
@@ -184,13 +184,13 @@ LAN = DiscoveryConfig.for_lan()
 
 
 def on_lan(table: Table, org: int, position: int) -> None:
-    """A contact in the one subnet of a site."""
+    """Adds a contact in the single subnet of a LAN."""
     peer, at = PeerId(position.to_bytes(20, "big")), Address("10.0.0.1", 1, 1)
     table.add_contact(Contact(peer, Inception(org.to_bytes(32, "big")), (at,)))
 
 
 @pytest.mark.parametrize("is_first", [True, False])
-def test_on_a_lan_too_ground_ids_gain_one_org_no_more_than_its_share(is_first: bool) -> None:
+def test_ground_ids_gain_no_more_than_an_orgs_share_on_a_lan(is_first: bool) -> None:
     table, stream, evil = Table(OWN, LAN), Stream(b"g", "lan"), 99
     ground = sorted(stream.bits(160) for _ in range(20_000))[:3_000]
     honest = [(number % 12, stream.bits(160)) for number in range(120)]
@@ -213,7 +213,7 @@ def test_a_federation_of_one_or_two_organisations_fills_its_tables(org_count: in
     assert len(table.siblings) == LAN.siblings_max
 
 
-def test_everything_about_a_table_is_bounded() -> None:
+def test_every_part_of_the_table_is_bounded() -> None:
     table, _ = random_table(3_000)
     assert len(table.siblings) <= CONFIG.siblings_max
     assert len(table.passers) <= CONFIG.passers_max
@@ -223,13 +223,13 @@ def test_everything_about_a_table_is_bounded() -> None:
     assert len(table.buckets) < 20
 
 
-def test_siblings_are_the_nearest_of_all() -> None:
+def test_siblings_are_the_nearest_contacts_overall() -> None:
     table, contacts = random_table(500)
     truth = sorted(contacts, key=table.own.distance_to)[: CONFIG.siblings_max]
     assert sorted(table.siblings) == sorted(one.peer for one in truth)
 
 
-def test_one_failure_never_evicts_and_a_sign_of_life_clears_it() -> None:
+def test_only_consecutive_failures_evict_a_contact() -> None:
     table = Table(OWN, CONFIG)
     peer = contact(9).peer
     table.add_contact(contact(9))
@@ -243,7 +243,7 @@ def test_one_failure_never_evicts_and_a_sign_of_life_clears_it() -> None:
     assert table.contact(peer) is None
 
 
-def test_depth_follows_from_the_range_not_from_the_members() -> None:
+def test_depth_is_computed_from_the_range_and_not_the_members() -> None:
     whole = bucket(0, 2**160 - 1, 20)
     whole.add_node(contact(1))
     whole.add_node(contact(2))
@@ -251,7 +251,7 @@ def test_depth_follows_from_the_range_not_from_the_members() -> None:
     assert whole.split()[0].depth() == 1
 
 
-def test_silent_contact_is_named_for_a_newcomer_only_after_long_silence() -> None:
+def test_a_full_bucket_offers_its_oldest_contact_for_a_ping_only_when_idle() -> None:
     config = replace(CONFIG, k=3, beta=1, alpha=1)
     table = Table(OWN, config)
     far = 2**159
@@ -292,12 +292,12 @@ def test_subnets_are_24_and_48_bits(host: str, subnet: str) -> None:
         {"republish_interval_us": 10**12},
     ],
 )
-def test_config_refuses_what_does_not_fit_together(wrong: dict[str, int]) -> None:
+def test_inconsistent_settings_are_refused(wrong: dict[str, int]) -> None:
     with pytest.raises(ConfigError):
         DiscoveryConfig(**wrong)
 
 
-def test_presets_hold_their_own_rules() -> None:
+def test_presets_are_valid() -> None:
     for preset in (DiscoveryConfig.for_lan, DiscoveryConfig.for_internet):
         assert preset().k == 20
     assert DiscoveryConfig.for_simulation().passers_max < CONFIG.passers_max

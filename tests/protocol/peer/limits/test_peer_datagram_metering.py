@@ -225,7 +225,7 @@ def test_whoever_names_made_up_members_without_end_leaves_lookups_to_others() ->
         said = tuple(Signed(each, each, 0, 1, FORGED) for each in ids)
         event = ev.DatagramOpened(id_of(liar), ev.MEMBERSHIP, Gossip(said).to_body())
         victim.peer.handle(event, world.now(victim))
-    assert len(discovery._errands._named) < config.lookups_waiting_max
+    assert len(discovery._queries._searches) < config.lookups_waiting_max
     said = (Signed(PeerId(bytes(20)), PeerId(bytes(20)), 0, 1, FORGED),)
     event = ev.DatagramOpened(id_of(other), ev.MEMBERSHIP, Gossip(said).to_body())
     effects = victim.peer.handle(event, world.now(victim))
