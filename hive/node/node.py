@@ -166,13 +166,15 @@ class Node:
             None if store.is_read_only else home.graph, store, core.trust, log
         )
         self.postgres = self._make_postgres() if settings.postgres_url else None
-        self.driver.store_changed = self._store_changed
         self.eraser = Eraser(
-            home, store, self.driver, self.graph, settings.erase_within_s, self.postgres
+            home, store, self.driver, self.driver.followers, settings.erase_within_s, self.postgres
         )
         self.peer.erasure.on_disk = self.eraser.progress
         self.questions = Questions(self.driver, self.graph)
         self.driver.evaluate = self.questions.serve
+        self.indexer.is_local = not (self.postgres and self.postgres.searches)
+        for follower in filter(None, (self.graph, self.questions.aggregator, self.postgres)):
+            self.driver.followers.add(follower)
         self.tls_contexts = TlsContexts(None, ())
         book = TrustLookup(self.peer.core.trust)
         self.streams = TlsStreams(stream_config(settings), self.tls_contexts, book)
@@ -218,12 +220,6 @@ class Node:
                 self.scrubber.request()
             case _:
                 pass
-
-    def _store_changed(self, erased_rows: Sequence[int]) -> None:
-        self.graph.store_changed(erased_rows)
-        self.questions.aggregator.store_changed(erased_rows)
-        if self.postgres:
-            self.postgres.store_changed(erased_rows)
 
     def _open_projection(self) -> SearchBackend:
         """Vectors and words, loaded only where something is searched or a daemon runs."""
@@ -561,8 +557,8 @@ async def running(
         async with _driven(_opened(home, settings, keyring, store, log, is_online)) as node:
             if node.postgres:
                 await node.nursery.start(node.postgres.run, is_online)
-            if not (node.postgres and node.postgres.searches):
-                await node.indexer.forget_erased()
+            if node.indexer.is_local:
+                await node.indexer.apply_erasures()
             await node.renew_what_is_due()
             if is_online:
                 node.indexer.start()
@@ -623,8 +619,6 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
             node.nursery = nursery
             await node.devices.ask_for_secrets()
             await nursery.start(node.driver.run)
-            nursery.start_soon(node.graph.run)
-            nursery.start_soon(node.questions.aggregator.run)
             yield node
             nursery.cancel_scope.cancel()
     finally:

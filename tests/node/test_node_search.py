@@ -58,10 +58,10 @@ def test_purge_removes_terms_and_vectors_from_every_index_file(tmp_path):
             id = (await node.call("remember", text=secret, source="chat:1"))["id"]
             await node.call("remember", text="a neighbour", source="chat:2")
             await node.node.indexer.catch_up()
-            await node.node.indexer.purge()
+            await node.node.indexer.scrub()
             assert all(on_disk())
             await node.call("forget", ids=[id])
-            await node.node.indexer.purge()
+            await node.node.indexer.scrub()
             assert not any(on_disk())
             assert len((await node.call("recall", text="neighbour"))["hits"]) == 1
 

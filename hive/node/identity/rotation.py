@@ -50,7 +50,7 @@ class Rotating(Protocol):
     store: LmdbStore
     issuer_service: IssuerService
     driver: Driver
-    heads: HeadCollector
+    head_collector: HeadCollector
     signers: Signers
     sessions: Sessions
     renewal: RecordRenewal

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Final
@@ -17,6 +17,7 @@ import trio
 
 from hive.errors import HiveError
 from hive.node.runtime.driver import Driver
+from hive.node.runtime.follower import StoreFollower
 from hive.protocol.aggregates.holder import Compute, Computed
 from hive.protocol.aggregates.messages import Figures
 from hive.protocol.ports import Row
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 
 READ_COUNT: Final = 512
 GATHER_S: Final = 1.0
+RETRY_S: Final = 60
 INSTALL_HINT: Final = "install the extra on the holder, with `pip install '.[privacy]'`"
 
 
@@ -39,49 +41,26 @@ def has_opendp() -> bool:
 class _Followed:
     table: RecordTable
     last_row: int = 0
-    erased: list[int] = field(default_factory=list)
 
 
-class Aggregator:
+class Aggregator(StoreFollower):
     """The tables of one node, by namespace and privacy unit."""
 
+    failures = (Exception,)  # a broken OpenDP installation must not stop the node
+    gather_s = GATHER_S
+
     def __init__(self, driver: Driver) -> None:
+        super().__init__(driver.store)
         self._driver, self._peer = driver, driver.peer
         self._tables: dict[tuple[str, str], _Followed] = {}
-        self._lock = trio.Lock()
-        self._changed = trio.Event()
-
-    def store_changed(self, erased_rows: Sequence[int]) -> None:
-        """Must be called after each commit, before the writer is answered."""
-        for each in self._tables.values():
-            each.erased += erased_rows
         self._changed.set()
-
-    async def run(self) -> None:
-        """Follows the grants and the store until cancelled."""
-        holder = self._peer.aggregates
-        while True:
-            await trio.sleep(GATHER_S)
-            self._changed = trio.Event()
-            wanted = [
-                (name, g.unit) for _, name, g in holder.budgets.grants() if holder.keeps(name)
-            ]
-            try:
-                async with self._lock:
-                    self._tables = {k: each for k, each in self._tables.items() if k in wanted}
-                    is_needed = wanted and self._driver.links is not None and has_opendp()
-                    for prefix, unit in wanted if is_needed else ():
-                        await self._current(prefix, unit)
-            except Exception as error:  # noqa: BLE001 (a broken extra must not stop the node)
-                self._log_failure(error)
-            await self._changed.wait()
 
     async def serve(self, job: Compute) -> None:
         """Computes the figures and hands them to the peer."""
         try:
             result = await self.compute(job) if has_opendp() else "no_opendp"
         except Exception as error:  # noqa: BLE001 (P13: no peer's input may stop the node)
-            self._log_failure(error)
+            self._failed(error)
             result = "failed"
         with suppress(HiveError):  # the driver has logged it, and the asker tries another holder
             await self._driver.ask(Computed(job.ticket, result))
@@ -89,7 +68,8 @@ class Aggregator:
     async def compute(self, job: Compute) -> Figures:
         """One noise draw over the present contents of the store."""
         async with self._lock:
-            table = await self._current(job.prefix, job.grant.unit)
+            table = await self._table(job.prefix, job.grant.unit)
+            await self.catch_up()
             from hive.privacy.bounding import Bounds, bounded_counts
             from hive.privacy.noise import add_noise
 
@@ -104,38 +84,70 @@ class Aggregator:
 
             return await trio.to_thread.run_sync(draw)
 
-    async def _current(self, prefix: str, unit: str) -> RecordTable:
+    async def _table(self, prefix: str, unit: str) -> RecordTable:
+        """Starts a new table if there is none, or if most of its rows are erased."""
         followed = self._tables.get((prefix, unit))
         if followed is None or 2 * followed.table.erased_count > len(followed.table):
             await trio.to_thread.run_sync(import_module, "hive.privacy.noise")
             from hive.privacy.table import RecordTable
 
             followed = self._tables[prefix, unit] = _Followed(RecordTable(unit))
-        try:
-            await self._catch_up(followed, prefix)
-        except BaseException:
-            del self._tables[prefix, unit]  # it may hold part of a batch
-            raise
+            self.row = 0
         return followed.table
 
-    async def _catch_up(self, followed: _Followed, prefix: str) -> None:
-        store, org_of = self._driver.store, self._peer.core.trust.org_of
-        last = store.last_row()
-        while followed.last_row < last:
-            batch = await trio.to_thread.run_sync(
-                store.rows_after, Row(followed.last_row), READ_COUNT
-            )
+    def _granted(self) -> list[tuple[str, str]]:
+        holder = self._peer.aggregates
+        return [(name, g.unit) for _, name, g in holder.budgets.grants() if holder.keeps(name)]
+
+    # Following the store. `row` is that of the table that is furthest behind.
+
+    @property
+    def is_open(self) -> bool:
+        return True
+
+    async def _open(self) -> None:
+        """The tables are in memory."""
+
+    def _is_needed(self) -> bool:
+        return bool(self._tables or self._granted())
+
+    async def _background_pass(self) -> None:
+        async with self._lock:
+            granted = self._granted()
+            self._tables = {key: each for key, each in self._tables.items() if key in granted}
+            if granted and self._driver.links is not None and has_opendp():
+                for prefix, unit in granted:
+                    await self._table(prefix, unit)
+            await self.catch_up()
+
+    async def _add(self) -> None:
+        last, org_of = self._reader.last_row(), self._peer.core.trust.org_of
+        after = min((each.last_row for each in self._tables.values()), default=last)
+        batch = await trio.to_thread.run_sync(self._reader.rows_after, Row(after), READ_COUNT)
+        self.row = batch[-1].row if batch else last
+        for (prefix, _), followed in self._tables.items():
             records = [
                 (held, org_of(RecordId(held.delta.header.leaf)) or b"")
                 for held in batch
-                if covers_namespace(prefix, held.delta.header.namespace)
+                if held.row > followed.last_row
+                and covers_namespace(prefix, held.delta.header.namespace)
             ]
             await trio.to_thread.run_sync(followed.table.add, records)
-            followed.last_row = batch[-1].row if batch else last
-        if erased := followed.erased:
-            followed.erased = []
-            await trio.to_thread.run_sync(followed.table.erase, erased)
+            followed.last_row = max(followed.last_row, self.row)
 
-    def _log_failure(self, error: Exception) -> None:
+    async def _erase(self, rows: Sequence[int]) -> None:
+        for followed in self._tables.values():
+            await trio.to_thread.run_sync(followed.table.erase, rows)
+
+    async def _interrupted(self, error: BaseException) -> None:
+        self._tables.clear()  # a table may hold part of a batch
+
+    def _failed(self, error: Exception) -> float:
         reason = f"{type(error).__name__}: {error}"[:200]
         self._driver.log.write("error", "aggregate_failed", reason=reason)
+        return RETRY_S
+
+    async def scrub(self) -> None:
+        """The tables have no files, so dropping their rows is enough."""
+        if self._tables:
+            await super().scrub()

@@ -27,6 +27,7 @@ from hive.node.network.links import Links
 from hive.node.network.origins import origin_of
 from hive.node.network.push_batcher import PushBatcher
 from hive.node.runtime.alarm import Alarm
+from hive.node.runtime.follower import Followers
 from hive.node.runtime.inbox import Inbox
 from hive.node.runtime.indexer import Indexer
 from hive.node.runtime.scheduling import Flow, Scheduler
@@ -104,7 +105,7 @@ class Driver:
         self.links: Links | None = None
         self.issuers_changed: Callable[[], None] = lambda: None
         self.on_news: Callable[[ev.News], None] = lambda news: None
-        self.store_changed: Callable[[Sequence[int]], None] = lambda erased_rows: None
+        self.followers = Followers(indexer)
         self.evaluate: Callable[[ev.Evaluate], Awaitable[None]] = self._decline
         self._verifiers = Verifiers()
         origin = partial(origin_of, peer.core)
@@ -228,7 +229,8 @@ class Driver:
         self._token = trio.lowlevel.current_trio_token()
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
-            self.indexer.begun_by(self._follow_store)
+            for follower in self.followers:
+                nursery.start_soon(follower.follow, self._is_awaited)
             self.post(Ticked())
             task_status.started()
             del task_status  # it would keep the starter's nursery
@@ -375,19 +377,9 @@ class Driver:
             self.post(ev.StoreFailed(effect.token, is_full, str(error)))
             return
         rows = [*erased.rows, *self.store.erased_rows(erased.last, sys.maxsize)] if erased else []
-        self.store_changed(rows)
+        self.followers.store_changed(rows)
         self._perform(rest)
         self.post(ev.Stored(effect.token))
-        self.indexer.wake()
-        if erased is not None:
-            self.indexer.erasure_count += 1
-            self._nursery.start_soon(self._forget, rows)
-
-    async def _forget(self, rows: list[int]) -> None:
-        try:
-            await self.indexer.forget(rows)
-        except HiveError as error:
-            self.log.write("error", "projection_not_saved", reason=str(error))
 
     def _rows_to_erase(self, writes: Sequence[Write]) -> _Erased | None:
         """Rows that these writes take out of recall, looked up before they are gone."""
@@ -470,10 +462,6 @@ class Driver:
     def _send_frame(self, receiver: PeerId, payload: bytes) -> None:
         if self.links is not None:
             self.links.send(receiver, payload, self._origin_of_sent)
-
-    def _follow_store(self) -> None:
-        if self._nursery is not None:  # else the node has stopped
-            self._nursery.start_soon(self.indexer.run, self._is_awaited)
 
     def _start(self, task: Callable[..., object], *arguments: object) -> None:
         assert self._nursery is not None

@@ -20,7 +20,7 @@ from hive.memory.log import Held
 from hive.node import clocks
 from hive.node.home import PLACE_META, Home
 from hive.node.runtime.driver import Driver
-from hive.node.runtime.graph_indexer import GraphIndexer
+from hive.node.runtime.follower import Followers
 from hive.protocol.machine import Ticked
 from hive.protocol.persistence.erasure import Progress
 from hive.protocol.ports import PutMeta, Write
@@ -50,12 +50,12 @@ class Eraser:
         home: Home,
         store: LmdbStore,
         driver: Driver,
-        graph: GraphIndexer,
+        followers: Followers,
         within_s: int,
         postgres: PostgresFollower | None = None,
     ) -> None:
         self._postgres = postgres
-        self._home, self._store, self._driver, self._graph = home, store, driver, graph
+        self._home, self._store, self._driver, self._followers = home, store, driver, followers
         self._poll_s = min(POLL_S_MAX, within_s / 10)
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
         self._due_us = 0  # what an earlier process left is of unknown age
@@ -158,15 +158,10 @@ class Eraser:
             raise fault_of(error) from None
         return rewrite(
             self._store,
-            copied=partial(trio.from_thread.run, self._purge_indexes),
+            copied=partial(trio.from_thread.run, self._followers.scrub),
             last_writes=self._place,
             checkpoint=trio.from_thread.check_cancelled,
         )
-
-    async def _purge_indexes(self) -> None:
-        if not (self._postgres and self._postgres.searches):
-            await self._driver.indexer.purge()
-        await self._graph.scrub()
 
     def _place(self, data: Path) -> list[Write]:
         """A new file must neither look like a copy of the store nor make a copy look original."""

@@ -23,6 +23,7 @@ from hive.memory.delta import Delta
 from hive.memory.log import Held
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.node.logs import Log
+from hive.node.runtime.follower import StoreFollower
 from hive.protocol.ports import Row, StoreReader
 from hive.trust.state import TrustState
 from hive.wire.ids import DeltaId, RecordId
@@ -34,30 +35,25 @@ BATCH_BYTES: Final = 4 * 1_024 * 1_024
 READ_COUNT: Final = 512
 GATHER_S: Final = 1.0
 """How long the background task lets new rows accumulate."""
+RETRY_S: Final = 60
 
 
-class GraphIndexer:
+class GraphIndexer(StoreFollower):
     """The knowledge graph of one node."""
+
+    gather_s = GATHER_S
 
     def __init__(
         self, folder: Path | None, store: StoreReader, trust: TrustState, log: Log
     ) -> None:
+        super().__init__(store)
         self._folder = folder
         """None keeps the index in memory."""
-        self._store = store
         self.deltas = StoredDeltas(store)
         self._trust = trust
         self._log = log
         self._index: GraphIndex | None = None
         self._pager = Pager()
-        self._erased: list[int] = []
-        self._lock = trio.Lock()
-        self._changed = trio.Event()
-
-    def store_changed(self, erased_rows: Sequence[int]) -> None:
-        """Must be called after each commit, before the writer is answered."""
-        self._erased += erased_rows
-        self._changed.set()
 
     async def page(self, scope: Scope, query: Query[T], count: int, cursor: str | None) -> Page[T]:
         return await self.read(lambda index: self._pager.page(index, scope, query, count, cursor))
@@ -88,69 +84,72 @@ class GraphIndexer:
             self._pager.reset()
             index.scrub()
 
-        if self._folder and self._folder.exists():
-            async with self._lock:  # reopening finds erasures that the driver has yet to report
-                await trio.to_thread.run_sync(self._close)
+        if self._has_files:
+            self.recheck_erasures()
             await self.read(rewrite)
 
-    async def run(self) -> None:
-        """Follows the store until cancelled."""
-        while True:
-            await self._changed.wait()
-            await trio.sleep(GATHER_S)
-            self._changed = trio.Event()
-            await self._update()
-
     async def close(self) -> None:
-        if self._erased:
-            await self._update()
+        if self._erased and self._is_needed():
+            try:
+                await self._background_pass()
+            except StoreError as error:
+                self._failed(error)
         async with self._lock:
             await trio.to_thread.run_sync(self._close)
 
-    async def _update(self) -> None:
-        if self._index is None and not (self._folder and self._folder.exists()):
-            self._erased.clear()
-            return
-        try:
-            await self.read(lambda index: None)
-        except StoreError as error:
-            self._log.write("error", "graph_index_failed", reason=str(error), hint=error.hint)
-
     async def _read(self, function: Callable[[GraphIndex], T]) -> T:
-        if self._index is None:
-            self._erased.clear()  # opening reads all erasures from the store
-            index = await trio.to_thread.run_sync(self._open)
-        else:
-            index = self._index
-        last = self._store.last_row()
-        while index.last_row < last:
-            batch = await trio.to_thread.run_sync(self._next_batch, Row(index.last_row))
-            if not batch:
-                break
-            self._pager.reset()
-            await trio.to_thread.run_sync(index.add, self._with_origins(batch), self._store)
-        if erased := self._erased[:]:
-            self._pager.reset()
-            await trio.to_thread.run_sync(index.erase, erased)
-            del self._erased[: len(erased)]
-        return await trio.to_thread.run_sync(function, index)
+        await self.catch_up()
+        return await trio.to_thread.run_sync(function, self._opened)
 
-    def _open(self) -> GraphIndex:
-        index = self._index = GraphIndex(self._folder, self.deltas)
-        last = self._store.delta(DeltaId(index.last_id)) if index.last_row else None
+    # Following the store.
+
+    @property
+    def is_open(self) -> bool:
+        return self._index is not None
+
+    @property
+    def _opened(self) -> GraphIndex:
+        assert self._index is not None
+        return self._index
+
+    @property
+    def _has_files(self) -> bool:
+        return self._folder is not None and self._folder.exists()
+
+    def _is_needed(self) -> bool:
+        return self.is_open or self._has_files
+
+    async def _background_pass(self) -> None:
+        await self.read(lambda index: None)
+
+    def _failed(self, error: Exception) -> float:
+        hint = getattr(error, "hint", "")
+        self._log.write("error", "graph_index_failed", reason=str(error), hint=hint)
+        return RETRY_S
+
+    async def _open(self) -> None:
+        index = self._index = await trio.to_thread.run_sync(GraphIndex, self._folder, self.deltas)
+        last = self._reader.delta(DeltaId(index.last_id)) if index.last_row else None
         if index.last_row != (last.row if last else 0):
             raise sqlite3.DatabaseError("it does not match the store")
-        row = Row(0)
-        while rows := self._store.erased_rows(row, BATCH_COUNT_MAX):
-            index.erase(rows)
-            row = rows[-1]
-        return index
+        self.row = index.last_row
+
+    async def _add(self) -> None:
+        last = self._reader.last_row()  # read first: later writes belong to the next batch
+        if batch := await trio.to_thread.run_sync(self._next_batch, Row(self.row)):
+            self._pager.reset()
+            await trio.to_thread.run_sync(self._opened.add, self._with_origins(batch), self._reader)
+        self.row = batch[-1].row if batch else last
+
+    async def _erase(self, rows: Sequence[int]) -> None:
+        self._pager.reset()
+        await trio.to_thread.run_sync(self._opened.erase, rows)
 
     def _next_batch(self, after: Row) -> list[Held]:
         batch: list[Held] = []
         size = 0
         while len(batch) < BATCH_COUNT_MAX and size < BATCH_BYTES:
-            found = self._store.rows_after(after, READ_COUNT)
+            found = self._reader.rows_after(after, READ_COUNT)
             if not found:
                 break
             batch += found

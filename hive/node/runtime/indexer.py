@@ -21,6 +21,7 @@ from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.log import Held
 from hive.memory.ranking import Candidate
 from hive.node import clocks
+from hive.node.runtime.follower import ERASED_ROWS_MAX, StoreFollower
 from hive.protocol.ports import Row, StoreReader
 from hive.search.backend import IndexFull, Query, SearchBackend
 from hive.search.entries import entry_of, stored_entry_of
@@ -30,8 +31,6 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
 
 FEED_ROWS: Final = 256
-ERASED_ROWS: Final = 4_096
-"""Page size when the store's erased rows are compared with the index."""
 FEW_ROWS: Final = 16
 """Background batch size while a client is waiting for an answer."""
 GIVE_WAY_S: Final = 0.02
@@ -59,8 +58,11 @@ Result = TypeVar("Result")
 Load = Callable[[DeltaId], Held | None]
 
 
-class Indexer:
+class Indexer(StoreFollower):
     """Keeps one `SearchBackend` in step with the store and runs queries in worker threads."""
+
+    gather_s = GATHER_S
+    erase_count = FORGOTTEN_ROWS
 
     def __init__(
         self,
@@ -70,15 +72,12 @@ class Indexer:
         reranker: Reranker | None = None,
     ) -> None:
         """`make` opens the index on first use, in a worker thread. `failed` logs errors."""
+        super().__init__(reader)
         self._reranker = reranker
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
-        self._reader = reader
         self._version_scan = VersionScan(reader, self._org_of)
         self._make = make
-        self._failed = failed
-        self._unforgotten: list[int] = []
-        self.erasure_count = 0
-        """Grows with every commit that erases something."""
+        self._log_failure = failed
         self._projection: SearchBackend | None = None
         self._opening = threading.Lock()
         self._is_started = False
@@ -86,109 +85,108 @@ class Indexer:
         """The last step found nothing to index, as in an import of links. Small steps would then
         only decode each stored batch many times over."""
         self.is_behind = False
-        """Whether the tail was long when the background looked last."""
-        self._begin: Callable[[], None] = lambda: None
-        self._row = Row(0)
+        """True if the last background step left more than `BEHIND_COUNT` rows to index."""
         self._save_at_us = 0
         self._graphed_count = 0
-        self._wake = trio.Event()
-        self._lock = trio.Lock()
 
     @property
     def projection(self) -> SearchBackend:
-        """The index, opened if necessary."""
+        """The index. Blocks if it has to be opened."""
         with self._opening:
             if self._projection is None:
                 made = self._make()
-                self._row = Row(made.last_row)
+                self.row = made.last_row
                 self._projection = made
             return self._projection
 
     @property
     def followed_row(self) -> Row | None:
         """The last row indexed; None until the index is opened."""
-        return None if self._projection is None else self._row
+        return Row(self.row) if self.is_open else None
 
     def start(self) -> None:
         """Starts background indexing without waiting for the first search."""
         if not self._is_started:
             self._is_started = True
-            self._begin()
-
-    def begun_by(self, begin: Callable[[], None]) -> None:
-        """Sets the callback that spawns `run` when indexing is first needed."""
-        self._begin = begin
-        if self._is_started:
-            begin()
-
-    def wake(self) -> None:
-        """The store has new rows."""
-        self._wake.set()
-
-    async def run(self, is_awaited: Callable[[], bool]) -> None:
-        """Indexes in the background, yielding to clients while `is_awaited()` is true."""
-        while True:
-            self._wake = trio.Event()
-            try:
-                await self._follow(is_awaited)
-            except (OSError, StoreError, ConfigError) as error:
-                self._failed(str(error))
-                self.is_behind = False  # slowing replication down would not help
-                is_lasting = isinstance(error, ConfigError | IndexFull)
-                await trio.sleep(UNSAVED_S if is_lasting else RETRY_S)
-                continue
-            await self._wake.wait()
-            await trio.sleep(GATHER_S)
-
-    async def catch_up(self) -> None:
-        """Indexes up to the store's current last row; later writes do not prolong it."""
-        self.start()
-        projection = await trio.to_thread.run_sync(lambda: self.projection)
-        last = self._reader.last_row()
-        while self._row < last:
-            async with self._lock:
-                await self._advance(projection, FEED_ROWS)
+            self._changed.set()
 
     async def reopen(self) -> None:
         """Resumes where a remote index really is, and removes the erased rows that it still has."""
-        async with self._lock:
+        async with self._locked():
             if self._projection is not None:
                 self._projection = await trio.to_thread.run_sync(self._make)
-                self._row = Row(self._projection.last_row)
-                self.wake()
-            await self.forget_erased()
+                self.row = self._projection.last_row
+                self._changed.set()
+            self.recheck_erasures()
+            await self.apply_erasures()
 
-    async def _follow(self, is_awaited: Callable[[], bool]) -> None:
-        """Works off pending removals, new rows and graph building, in that order.
+    # Following the store.
 
-        Rows that arrive meanwhile wait for a full batch or the next pass.
-        """
-        if self._projection is None:
+    @property
+    def is_open(self) -> bool:
+        return self._projection is not None
+
+    def _is_needed(self) -> bool:
+        return self._is_started or bool(self._erased)
+
+    async def _open(self) -> None:
+        self.start()
+        try:
             await trio.to_thread.run_sync(lambda: self.projection)
-        projection, last = self.projection, self._reader.last_row()
+        except OSError as error:
+            raise StoreError(f"the recall index cannot be opened: {error}") from error
+
+    async def _add(self, count: int = FEED_ROWS) -> None:
+        await trio.to_thread.run_sync(self._feed_some, count)
+        if self.projection.unsaved_count > SAVE_AFTER_ROWS:
+            await self._save(self.projection)
+
+    async def _erase(self, rows: Sequence[int]) -> None:
+        try:
+            await trio.to_thread.run_sync(self.projection.forget, rows)
+        except (OSError, StoreError) as error:
+            raise StoreError(
+                f"cannot remove forgotten memories from the recall index: {error}"
+            ) from error
+
+    async def _still_held(self, rows: Sequence[int]) -> Sequence[int]:
+        return await trio.to_thread.run_sync(self.projection.still_found, rows)
+
+    async def _scrub(self) -> None:
+        try:
+            await trio.to_thread.run_sync(lambda: self.projection.purge())
+        except OSError as error:
+            raise _unwritable(error) from error
+
+    def _failed(self, error: Exception) -> float:
+        self._log_failure(str(error))
+        self.is_behind = False  # slowing replication down would not help
+        return UNSAVED_S if isinstance(error, ConfigError | IndexFull) else RETRY_S
+
+    async def _background_pass(self) -> None:
+        """Applies erasures, indexes new rows and builds HNSW graphs, in that order.
+
+        Rows that arrive meanwhile wait for a full batch or for the next pass. While a client
+        waits, the steps are small and have pauses between them.
+        """
+        last = self._reader.last_row()
         while True:
-            await self.forget([])
-            tail = self._reader.last_row() - self._row
-            self.is_behind = tail > BEHIND_COUNT
-            if tail >= FEED_ROWS or (tail > 0 and self._row < last):
-                await self._feed_background(projection, tail, is_awaited)
-            elif not await self._grow_graphs(projection, is_awaited):
+            await self.apply_erasures()
+            backlog = self._reader.last_row() - self.row
+            self.is_behind = self.is_open and backlog > BEHIND_COUNT
+            if not self.is_open or backlog >= FEED_ROWS or self.row < last:
+                count = FEED_ROWS
+                if self._is_awaited():
+                    await trio.sleep(GIVE_WAY_S * TAIL_COUNT / max(TAIL_COUNT, backlog))
+                    count = FEED_ROWS if self._is_skipping else FEW_ROWS
+                await self._step(partial(self._add, count))
+            elif not await self._grow_graphs(self.projection):
                 return
 
-    async def _feed_background(
-        self, projection: SearchBackend, tail: int, is_awaited: Callable[[], bool]
-    ) -> None:
-        count = FEED_ROWS
-        if is_awaited():
-            await trio.sleep(GIVE_WAY_S * TAIL_COUNT / max(TAIL_COUNT, tail))
-            count = FEED_ROWS if self._is_skipping else FEW_ROWS
-        async with self._lock:
-            await self._advance(projection, count)
-
-    async def _grow_graphs(self, projection: SearchBackend, is_awaited: Callable[[], bool]) -> bool:
+    async def _grow_graphs(self, projection: SearchBackend) -> bool:
         """Returns whether there was any work."""
         count = GRAPHED_ROWS
-        if is_awaited():
+        if self._is_awaited():
             await trio.sleep(GATHER_S)
             count = FEW_GRAPHED_ROWS
         grown_count = await trio.to_thread.run_sync(projection.grow_graphs, count)
@@ -196,11 +194,6 @@ class Indexer:
         if max(self._graphed_count, projection.unsaved_count) > SAVE_AFTER_ROWS:
             await self._save(projection)
         return grown_count > 0
-
-    async def _advance(self, projection: SearchBackend, count: int) -> None:
-        await trio.to_thread.run_sync(self._feed_some, count)
-        if projection.unsaved_count > SAVE_AFTER_ROWS:
-            await self._save(projection)
 
     async def _save(self, projection: SearchBackend) -> None:
         """Takes a snapshot if one is due. A failure is logged and retried later."""
@@ -212,45 +205,23 @@ class Indexer:
         try:
             await trio.to_thread.run_sync(projection.snapshot)
         except (OSError, StoreError) as error:
-            self._failed(str(error))
+            self._log_failure(str(error))
             pause_us = UNSAVED_S * SECOND_US
         ended_us = clocks.read().monotonic_us
         self._save_at_us = ended_us + max(pause_us, SAVE_SHARE * (ended_us - began_us))
 
     def _feed_some(self, count: int) -> None:
         last = self._reader.last_row()  # asked first: what is written meanwhile is still to come
-        held = self._reader.rows_after(self._row, count)
+        held = self._reader.rows_after(Row(self.row), count)
         if not held:
-            self._row = last
+            self.row = last
             return
         found = (stored_entry_of(self._reader, each, self._org_of) for each in held)
         entries = [entry for entry in found if entry is not None]
         self._is_skipping = not entries and len(held) == count
         if entries:
             self.projection.feed(entries)
-        self._row = Row(held[-1].row)
-
-    async def forget(self, rows: list[int]) -> None:
-        """Removes erased rows from the index. If that fails, `run` retries."""
-        self._unforgotten += rows
-        if not self._unforgotten:
-            return
-        self.start()
-        wanted = list(self._unforgotten)
-        try:
-            for start in range(0, len(wanted), FORGOTTEN_ROWS):
-                some = wanted[start : start + FORGOTTEN_ROWS]
-                await trio.to_thread.run_sync(self._forget_some, some)
-        except (OSError, StoreError) as error:
-            self.wake()
-            raise StoreError(
-                f"cannot remove forgotten memories from the recall index: {error}"
-            ) from error
-        done = dict.fromkeys(wanted)  # others may have forgotten some of them meanwhile
-        self._unforgotten = [row for row in self._unforgotten if row not in done]
-
-    def _forget_some(self, rows: list[int]) -> None:
-        self.projection.forget(rows)
+        self.row = held[-1].row
 
     def close(self) -> None:
         """Saves the index. Whatever cannot be saved is rebuilt from the store."""
@@ -259,33 +230,9 @@ class Indexer:
         try:
             self._projection.close()
         except (OSError, StoreError) as error:
-            self._failed(str(error))
+            self._log_failure(str(error))
 
-    async def purge(self) -> None:
-        """Removes every trace of the store's erased rows from the index's files.
-
-        Raises `StoreError` if that could not be completed.
-        """
-        async with self._lock:  # no row that was read before its erasure is still being fed
-            await self.forget_erased()
-            try:
-                await trio.to_thread.run_sync(lambda: self.projection.purge())
-            except OSError as error:
-                raise _unwritable(error) from error
-
-    async def forget_erased(self) -> None:
-        """Removes erased rows that the index was not told about, as after a crash or restore."""
-        last = Row(0)
-        while rows := self._reader.erased_rows(last, ERASED_ROWS):
-            try:
-                found = await trio.to_thread.run_sync(self._still_found, rows)
-            except OSError as error:
-                raise StoreError(f"the recall index cannot be opened: {error}") from error
-            await self.forget(found)
-            last = rows[-1]
-
-    def _still_found(self, rows: Sequence[Row]) -> list[int]:
-        return self.projection.still_found(rows)
+    # Queries.
 
     async def search(
         self,
@@ -354,7 +301,7 @@ class Indexer:
             return []
         try:
             ids = await self._read(lambda index: index.versions(held.row))
-        except StoreError:  # `run` reports it
+        except StoreError:  # the background loop logs it
             ids = await trio.to_thread.run_sync(self._version_scan.versions, id)
         return list(map(DeltaId, ids))
 
@@ -366,7 +313,7 @@ class Indexer:
 
         try:
             return await self._read(look_up)
-        except StoreError:  # `run` reports it
+        except StoreError:  # the background loop logs it
             return await trio.to_thread.run_sync(look_up, self._version_scan)
 
     async def invalidations(self, ids: Sequence[bytes]) -> list[bytes]:
@@ -387,24 +334,24 @@ class Indexer:
         self, read: Callable[[SearchBackend], Result], removals_max: int = sys.maxsize
     ) -> Result:
         """Runs `read` in a worker thread once the index reflects all acknowledged writes."""
-        await trio.lowlevel.checkpoint()  # lets the task of a just-acknowledged forget start
-        if 0 < len(self._unforgotten) <= removals_max:
+        due_count = len(self._erased) + (0 if self._recheck_after is None else ERASED_ROWS_MAX)
+        if 0 < due_count <= removals_max:
             try:
-                await self.forget([])
-            except StoreError as error:  # `run` retries; a full disk must not stop reads
-                self._failed(str(error))
+                await self.apply_erasures()
+            except StoreError as error:  # a full disk must not stop reads; the loop tries again
+                self._log_failure(str(error))
         self.start()
         last = self._reader.last_row()
 
         def feed_and_read() -> Result:
-            while self._row < last:
+            while self.row < last:
                 self._feed_some(FEED_ROWS)
             return read(self.projection)
 
         try:
-            if self._projection is None or last - self._row > FEED_ROWS:
-                await self.catch_up()
-            if self._row >= last:
+            while not self.is_open or last - self.row > FEED_ROWS:
+                await self._step(self._add)
+            if self.row >= last:
                 return await trio.to_thread.run_sync(read, self.projection)
             async with self._lock:  # a short backlog shares the query's thread switch
                 return await trio.to_thread.run_sync(feed_and_read)

@@ -16,10 +16,11 @@ from hive.errors import HiveError, StoreError
 from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.node.runtime.driver import Driver
+from hive.node.runtime.follower import StoreFollower
 from hive.node.runtime.indexer import is_made_from
 from hive.protocol.consensus.archive import next_page
 from hive.protocol.durability.commands import BackendCommitted
-from hive.protocol.ports import PutMeta, Row
+from hive.protocol.ports import PutMeta
 from hive.search.backend import SearchBackend
 from hive.store.lmdb.rewrite import erased_count
 from hive.store.lmdb.store import LmdbStore
@@ -44,23 +45,25 @@ POLL_S: Final = 1
 SHUTDOWN_S: Final = 3
 DISCONNECT_S: Final = 9
 """When a stopping daemon closes its connections: after its last writes and its last erasure."""
-ERASED_ROWS_MAX: Final = 65_536
-"""With more erasures waiting, the list is dropped and all erased rows are compared."""
 
 
-class PostgresFollower:
-    """One node's link to its database."""
+class PostgresFollower(StoreFollower):
+    """One node's link to its database. `row` is the last row known to be committed there."""
+
+    gather_s = 0
+    idle_s = POLL_S
+    erase_count = BATCH_ROWS
 
     def __init__(
         self, home: Home, settings: NodeConfig, store: LmdbStore, driver: Driver, *, is_copy: bool
     ) -> None:
+        super().__init__(store)
+        self.is_local = False
         own = driver.peer.core.own
         # A copy still has the identity of its original, whose database it must not touch.
         self.database = Database(settings.postgres_url, own.org, b"" if is_copy else own.inception)
         self.mirror = Mirror(self.database, store, self._governance_page)
         self.searches = settings.postgres_search
-        self.row = 0
-        """The last row known to be committed."""
         self.failure: HiveError | None = None
         """Why the last attempt failed, until one succeeds."""
         self.may_rewrite = True
@@ -71,13 +74,14 @@ class PostgresFollower:
         self._store, self._driver, self._zone = store, driver, settings.postgres_zone
         self._reported_row = 0
         """The last row for which receipts may be signed."""
-        self._erased: list[int] = []
+        self._is_started = False
+        self._has_changes = False
+        """True after a commit, which may have added records or log entries but no row."""
         self._attached_at: int | None = None
         """The database's `loss_count` when it was last compared with the store."""
         self._checked_at: int | None = None
         """The same for the comparison of its files with those of the last erasure pass."""
         self._connected = trio.CancelScope()
-        self._wake, self._lock = trio.Event(), trio.Lock()
         if self.searches and home.recall.exists():
             shutil.rmtree(home.recall)  # erasures would no longer reach it
 
@@ -101,30 +105,24 @@ class PostgresFollower:
         return index
 
     def store_changed(self, erased_rows: Sequence[int]) -> None:
-        """The store committed a write."""
-        self._erased += erased_rows
-        if len(self._erased) > ERASED_ROWS_MAX:
-            self._erased, self._attached_at = [], None
-        self._wake.set()
+        self._has_changes = True
+        super().store_changed(erased_rows)
 
     async def run(self, is_daemon: bool = False, *, task_status: trio.TaskStatus[None]) -> None:
-        """Follows the store until cancelled. Only a short command waits for the first attempt."""
+        """Starts copying, and disconnects when cancelled. Only a short command waits for Postgres.
+
+        Cancellation does not reach a thread that waits for the server, but disconnecting does.
+        """
         await self._report(0)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._disconnect_at_end)
             if not is_daemon:
                 await self._attempt()
+            self._is_started = True
+            self._changed.set()
             task_status.started()
-            while True:
-                if self.failure is not None:
-                    await trio.sleep(POLL_S)
-                elif self._attached_at is not None and self.row >= self._store.last_row():
-                    with trio.move_on_after(POLL_S):
-                        await self._wake.wait()
-                await self._attempt()
 
     async def _disconnect_at_end(self) -> None:
-        """Cancellation does not reach a thread that waits for the server, but this does."""
         try:
             with self._connected:
                 await trio.sleep_forever()
@@ -136,21 +134,24 @@ class PostgresFollower:
         if is_daemon:
             self._connected.deadline = trio.current_time() + DISCONNECT_S
         with trio.move_on_after(SHUTDOWN_S):
-            while not self.failure and (self._wake.is_set() or self.row < self._store.last_row()):
+            while not self.failure and (
+                self._has_changes or self._erased or self.row < self._store.last_row()
+            ):
                 await self._attempt()
 
     async def catch_up(self) -> None:
         """Copies everything that is stored now. Raises `StoreError`."""
-        last = self._store.last_row()
-        await self._step()
-        while self.row < last:
-            await self._step()
+        if self.is_open:
+            await self._step(self._add)  # with nothing to copy, this checks the connection
+        await super().catch_up()
+        if self._has_changes:
+            await self._step(self._add)
 
     async def scrub(self) -> None:
         """Removes all rows erased so far from the tables' files. Raises `StoreError`."""
         count = erased_count(self._store)
         async with self.paused():
-            pass  # the next step compares every erased row
+            pass  # reconnecting compares every erased row, also in the search tables
         await self.catch_up()
         checked_at = self._checked_at
         async with self._lock:
@@ -182,63 +183,63 @@ class PostgresFollower:
 
     async def _attempt(self) -> None:
         try:
-            await self._step()
+            await self.catch_up()
         except HiveError as error:
-            if str(error) != str(self.failure):
-                log = self._driver.log
-                log.write("error", "postgres_failed", reason=str(error), hint=error.hint)
-            self.failure = error
+            self._failed(error)
 
-    async def _step(self) -> None:
-        async with self._lock:
-            has_work, self._wake = self._wake.is_set(), self._fresh_wake()
-            try:
-                if self._attached_at != self.database.loss_count:
-                    has_work = True
-                    await self._attach()
-                has_work |= self.row < self._store.last_row()
-                work = self.mirror.copy_batch if has_work else self.mirror.verify
-                row = await trio.to_thread.run_sync(work)
-                # A row that is merely visible may come from a commit that no standby confirmed.
-                if row < self.row or (has_work and row != self._reported_row):
-                    await self._report(row)
-                while self._erased:
-                    rows, self._erased = self._erased[:BATCH_ROWS], self._erased[BATCH_ROWS:]
-                    await trio.to_thread.run_sync(self.mirror.erase, rows)
-            except BaseException as error:
-                self._attached_at = None
-                if isinstance(error, HiveError):  # the data may be lost, so sign no new receipts
-                    self._reported_row = 0
-                    await self._driver.ask(BackendCommitted(BACKEND, self._zone, 0))
-                raise
-            if self.failure is not None:
-                self.failure = None
-                self._driver.log.write("info", "postgres_recovered", row=self.row)
+    # Following the store.
 
-    def _governance_page(self, charter: bytes, last: int) -> list[tuple[int, bytes]] | None:
-        """Reads the running log: a delta can reach the store before the entry that allowed it."""
-        return trio.from_thread.run_sync(next_page, self._driver.peer.governance.log, charter, last)
+    @property
+    def is_open(self) -> bool:
+        return self._attached_at == self.database.loss_count
 
-    def _fresh_wake(self) -> trio.Event:
-        """Keeps an event that is not set, because `run` may be waiting for it."""
-        return trio.Event() if self._wake.is_set() else self._wake
+    def _is_needed(self) -> bool:
+        return self._is_started
 
-    async def _attach(self) -> None:
-        """Finds out what the database has, and applies every erasure that it missed."""
-        self._attached_at = self.database.loss_count
+    def _failed(self, error: Exception) -> float:
+        failure = error if isinstance(error, HiveError) else StoreError(str(error))
+        if str(failure) != str(self.failure):
+            self._driver.log.write("error", "postgres_failed", reason=str(error), hint=failure.hint)
+        self.failure = failure
+        return POLL_S
+
+    async def _open(self) -> None:
+        """Finds out what the database has."""
+        self._attached_at, self._has_changes = self.database.loss_count, True
         if (row := await trio.to_thread.run_sync(self.mirror.verify)) < self._reported_row:
             await self._report(row)
+        self.row = min(self.row, row)
         await self._check_server(self._attached_at)
         if not is_attached(self._store):
             await trio.to_thread.run_sync(self._store.apply, [PutMeta(ATTACHED_META, b"1")])
-        last = Row(0)
-        while rows := self._store.erased_rows(last, BATCH_ROWS):
-            await trio.to_thread.run_sync(self.mirror.erase, rows)
-            last = rows[-1]
         if self.searches:
             await self._driver.indexer.reopen()
         else:
             await trio.to_thread.run_sync(self.mirror.clear_search)
+
+    async def _add(self) -> None:
+        has_work, self._has_changes = self._has_changes or self.row < self._store.last_row(), False
+        work = self.mirror.copy_batch if has_work else self.mirror.verify
+        row = await trio.to_thread.run_sync(work)
+        # A row that is merely visible may come from a commit that no standby confirmed.
+        if row < self.row or (has_work and row != self._reported_row):
+            await self._report(row)
+        if self.failure is not None:
+            self.failure = None
+            self._driver.log.write("info", "postgres_recovered", row=self.row)
+
+    async def _erase(self, rows: Sequence[int]) -> None:
+        await trio.to_thread.run_sync(self.mirror.erase, rows)
+
+    async def _interrupted(self, error: BaseException) -> None:
+        self._attached_at = None
+        if isinstance(error, HiveError):  # the data may be lost, so sign no new receipts
+            self._reported_row = 0
+            await self._driver.ask(BackendCommitted(BACKEND, self._zone, 0))
+
+    def _governance_page(self, charter: bytes, last: int) -> list[tuple[int, bytes]] | None:
+        """Reads the running log: a delta can reach the store before the entry that allowed it."""
+        return trio.from_thread.run_sync(next_page, self._driver.peer.governance.log, charter, last)
 
     async def _check_server(self, loss_count: int) -> None:
         file = await trio.to_thread.run_sync(self.mirror.file)

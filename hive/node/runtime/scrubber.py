@@ -107,8 +107,8 @@ class Scrubber:
         lost = (id for id, at in damage.entries.items() if at.sequence)
         if any(id not in self._known.entries for id in lost):
             rows = await trio.to_thread.run_sync(self._store.erase_unlisted_rows)
-            self._driver.store_changed(rows)
-            await self._driver.indexer.forget(rows)
+            self._driver.followers.store_changed(rows)
+            await self._driver.indexer.apply_erasures()
 
     async def progress(self) -> RepairProgress:
         """What is still being fetched."""

@@ -17,7 +17,6 @@ import trio.testing
 from node_world import living, run, until
 
 from hive.client.client import connect
-from hive.errors import StoreError
 from hive.memory.delta import Delta
 from hive.memory.log import Held
 from hive.node import clocks
@@ -91,7 +90,8 @@ async def in_background(
 ) -> None:
     """Lets a projector follow its store until something else was done."""
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(following.run, lambda: is_awaited)
+        following.start()
+        nursery.start_soon(following.follow, lambda: is_awaited)
         await trio.lowlevel.checkpoint()
         await meanwhile(following)
         nursery.cancel_scope.cancel()
@@ -184,7 +184,8 @@ def test_a_crash_takes_little_of_what_graphs_grew(tmp_path: Path, monkeypatch: A
 
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(following.run, lambda: False)
+            following.start()
+            nursery.start_soon(following.follow, lambda: False)
             await projection.is_grown.wait()
             nursery.cancel_scope.cancel()
 
@@ -263,7 +264,7 @@ def test_a_start_takes_out_what_the_index_still_holds_and_not_all_that_ever_ende
 
     def taken_out() -> list[int]:
         following = Indexer(store, make)
-        trio.run(following.forget_erased)
+        trio.run(following.apply_erasures)
         rows = TombstoneLog(tmp_path / "forgotten").rows()
         trio.run(following.catch_up)
         following.close()
@@ -274,51 +275,6 @@ def test_a_start_takes_out_what_the_index_still_holds_and_not_all_that_ever_ende
     assert taken_out() == [1, 2, 3, 4, 5, 6]
     store.apply([DropBody(deltas[7].id)])
     assert taken_out() == [8]
-
-
-class Refusing(Counted):
-    """Forgets the first row late, and the third at the second try."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.gates = {1: threading.Event(), 3: threading.Event()}
-        self.forgotten: list[int] = []
-
-    def forget(self, row_ids: Sequence[int]) -> None:
-        if len(row_ids) == 1:
-            gate = self.gates.pop(row_ids[0], None)
-            if gate is not None:
-                gate.wait(30)
-                if row_ids[0] == 3:
-                    raise OSError("the disk is full")
-        self.forgotten += row_ids
-
-
-def test_what_the_index_did_not_forget_is_tried_again_whoever_else_forgets_meanwhile() -> None:
-    projection = Refusing()
-    following = Indexer(MemoryStore(), lambda: projection)
-    late, refused = projection.gates[1], projection.gates[3]
-
-    async def main() -> None:
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(following.forget, [1])
-            await until(lambda: 1 not in projection.gates, "the first is under way")
-            await following.forget([2])
-            async with trio.open_nursery() as inner:
-                inner.start_soon(fail)
-                await until(lambda: 3 not in projection.gates, "the third is under way")
-                late.set()
-                await until(lambda: projection.forgotten == [1, 2, 1], "the first is done")
-                await trio.testing.wait_all_tasks_blocked()
-                refused.set()
-        await following.forget([])
-
-    async def fail() -> None:
-        with pytest.raises(StoreError):
-            await following.forget([3])
-
-    trio.run(main)
-    assert projection.forgotten == [1, 2, 1, 3]
 
 
 class Forgetful(SearchIndex):
@@ -339,7 +295,8 @@ def test_a_search_does_not_wait_until_all_of_a_long_log_is_taken_out() -> None:
     store.apply(put(chain_of(COUNT)))
     following = Indexer(store, lambda: projection)
     trio.run(following.catch_up)
-    trio.run(following.forget, list(range(1, COUNT)))
+    following.store_changed(range(1, COUNT))
+    trio.run(following.apply_erasures)
     assert projection.still_found(range(1, COUNT + 1)) == [COUNT]
     assert max(projection.counts) == FORGOTTEN_ROWS
 

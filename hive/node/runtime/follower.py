@@ -1,0 +1,215 @@
+"""Keeps data that is derived from the store up to date: indexes, tables and copies.
+
+The store numbers its rows in order of arrival, and lists the rows that it has erased. A follower
+remembers the last row that it has added, so the store is its only queue. The driver reports the
+rows that each commit erases. Whenever a follower may have missed a report (after opening, after an
+overflow, before a scrub), it goes through the store's list instead.
+
+Work is done in short steps under one lock. So a query waits for at most one step, and a row that
+was read before its erasure is never added after it.
+"""
+
+from __future__ import annotations
+
+import math
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager
+from typing import ClassVar, Final
+
+import trio
+
+from hive.errors import HiveError
+from hive.protocol.ports import Row, StoreReader
+
+ERASED_ROWS_MAX: Final = 65_536
+"""With more erasures queued, the queue is dropped and the store's list is used."""
+ERASED_ROWS: Final = 4_096
+"""The page size for the store's list of erased rows."""
+
+
+class StoreFollower(ABC):
+    """The catch-up loop. A subclass says how to open its data, add rows and erase rows."""
+
+    failures: ClassVar[tuple[type[Exception], ...]] = (HiveError, OSError)
+    """The errors after which the background loop tries again. Any other stops the node."""
+    gather_s: ClassVar[float] = 1.0
+    """How long the background loop lets commits accumulate."""
+    idle_s: ClassVar[float] = math.inf
+    """The longest time between two background passes when nothing is committed."""
+    erase_count: ClassVar[int] = ERASED_ROWS
+    """Rows erased in one step."""
+
+    def __init__(self, store: StoreReader) -> None:
+        self.row = 0
+        """The last row that was added."""
+        self.is_local = True
+        """True if its files are in the home, and so are scrubbed together with the store."""
+        self.erasure_count = 0
+        """The number of commits that erased something."""
+        self._reader = store
+        self._erased: list[int] = []
+        self._recheck_after: Row | None = Row(0)
+        """The position in the store's list of erased rows; None once all were checked."""
+        self._restart_count = 0
+        self._is_awaited: Callable[[], bool] = lambda: False
+        self._lock, self._changed = trio.Lock(), trio.Event()
+
+    # What a subclass defines. The loop calls the coroutines with the lock held.
+
+    @property
+    @abstractmethod
+    def is_open(self) -> bool:
+        """False if `_open` must run before the next step."""
+
+    @abstractmethod
+    async def _open(self) -> None:
+        """Opens the data and sets `row` to the last row that it has."""
+
+    @abstractmethod
+    async def _add(self) -> None:
+        """Adds one batch of the rows after `row`, and advances `row`."""
+
+    @abstractmethod
+    async def _erase(self, rows: Sequence[int]) -> None:
+        """Removes rows from all results. Some may be unknown or already removed."""
+
+    @abstractmethod
+    def _is_needed(self) -> bool:
+        """False while the background loop should leave the data closed."""
+
+    @abstractmethod
+    def _failed(self, error: Exception) -> float:
+        """Logs the failure of a background pass. Returns the seconds until the next attempt."""
+
+    async def _still_held(self, rows: Sequence[int]) -> Sequence[int]:
+        """Narrows a page of erased rows to those that need `_erase`, if that can be done faster."""
+        return rows
+
+    async def _scrub(self) -> None:  # noqa: B027 (data in memory has nothing to scrub)
+        """Removes what `_erase` left of the rows from the files."""
+
+    async def _interrupted(self, error: BaseException) -> None:  # noqa: B027 (optional)
+        """Called when a step raises or is cancelled."""
+
+    async def _background_pass(self) -> None:
+        await self.catch_up()
+
+    # The loop.
+
+    def store_changed(self, erased_rows: Sequence[int]) -> None:
+        """Must be called after each commit, before the writer gets its reply."""
+        self.erasure_count += bool(erased_rows)
+        self._erased += erased_rows
+        if len(self._erased) > ERASED_ROWS_MAX:
+            self.recheck_erasures()
+            self._erased = []
+        self._changed.set()
+
+    def recheck_erasures(self) -> None:
+        """Makes the next catch-up go through the store's whole list of erased rows."""
+        self._recheck_after = Row(0)
+        self._restart_count += 1
+
+    async def follow(self, is_awaited: Callable[[], bool]) -> None:
+        """Catches up after commits until cancelled. `is_awaited()` says that a client waits."""
+        self._is_awaited = is_awaited
+        while True:
+            with trio.move_on_after(self.idle_s):
+                await self._changed.wait()
+            await trio.sleep(self.gather_s)
+            self._changed = trio.Event()
+            try:
+                if self._is_needed():
+                    await self._background_pass()
+                elif self._erased:
+                    self.recheck_erasures()
+                    self._erased = []
+            except self.failures as error:
+                await trio.sleep(self._failed(error))
+                self._changed.set()
+
+    async def catch_up(self) -> None:
+        """Applies everything that is committed now. Later writes do not prolong it."""
+        last = self._reader.last_row()
+        await self.apply_erasures()
+        while not self.is_open or self.row < last:
+            await self._step(self._add)
+            await self.apply_erasures()
+
+    async def apply_erasures(self) -> None:
+        """Erases every row that is due. It opens the data only if there is such a row."""
+        while self._erased or self._erased_page():
+            await self._step(self._erase_next)
+
+    async def scrub(self) -> None:
+        """Removes every byte of the store's erased rows from the files. Raises `StoreError`."""
+        async with self._locked():
+            self.recheck_erasures()
+            await self.apply_erasures()
+            await self._scrub()
+
+    async def _step(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Does `work`, or opens the data instead if it is closed."""
+        async with self._locked():
+            try:
+                if self.is_open:
+                    await work()
+                else:
+                    await self._open()
+                    self.recheck_erasures()
+            except BaseException as error:
+                await self._interrupted(error)
+                raise
+
+    def _erased_page(self) -> Sequence[Row]:
+        if self._recheck_after is None:
+            return ()
+        rows = self._reader.erased_rows(self._recheck_after, ERASED_ROWS)
+        if not rows:
+            self._recheck_after = None
+        return rows
+
+    async def _erase_next(self) -> None:
+        queue = self._erased  # an overflow replaces the list during the await
+        if rows := queue[: self.erase_count]:
+            await self._erase(rows)
+            del queue[: len(rows)]
+        elif page := self._erased_page():
+            restart_count = self._restart_count
+            queue += await self._still_held(page)
+            if restart_count == self._restart_count:
+                self._recheck_after = page[-1]
+
+    @asynccontextmanager
+    async def _locked(self) -> AsyncIterator[None]:
+        """Takes the lock unless this task has it, so that a query can catch up while holding it."""
+        if self._lock.statistics().owner is trio.lowlevel.current_task():
+            yield
+            return
+        async with self._lock:
+            yield
+
+
+class Followers:
+    """All followers of one store. Commits and erasure passes reach them only through here."""
+
+    def __init__(self, *followers: StoreFollower) -> None:
+        self._followers = list(followers)
+
+    def __iter__(self) -> Iterator[StoreFollower]:
+        return iter(self._followers)
+
+    def add(self, follower: StoreFollower) -> None:
+        """Must be called before the driver runs."""
+        self._followers.append(follower)
+
+    def store_changed(self, erased_rows: Sequence[int]) -> None:
+        for each in self._followers:
+            each.store_changed(erased_rows)
+
+    async def scrub(self) -> None:
+        """Scrubs the followers whose files are in the home."""
+        for each in self._followers:
+            if each.is_local:
+                await each.scrub()
