@@ -22,6 +22,7 @@ from hive.policy.model import (
     ACTION_NAMES,
     AGENT_ACTIONS,
     AGGREGATE,
+    CLIENT_CUSTODY,
     CUSTODY_CLASSES,
     HOLD,
     NEWER_SETTINGS,
@@ -35,7 +36,7 @@ from hive.policy.model import (
     line_of,
 )
 from hive.trust.capability import covers_namespace
-from hive.wire.version import AGGREGATES, EXTENSIONS
+from hive.wire.version import AGGREGATES, EXTENSIONS, RECOVERY
 
 NAME_COUNT_MAX: Final = 16
 TEST_COUNT_MAX: Final = 64
@@ -304,6 +305,8 @@ def parse(source: str) -> Policy:
     is_tested = any(each.request.action == AGGREGATE or each.request.custody for each in tests)
     if is_tested or re.search(rf'Action\s*::\s*"{AGGREGATE}"', found.get("rules", "")):
         protocols.append(AGGREGATES)
+    if CLIENT_CUSTODY in (*found.get("custody", ()), *(each.request.custody for each in tests)):
+        protocols.append(RECOVERY)
     return Policy(**found, tests=tests, source=source, protocol=max(protocols))
 
 

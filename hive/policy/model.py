@@ -37,7 +37,16 @@ AGGREGATE: Final = "aggregate"
 AGENT_ACTIONS: Final = (*ACTION_NAMES.values(), "recall", AGGREGATE)
 HOLD: Final = "hold"
 """A node stores the namespace. The table decides this; Cedar rules are about agents."""
-CUSTODY_CLASSES: Final = ("pkcs11", "vault", "ssh-agent", "file-sealed", "file-unlock")
+CLIENT_CUSTODY: Final = "client"
+"""The agent keeps its key and signs for itself. Policies can name it from wire protocol 7."""
+CUSTODY_CLASSES: Final = (
+    CLIENT_CUSTODY,
+    "pkcs11",
+    "vault",
+    "ssh-agent",
+    "file-sealed",
+    "file-unlock",
+)
 NEWER_SETTINGS: Final = {"aggregates": AGGREGATES, "custody": AGGREGATES}
 """The wire protocol that introduced each setting, if policies are older."""
 

@@ -43,7 +43,7 @@ from hive.wire.clock import (
     hlc_wall_us,
     iso_time,
 )
-from hive.wire.ids import DeltaId, Inception, RecordId
+from hive.wire.ids import ZERO_DIGEST, DeltaId, Inception, RecordId
 
 PARKED_US_MAX: Final = 6 * SECOND_US
 """How long a write waits for a lease."""
@@ -80,6 +80,7 @@ class _Request:
     is_declined: bool = False
     has_lost_lease: bool = False
     is_reissue: bool = False
+    presigned: tuple[Unsigned, bytes] | None = None
 
 
 @dataclass(slots=True)
@@ -180,7 +181,7 @@ class Authoring:
             return [Reply(request, Authored(()))]
         key = (command.agent, command.namespace)
         job = self._jobs.setdefault(key, _Job(command.agent, command.namespace))
-        job.requests.append(_Request(request, deque(command.drafts)))
+        job.requests.append(_Request(request, deque(command.drafts), presigned=command.presigned))
         self._queued += len(command.drafts)
         return self._fly(job, now)
 
@@ -196,6 +197,29 @@ class Authoring:
             return refusal
         unsigned = compose(self._pen(job, leaf), (_SAMPLE,), head, *self._time(now, []))
         return self._ingress.dry_run(sign_off(unsigned, bytes(64))[0], now)
+
+    def prepare(self, command: Author, head: Head | None, now: Now) -> list[Unsigned] | Refusal:
+        """Composes batches for an agent that signs for itself, after `head` or the log's own.
+
+        A signed position can never be used again, so this first tries what ingress would refuse.
+        """
+        if refusal := self._command_refusal(command, now):
+            return refusal
+        job, leaf = _Job(command.agent, command.namespace), self._leaf(command.agent, now)
+        assert leaf is not None
+        if not self._core.gate.has_lease(job.namespace, now):
+            return _no_lease(job.namespace)
+        batches, stored = list[Unsigned](), self._head(job)
+        if refusal := self._log_refusal(job, stored, now):
+            return refusal
+        for at in range(0, len(command.drafts), BATCH_COUNT_MAX):
+            some = command.drafts[at : at + BATCH_COUNT_MAX]
+            drafts = [self.citing(draft, job.namespace) for draft in some]
+            last = batches[-1].head if batches else head or stored
+            batches.append(compose(self._pen(job, leaf), drafts, last, *self._time(now, drafts)))
+        if batches and head is None:
+            return self._ingress.dry_run(sign_off(batches[0], bytes(64))[0], now) or batches
+        return batches
 
     def _command_refusal(self, command: Author, now: Now) -> Refusal | None:
         if not is_namespace(command.namespace):
@@ -293,11 +317,17 @@ class Authoring:
         chain = chain_digest(job.author, self._core.own.inception, job.namespace)
         newest = Hlc(max(newest, self._core.quarantine.withdrawn.last_hlc(chain)))
         drafts = [self.citing(draft, job.namespace) for draft in drafts]
-        job.unsigned = compose(self._pen(job, leaf), drafts, head, newest, wall_us)
+        job.unsigned, provided = job.requests[0].presigned or (
+            compose(self._pen(job, leaf), drafts, head, newest, wall_us),
+            b"",
+        )
+        if provided and job.unsigned.run.previous != (head.delta if head else ZERO_DIGEST):
+            job.unsigned = None  # ingress would take it for a fork, and quarantine the agent
+            return self._fail(job, Refusal(refusals.BROKEN_CHAIN, "the log has moved on"))
         token = self._core.tokens.fresh()
         self._signing[token] = job
         outer = self._core.tokens.route("draft", token)
-        return [SignAs(outer, leaf.key.digest, job.unsigned.label, job.unsigned.subject)]
+        return [SignAs(outer, leaf.key.digest, job.unsigned.label, job.unsigned.subject, provided)]
 
     def citing(self, draft: Draft, namespace: str) -> Draft:
         """The draft as it is signed: a parent is blinded if some holder of `namespace` may not
@@ -373,7 +403,9 @@ class Authoring:
             return []
         job.is_flying = False
         effects = self._share(job, outcome.admitted, outcome.flight)
-        if outcome.refused and outcome.refused[0].reason not in (refusals.GAP, refusals.NO_LEASE):
+        is_presigned = job.requests and job.requests[0].presigned
+        retried = () if is_presigned else (refusals.GAP, refusals.NO_LEASE)
+        if outcome.refused and outcome.refused[0].reason not in retried:
             effects += self._refused(job, outcome.refused[0], now)
         return [*effects, *self._fly(job, now)]
 

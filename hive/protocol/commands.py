@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from hive.memory.authoring import Draft
+from hive.memory.authoring import Draft, Unsigned
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.log import Held
 from hive.protocol.refusals import Refusal
@@ -19,6 +19,8 @@ class Author:
     agent: Inception
     namespace: str
     drafts: tuple[Draft, ...]
+    presigned: tuple[Unsigned, bytes] | None = None
+    """The drafts as `Authoring.prepare` composed them, and the signature of the agent's client."""
 
 
 @dataclass(frozen=True, slots=True)

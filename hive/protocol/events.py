@@ -253,6 +253,8 @@ class SignAs:
     key: Digest
     label: str
     digest: Digest
+    provided: bytes = b""
+    """The signature, if the key is a client's and has already signed. Ingress verifies it."""
 
 
 @dataclass(frozen=True, slots=True)

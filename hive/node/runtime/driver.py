@@ -481,7 +481,9 @@ class Driver:
 
     def _sign(self, effect: ev.SignAs) -> None:
         named = self.signers.find(effect.key)
-        if named is None:
+        if effect.provided:
+            self.post(SignatureMade(effect.token, effect.provided))
+        elif named is None:
             self.log.write("error", "key_missing", key=effect.key.hex())
             self.post(SignatureMade(effect.token, b""))
         elif named.is_fast:
