@@ -223,7 +223,7 @@ _REST: Final = b""
 
 
 class Links:
-    """Every link; `post` takes the peer's events, `serve_anonymous` serves anonymous streams.
+    """All links. `post` takes the peer's events, and `answer` serves requests to the issuer.
 
     Peers that run in one process should share one `dials` limiter.
     """
@@ -233,7 +233,7 @@ class Links:
         carrier: StreamCarrier,
         post: Callable[[ev.Event], None],
         has_room: Callable[[PeerId], Awaitable[None]],
-        serve_anonymous: Callable[[FrameStream, bytes], Awaitable[bool]],
+        answer: Callable[[FrameStream, bytes], Awaitable[bool]],
         config: LinkConfig = LinkConfig(),
         dials: trio.CapacityLimiter | None = None,
     ) -> None:
@@ -241,7 +241,7 @@ class Links:
         self._carrier = carrier
         self._post = post
         self._has_room = has_room
-        self._serve_anonymous = serve_anonymous
+        self._answer = answer
         self._config = config
         self._links: dict[PeerId, Link] = {}
         self._dialling: dict[PeerId, None] = {}
@@ -330,7 +330,7 @@ class Links:
     async def _serve_anonymous(self, stream: FrameStream) -> None:
         """Enrolment and renewal; a few small frames, then goodbye."""
         while (untrusted := await stream.receive()) is not None:
-            if not await self._serve_anonymous(stream, untrusted):
+            if not await self._answer(stream, untrusted):
                 return
 
     async def _hold(self, peer: PeerId, stream: FrameStream, *, is_ours: bool) -> None:
@@ -451,7 +451,7 @@ class Links:
                 continue
             if not link.is_tired:  # else who talks on keeps it from resting, and what waits here
                 link.touch()
-            if not await self._serve_anonymous(stream, untrusted):
+            if not await self._answer(stream, untrusted):
                 self._post(ev.FrameReceived(peer, untrusted))
             await self._has_room(peer)
 
