@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -13,6 +13,19 @@ from ..inputs import ALLOW, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
 from ..output import table
 from ..session import Session
 from ..times import moment
+from .token import duration_s
+
+BATCH_COUNT: Final = 1_000
+NAMES_BYTES_MAX: Final = 16 * 1024 * 1024
+PRIVATE_ACTIONS: Final = (
+    "remember",
+    "recall",
+    "link",
+    "invalidate",
+    "entity",
+    "supersede",
+    "forget_own",
+)
 
 
 @group("agent", example="hive agent list")
@@ -112,12 +125,93 @@ def join(session: Session, invite: Path, custody: str = "") -> None:
     session.emit(made, _shown([made]))
 
 
-@command("list", example="hive agent list --json")
-def list_(session: Session) -> None:
-    """List this node's agents and their capabilities."""
-    found = session.call("agents")
+@command(
+    "issue-many",
+    example="hive agent issue-many names.txt --private acme/users --tokens --json",
+)
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
+@click.option(
+    "--allow",
+    "allowed",
+    type=ALLOW,
+    multiple=True,
+    metavar="PREFIX=ACTIONS",
+    help="Grant a capability to every agent (repeatable).",
+)
+@click.option(
+    "--private",
+    type=NAMESPACE,
+    metavar="PREFIX",
+    help="Let each agent write, recall and forget its own memories under PREFIX/NAME.",
+)
+@click.option("--assertion", "assertions", multiple=True, help="An assertion about every agent.")
+@click.option("--tokens", is_flag=True, help="Also create and print a bearer token for each.")
+def issue_many(
+    session: Session,
+    file: Path,
+    allowed: tuple[dict[str, Any], ...],
+    private: str | None,
+    assertions: tuple[str, ...],
+    tokens: bool,
+) -> None:
+    """Issue an agent with a derived key for each name in FILE (one a line, `-` for stdin).
+
+    Agents are issued 1,000 at a time. If a batch fails, the agents issued before it are still
+    printed.
+    """
+    if not (allowed or private):
+        raise click.UsageError("give the agents their rights with --allow or --private")
+    names = read_file_bounded(file, NAMES_BYTES_MAX).decode("utf-8-sig", "replace").split()
+    if not names:
+        raise click.UsageError(f"{file} contains no names")
+
+    def item(name: str) -> dict[str, Any]:
+        own = [{"prefix": f"{private}/{name}", "actions": PRIVATE_ACTIONS}] if private else []
+        rights = [{**each, "assertions": list(assertions)} for each in (*own, *allowed)]
+        return {"name": name, "capabilities": rights}
+
+    issued: list[dict[str, str]] = []
+    try:
+        with session.client() as client:
+            for start in range(0, len(names), BATCH_COUNT):
+                items = [item(name) for name in names[start : start + BATCH_COUNT]]
+                issued += client.call("agent_issue_many", items=items, tokens=tokens)["agents"]
+    finally:
+        if issued:
+            session.emit({"agents": issued}, table([tuple(each.values()) for each in issued]))
+
+
+@command("list", example="hive agent list --prefix support- --idle-for 30d")
+@click.option("--prefix", help="Only names that start with this text.")
+@click.option("--assertion", help="Only agents with this assertion.")
+@click.option(
+    "--used-within",
+    "used_within_s",
+    metavar="DURATION",
+    callback=duration_s,
+    help="Only agents that made a call this recently, such as 15m or 12h.",
+)
+@click.option(
+    "--idle-for",
+    "idle_for_s",
+    metavar="DURATION",
+    callback=duration_s,
+    help="Only agents that made no call for this long, such as 30d.",
+)
+@click.option("--after", metavar="NAME", help="Continue after this name.")
+@click.option(
+    "--limit", type=click.IntRange(1, BATCH_COUNT), help="Agents on one page.  [default: 1000]"
+)
+def list_(session: Session, **options: Any) -> None:
+    """List this node's agents by name, with their rights, assertions and last use."""
+    given = {name: value for name, value in options.items() if value}
+    found = session.call("agents", **given)
     session.emit(found, _shown(found["agents"]))
-    if not found["agents"]:
+    if found.get("next"):
+        session.say(f"There are more. Continue with --after {found['next']}.")
+    elif not found["agents"] and given:
+        session.say("No agent matches.")
+    elif not found["agents"]:
         session.say("No agents yet. Run `hive doctor` to see how to add one.")
 
 
@@ -135,19 +229,24 @@ def _shown(agents: list[dict[str, Any]]) -> str:
         rights = "; ".join(
             f"{right['prefix'] or 'everywhere'}: {','.join(right['actions'])}"
             + (f" from {','.join(right['regions'])}" if right["regions"] else "")
+            + (f" asserting {','.join(right['assertions'])}" if right["assertions"] else "")
             for right in each["capabilities"]
         )
-        state = "valid until" if each["valid"] else "not valid, expiry"
-        rows.append(
-            (
-                each["name"],
-                each["inception"][:12],
-                f"{state} {moment(each['not_after_ms'])}",
-                rights,
-            )
-        )
+        used = f"used {moment(ms)}" if (ms := each.get("last_use_ms")) else "no recorded use"
+        rows.append((each["name"], each["inception"][:12], _state(each), used, rights))
     return table(rows)
 
 
-for _command in (issue, join, list_, renew):
+def _state(agent: dict[str, Any]) -> str:
+    expiry = moment(agent["not_after_ms"])
+    if agent["valid"]:
+        return f"valid until {expiry}"
+    if agent.get("revoked"):
+        return "not valid, revoked"
+    return (
+        "idle, renewed on use" if agent.get("key") == "derived" else f"not valid, expiry {expiry}"
+    )
+
+
+for _command in (issue, issue_many, join, list_, renew):
     agent.add_command(_command)

@@ -22,6 +22,7 @@ from ..times import moment
 
 if TYPE_CHECKING:
     from hive.custody.file import FileKeyring
+    from hive.custody.keyfile import KeySeries
 
 _DIRECTORY = click.option(
     "--dir",
@@ -140,11 +141,12 @@ def backup(
 ) -> None:
     """Back up all keys to one file, encrypted with a separate passphrase.
 
-    Use --only to select keys, for example to run an agent on a second machine.
+    The key `seeds` covers all agents with derived keys, including those issued later. Use --only to
+    select keys, for example to run an agent on a second machine.
     """
     keyring = _opened(session, directory)
     secret = session.secret(backup_passphrase_fd, "Backup passphrase", is_new=True)
-    names = keyring.backup(file, secret, only=only)
+    names = keyring.backup(file, secret, only=only, derived=_derived(session, keyring, only))
     data = {"file": str(file), "keys": list(names)}
     session.emit(data, f"{file}: {', '.join(names)}")
     if outside := sorted({k["name"] for k in keyring.describe() if k["uri"]} & set(names)):
@@ -152,6 +154,34 @@ def backup(
             f"The backup holds only references to the device keys of {', '.join(outside)}. "
             "Back up the device with its own tools."
         )
+
+
+def _derived(session: Session, keyring: FileKeyring, names: Sequence[str]) -> list[KeySeries]:
+    """The derived agent keys among these names, without the seeds that they come from."""
+    from hive.custody.keyfile import KeySeries
+    from hive.node.home import AGENT_PREFIX
+    from hive.trust.keys import ED25519
+
+    derived, found = keyring.derived(), []
+    for key in [each for each in names if derived and each not in keyring.names()]:
+        name = key.removeprefix(AGENT_PREFIX)
+        for agent in session.call("agents", prefix=name, limit=1)["agents"]:
+            digests = [bytes.fromhex(each) for each in agent["key_digests"]]
+            secrets = derived.secrets(name, agent["generation"], digests)
+            if key == AGENT_PREFIX + agent["name"] and len(secrets) == len(digests):
+                found.append(KeySeries.of(key, ED25519, secrets))
+    return found
+
+
+@command("reseed", example="hive keys reseed")
+def reseed(session: Session) -> None:
+    """Derive new agent keys from a new seed, after the keyring may have been stolen.
+
+    An existing agent moves to the new seed when its key is rotated twice.
+    """
+    done = session.call("keys_reseed")
+    session.emit(done, "New agent keys now come from a new seed.")
+    session.say("Make a new key backup: `hive keys backup FILE`.")
 
 
 @command("recover", example="hive keys recover keys.backup --backup-passphrase-fd 3 3<secret")
@@ -225,5 +255,5 @@ def _opened(session: Session, directory: Path | None, *, is_made: bool = False) 
     return opened(session, where)
 
 
-for _command in (list_, unlock, relocate, rotate, session_, backup, recover):
+for _command in (list_, unlock, relocate, rotate, session_, backup, reseed, recover):
     keys.add_command(_command)

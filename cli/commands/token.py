@@ -15,7 +15,8 @@ from ..times import moment
 _UNIT_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 7 * 86_400}
 
 
-def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> int | None:
+def duration_s(ctx: click.Context, param: click.Parameter, text: str | None) -> int | None:
+    """The callback of an option that takes a duration."""
     if text is None:
         return None
     if not re.fullmatch("[1-9][0-9]{0,9}[smhdw]", text):
@@ -34,7 +35,7 @@ def token() -> None:
     "--expires-in",
     "expires_in_s",
     metavar="DURATION",
-    callback=_seconds,
+    callback=duration_s,
     help="Its lifetime, such as 12h or 30d.  [default: until revoked]",
 )
 @click.option("--label", default="", help="A note on what the token is for.")
@@ -51,9 +52,12 @@ def create(session: Session, **options: Any) -> None:
 
 
 @command("list", example="hive token list")
-def list_(session: Session) -> None:
-    """List tokens, without their secrets."""
-    found = session.call("token_list")
+@click.option("-a", "--agent", help="Only the tokens of this agent.")
+@click.option("--offset", type=click.IntRange(min=0), help="Skip this many tokens.")
+def list_(session: Session, agent: str | None = None, offset: int | None = None) -> None:
+    """List tokens, oldest first and without their secrets."""
+    given = {"agent": agent, "offset": offset}
+    found = session.call("token_list", **{name: each for name, each in given.items() if each})
     rows = [
         (
             each["id"],
@@ -65,6 +69,8 @@ def list_(session: Session) -> None:
         for each in found["tokens"]
     ]
     session.emit(found, table([("id", "agent", "created", "expires", "label"), *rows]))
+    if found.get("has_more"):
+        session.say(f"There are more. Continue with --offset {(offset or 0) + len(rows)}.")
 
 
 @command("revoke", example="hive token revoke 5d41402abc4b")
@@ -89,7 +95,7 @@ def revoke(session: Session, id: str) -> None:
     metavar="DURATION",
     default="15m",
     show_default=True,
-    callback=_seconds,
+    callback=duration_s,
     help="Its lifetime, up to 24h.",
 )
 def task_(session: Session, actions: str, **options: Any) -> None:

@@ -117,7 +117,7 @@ class SharedState:
 
 def agent_name(node: Node, agent: Inception) -> str:
     """The name of one of this node's agents; "" if it has no record here."""
-    record = node.peer.record_sync.agents.get(agent)
+    record = node.agents.record_of(agent)
     signed = node.peer.core.trust.signed(record) if record else None
     return signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
 
@@ -125,9 +125,8 @@ def agent_name(node: Node, agent: Inception) -> str:
 def find_agent(node: Node, name: str | None) -> Inception:
     """An agent of this node by name or hex inception; without a name, the default agent."""
     wanted = name or node.settings.agent
-    for agent in node.peer.record_sync.agents if wanted else ():
-        if wanted in (agent_name(node, agent), agent.hex()):
-            return agent
+    if wanted and (agent := node.agents.find(wanted)):
+        return agent
     raise NotFound(
         f"no agent {wanted[:ECHO_MAX]!r} on this node" if wanted else "this node has no agent yet",
         hint=f"{agent_remedy(node)}; see `hive agent list`",
@@ -197,7 +196,7 @@ class Call:
     @property
     def _agent_chain(self) -> Chain:
         if self._chain is None:
-            record = self.node.peer.record_sync.agents.get(self.agent)
+            record = self.node.agents.record_of(self.agent)
             if record and self._read_only:
                 self._chain = reading_chain(self.core, record, self._now)
             elif record:

@@ -62,6 +62,12 @@ class Api:
         """Raises unless the caller's token and record are still valid. `call` does this itself."""
         Call(self.node, self._shared, caller, None, read_only=True)
 
+    async def prepare(self, caller: Caller, agent: str | None = None) -> None:
+        """Loads the acting agent and renews its record if it expired while the agent was idle."""
+        agents = self.node.agents
+        if acting := caller.agent or agents.find(agent or self.node.settings.agent):
+            await agents.use(acting)
+
     def as_agent(self, name: str) -> Caller:
         """For an operator who restricts itself to one agent; "" is the default agent."""
         return Caller(find_agent(self.node, name))
@@ -96,6 +102,8 @@ class Api:
             raise read_only.refusal()
         named = dict(arguments)
         agent = named.pop("agent", None) if found.agents else None
+        if found.agents:
+            await self.prepare(caller, agent)
         call = Call(self.node, self._shared, caller, agent, found.read_only)
         try:
             result = cast("View", await found.handler(call, **resolve_scope(call, found, named)))

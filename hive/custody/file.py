@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from hive.custody import device
+from hive.custody.derived import SEEDS, SHARED_SEED, DerivedKeys
 from hive.custody.device import DeviceSigner
 from hive.custody.folder import MARK, SUFFIX, is_keyring, key_files
 from hive.custody.keyfile import (
@@ -125,8 +126,27 @@ class FileKeyring:
             raise KeyExists(f"a key named {name!r} already exists", hint="choose another name")
         if len(names) >= KEY_COUNT_MAX:
             raise StateError(
-                f"the keyring is full ({KEY_COUNT_MAX} keys)", hint="use another directory"
+                f"the keyring is full ({KEY_COUNT_MAX} keys)",
+                hint="issue agents without --custody: their keys are derived and need no file",
             )
+
+    def derived(self) -> DerivedKeys:
+        """The agent keys that this keyring's seeds give."""
+        own = self._read(SEEDS).keys if self._path(SEEDS).exists() else ()
+        shared = self._read(SHARED_SEED).keys[:1] if self._path(SHARED_SEED).exists() else ()
+        seeds, common = (
+            [key for key in dict.fromkeys(keys) if isinstance(key, bytes)] for keys in (own, shared)
+        )
+        return DerivedKeys(seeds, self.custody_class, common)
+
+    def add_seed(self) -> None:
+        """Appends a seed for derived keys, durably. Earlier seeds stay, for the keys they gave."""
+        seeds = [*self.derived().seeds, self._entropy(SEED_BYTES)]
+        if len(seeds) > 2 + STAGED_COUNT_MAX:
+            hint = "issue further agents on another node"
+            raise StateError(f"the keyring already has {len(seeds) - 1} seeds", hint=hint)
+        # A key file has at least two slots.
+        self._write(KeySeries.of(SEEDS, ED25519, seeds * 2 if len(seeds) == 1 else seeds))
 
     def signer(self, name: str) -> StoredKey:
         """The present key."""
@@ -148,6 +168,7 @@ class FileKeyring:
         return [
             {**device.describe(name, signer), "role": ("current", "next", "staged")[min(at, 2)]}
             for name in self.names()
+            if name != SEEDS
             for at, signer in enumerate(self.signers(name))
         ]
 
@@ -240,16 +261,18 @@ class FileKeyring:
         passphrase: bytes,
         cost: PassphraseCost = INTERACTIVE,
         only: Sequence[str] = (),
+        derived: Sequence[KeySeries] = (),
     ) -> tuple[str, ...]:
-        """Writes all keys, or only some, as one sealed file; gives their names.
+        """Writes all keys, or only some, to a new encrypted file and returns their names.
 
-        Never overwrites a file.
+        `derived` supplies the keys of names in `only` that have no key file.
         """
         if path.exists():
             raise StateError(
                 f"{path} exists", hint="choose another file; backups are never overwritten"
             )
-        entries = tuple(self._read(name) for name in only or self.names())
+        supplied = {entry.name: entry for entry in derived}
+        entries = tuple(supplied.get(name) or self._read(name) for name in only or self.names())
         lock = Lock.of(passphrase, self._entropy(SALT_BYTES), cost)
         write_private(path, lock.seal(pack(entries), self._entropy(NONCE_BYTES)))
         return tuple(entry.name for entry in entries)

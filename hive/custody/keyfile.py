@@ -34,6 +34,8 @@ from hive.wire.schema import Many, Part, Record, label_of_untrusted, part, recor
 
 KEY_TITLE: Final = "HIVE SEALED KEYS"
 KEY_COUNT_MAX: Final = 128
+_ENTRY_COUNT_MAX: Final = KEY_COUNT_MAX + 1
+"""A full keyring still takes the seeds of derived keys."""
 STAGED_COUNT_MAX: Final = 16
 _SEALED_BYTES_MAX: Final = 40_000
 
@@ -55,7 +57,7 @@ class KeyEntry(Part):
 class Keys(Record):
     """What is inside the box; a key file holds one entry, a backup all, a keyring's mark none."""
 
-    entries: Annotated[tuple[KeyEntry, ...], Many(KEY_COUNT_MAX)]
+    entries: Annotated[tuple[KeyEntry, ...], Many(_ENTRY_COUNT_MAX)]
 
 
 @part
@@ -113,7 +115,7 @@ class KeySeries(Part):
 class KeySeriesList(Record):
     """Takes the place of `Keys` if a key is in a device, or if several are staged."""
 
-    entries: Annotated[tuple[KeySeries, ...], Many(KEY_COUNT_MAX)]
+    entries: Annotated[tuple[KeySeries, ...], Many(_ENTRY_COUNT_MAX)]
 
 
 def pack(entries: Sequence[KeySeries]) -> Keys | KeySeriesList:
@@ -252,6 +254,12 @@ def write_private(path: Path, content: bytes) -> None:
         raise StoreError(
             f"{path} cannot be written: {error.strerror}", hint="nothing was changed"
         ) from error
+
+
+def remove_durably(path: Path) -> None:
+    """Deletes a file, so that a crash cannot bring it back."""
+    path.unlink()
+    _sync_directory(path.parent)
 
 
 def _sync_directory(directory: Path) -> None:

@@ -26,6 +26,8 @@ from hive.node import clocks, signing
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
 from hive.node.home import DATAGRAM, NODE, Home, datagram_key, software_key
 from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
+from hive.node.identity.agent_table import AgentTable
+from hive.node.identity.agents import Agents
 from hive.node.identity.certificate import NodeCertificate
 from hive.node.identity.devices import DeviceMonitor
 from hive.node.identity.records import (
@@ -142,6 +144,17 @@ class Node:
         self.renewal.finish_rotations()
         records = self.peer.record_sync
         self.sessions = Sessions(core, records, self.signers, keyring, self.admits, log)
+        self.agents = Agents(
+            AgentTable(home.path),
+            core,
+            records.agents,
+            self.signers,
+            self.issuer_service,
+            self.renewal,
+            self.admit,
+            lambda letter: self._renew(letter, is_online=self.address is not None),
+            log,
+        )
         self.certificate = NodeCertificate(home.leaf, core, self.issuer_service, log)
         self.peer_cache = PeerCache(home, settings.bootstrap, log)
         self.org_peers = OrgPeers(self.peer, store, self.peer_cache)
@@ -294,6 +307,7 @@ class Node:
         ):
             await self._renew(letter, is_online=is_online)
         await self.sessions.renew(self.renewal.agents())
+        await self.agents.maintain()
         if is_online or self.issuer_service.is_open:
             await end_former_generations(self)
 
@@ -625,6 +639,7 @@ async def _driven(node: Node) -> AsyncIterator[Node]:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(node.indexer.close)
             await node.graph.close()
+            await node.agents.close()
             if node.postgres:
                 node.postgres.database.close()
 

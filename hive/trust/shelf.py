@@ -102,6 +102,10 @@ class Shelf:
                 if self._is_superseded(id, now_ms):
                     self._cached[id] = None
 
+    def unpin(self, key: PublicKey) -> None:
+        """Makes the records of a key evictable."""
+        self._cached.update(self._members.get(key, {}))
+
     def _is_superseded(self, record_id: RecordId, now_ms: int) -> bool:
         record = self._leaves[record_id].record
         if isinstance(record, NodeRecord):

@@ -373,6 +373,11 @@ class TrustState:
             self._revocations.add(revocation, case.signer.record)
         return None
 
+    def unpin(self, key: PublicKey) -> None:
+        """Lets the records of a key that this node no longer holds leave memory."""
+        for shelf in self._shelves.values():
+            shelf.unpin(key)
+
     def _is_pinned(self, record: Record) -> bool:
         return isinstance(record, NodeRecord) or self._holds(links.keys_of(record)[0].digest)
 
@@ -486,9 +491,11 @@ class TrustState:
     def load_series(self, series: Iterable[bytes], now_ms: int) -> list[Signed[Record]]:
         """Loads the current records of some series of the store's index."""
         stored = self.stored
-        found = [
-            s for each in series if stored for s in stored.current(each, now_ms, self.chain_of)
-        ]
+
+        def counts(id: RecordId) -> object:
+            return self.load(id, now_ms) and self.chain_of(id)
+
+        found = [s for each in series if stored for s in stored.current(each, now_ms, counts)]
         return [signed for signed in found if self.load(signed.id, now_ms)]
 
     def load_key(self, key: PublicKey, now_ms: int) -> None:

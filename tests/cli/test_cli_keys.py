@@ -57,3 +57,22 @@ def test_a_key_from_before_one_rotation_serves_for_the_last_time(backup: Path) -
 
 def test_a_key_that_was_not_rotated_since_needs_no_word(backup: Path) -> None:
     assert recovered(backup, "agent-me", 0) == ""
+
+
+def test_a_key_backup_covers_derived_agents_that_are_issued_after_it(folder: Path) -> None:
+    done(f"init {HOME}")
+    for name in ("ada", "bob"):
+        (folder / "names").write_text(name)
+        assert "hive_" in done(f"agent issue-many names --private home --tokens {HOME}").stdout
+        if name == "ada":
+            done(f"keys backup all.keys {secret(folder)} {HOME}")
+    done(f"keys backup bob.keys --only agent-bob {secret(folder)} {HOME}")
+    write = f"remember note --agent bob --namespace home/bob {HOME}"
+    for file, recovered_name in (("all.keys", "seeds"), ("bob.keys", "agent-bob")):
+        (folder / "home" / "keys" / "seeds.key").unlink()
+        assert typed(write).exit_code
+        assert done(f"keys recover {file} {secret(folder)} {HOME}").stdout.strip() == recovered_name
+        done(write)
+    listed = done(f"agent list --used-within 1h --prefix b {HOME}").stdout
+    assert listed.startswith("bob")
+    assert " used " in listed

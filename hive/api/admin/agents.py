@@ -1,21 +1,24 @@
 """Issues, enrols, lists and renews a node's agents.
 
-An agent's key stays in the node's keyring, a device or ssh-agent. A node that cannot issue enrols
-agents by invite and sends only the public key.
+An agent's key is in a key file, a device or ssh-agent, or is derived from a seed in the keyring.
+A node that cannot issue enrols agents by invite and sends only the public key.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, Final
 
 import trio
 
 from hive.api.arguments import require_namespace
+from hive.api.pacing import paced_map
 from hive.errors import ConfigError, StateError
 from hive.node import clocks, config, signing
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
+from hive.node.identity.agent_table import CLIENT, AgentFilter, AgentRow, assertions_of
+from hive.node.identity.agents import NewAgent, require_hours
 from hive.node.identity.records import agent_renewal
 from hive.node.issuer.client import ungranted
 from hive.node.issuer.enrolment import enrol
@@ -29,6 +32,12 @@ from hive.trust.keys import PublicKey
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord
 from hive.wire.ids import DIGEST_BYTES, Digest
+
+KEY_FILE_COUNT: Final = 64
+"""Agents that are issued one at a time get a key file until the keyring has this many.
+
+A small home thus stays as earlier releases know it, and half of the keyring is left for devices.
+"""
 
 
 def capabilities_of(plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
@@ -86,27 +95,49 @@ def _capability_views(capabilities: Sequence[Capability]) -> list[View]:
 
 
 def agents(node: Node) -> list[View]:
-    """The agents of this node's keyring."""
-    core, now = node.peer.core, clocks.read()
-    listed = []
-    for name, signed in node.renewal.agents().items():
-        chain = core.live_chain(signed.id, now)
-        listed.append(_agent_view(name, signed, is_valid=chain is not None))
-    return listed
+    """The agents that have a key file."""
+    return [agent_view(node, name, signed) for name, signed in node.renewal.agents().items()]
 
 
-def _agent_view(name: str, signed: Signed[AgentRecord], *, is_valid: bool) -> View:
-    record = signed.record
+async def agent_page(node: Node, wanted: AgentFilter, count: int) -> View:
+    """Matching agents by name; `next` is the `after` of the next page, or None."""
+    listed, last = await node.agents.page(wanted, count)
+    return {"agents": [_view(node, *each) for each in listed], "next": last or None}
+
+
+def agent_view(node: Node, name: str, signed: Signed[AgentRecord]) -> View:
+    """What `hive agent list` shows of one agent."""
+    row = node.agents.row(name, signed.record)
+    return _view(node, row, signed, node.agents.last_use_ms(row.inception))
+
+
+def _view(node: Node, row: AgentRow, signed: Signed[AgentRecord], last_use_ms: int) -> View:
+    core, record, now = node.peer.core, signed.record, clocks.read()
+    core.trust.load(signed.id, now.wall_us // 1_000)
     return {
-        "name": name,
+        "name": row.name,
         "inception": record.inception.hex(),
         "generation": record.generation,
         "record": signed.id.hex(),
-        "valid": is_valid,
+        "valid": core.live_chain(signed.id, now) is not None,
+        "revoked": core.is_known_revoked(signed.id),
+        "key": row.custody,
+        "key_digests": [record.key.digest.hex(), record.next_key_digest.hex()],
+        "origin": row.origin,
         "custody_class": record.custody_class,
         "not_after_ms": record.not_after_ms,
+        "last_use_ms": last_use_ms or None,
+        "assertions": assertions_of(record),
         "capabilities": _capability_views(record.capabilities),
     }
+
+
+async def issue_agents(
+    node: Node, items: Sequence[tuple[str, Sequence[Mapping[str, Any]]]], hours: int
+) -> list[Signed[AgentRecord]]:
+    """Issues an agent with a derived key for each name and list of capabilities."""
+    wanted = await paced_map(lambda item: NewAgent(item[0], _wanted(node, item[1]), hours), items)
+    return await node.agents.create(wanted)
 
 
 async def issue_agent(
@@ -117,24 +148,43 @@ async def issue_agent(
     ssh_keys: Sequence[str] = (),
     custody: str = "",
 ) -> View:
-    """A new agent of this node: its key is made here and never leaves, or is the ssh-agent's.
+    """Issues one agent. Its key is created here, or in a device, or is already in ssh-agent.
 
     `ssh_keys` are two keys of the ssh-agent, by comment or fingerprint: the agent's, and the one
     that its first rotation will reveal.
     """
-    if not 1 <= hours <= 24:
-        raise ConfigError(f"{hours} hours", hint="an agent record's lifetime must be 1 to 24 hours")
+    require_hours(hours)
     if len(ssh_keys) not in (0, 2):
         raise ConfigError(
             f"expected 2 ssh keys, got {len(ssh_keys)}",
             hint="specify the agent's key and its successor",
         )
     require_names(name)
+    has_file = custody or ssh_keys or node.signers.public(AGENT_PREFIX + name)
+    if has_file or not _derives_keys(node):
+        async with node.agents.creating:
+            return await _issue_with_file(node, name, capabilities, hours, ssh_keys, custody)
+    (made,) = await issue_agents(node, [(name, capabilities)], hours)
+    make_default(node, made.record)
+    return agent_view(node, name, made)
+
+
+def _derives_keys(node: Node) -> bool:
+    return bool(node.signers.derived.seeds) or len(node.keyring.names()) >= KEY_FILE_COUNT
+
+
+async def _issue_with_file(
+    node: Node,
+    name: str,
+    capabilities: Sequence[Mapping[str, Any]],
+    hours: int,
+    ssh_keys: Sequence[str],
+    custody: str,
+) -> View:
     wanted = _wanted(node, capabilities)
     parent, _ = node.issuer_service.require_agent_parent()
     narrowed(issuable_of(parent.record), wanted)  # raises before a key is made
-    if name in node.renewal.agents():
-        raise StateError(f"agent {name!r} already exists on this node", hint="choose another name")
+    node.agents.require_free(name)
     if custody and ssh_keys:
         raise ConfigError("a key has one custody", hint="give either `custody` or `ssh_keys`")
     if custody:
@@ -142,7 +192,7 @@ async def issue_agent(
     key, following = await _keys(node, AGENT_PREFIX + name, ssh_keys)
     if ssh_keys and not capabilities and (known := _issued_before(node, name, following)):
         await open_session(node, name)
-        return next(each for each in agents(node) if each["record"] == known.id.hex())
+        return agent_view(node, name, known)
     made = await signing.run(
         node.issuer_service.agent,
         name=name,
@@ -157,7 +207,7 @@ async def issue_agent(
     make_default(node, made.record)
     if not node.signers.is_fast(key):
         await open_session(node, name)
-    return _agent_view(name, made, is_valid=True)
+    return agent_view(node, name, made)
 
 
 def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentRecord] | None:
@@ -166,7 +216,7 @@ def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentReco
     A new record would give it every capability of the issuer, and undo its rotations.
     """
     node.signers.refresh()
-    known, trust = node.renewal.agents().get(name), node.peer.core.trust
+    known, trust = node.renewal.agent(name), node.peer.core.trust
     if known is None or (known.record.name, known.record.next_key_digest) != (name, following):
         return None
     chain = trust.chain_of(known.id)
@@ -234,14 +284,16 @@ async def renew_agent(node: Node, name: str) -> View:
     if reply is None:
         raise ungranted(f"{name!r} was not renewed", heard)
     await admit_own(node, reply.records)
-    return _agent_view(name, node.renewal.agents()[name], is_valid=True)
+    return agent_view(node, name, own_agent(node, name))
 
 
 def own_agent(node: Node, name: str) -> Signed[AgentRecord]:
-    """An agent of this node by name; raises `StateError`."""
-    signed = node.renewal.agents().get(name)
+    """An agent that this node can sign for, by name; raises `StateError`."""
+    signed = node.agents.signed(name)
     if signed is None:
         raise StateError(f"no agent {name!r} on this node", hint="see `hive agent list`")
+    if node.agents.row(name, signed.record).custody == CLIENT:
+        raise StateError(f"agent {name!r} keeps its own key", hint="its client renews it")
     return signed
 
 
@@ -275,7 +327,7 @@ def _require_fitting(node: Node, invite: Invite) -> None:
             "this invite is for another federation", hint="use a node of that federation"
         )
     require_names(invite.name)
-    if invite.name in node.renewal.agents():
+    if node.agents.signed(invite.name):
         raise StateError(
             f"agent {invite.name!r} already exists on this node",
             hint="ask for an invite under another name",

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 import trio
 
-from hive.api.admin.agents import admit_own, capabilities_of
+from hive.api.admin.agents import admit_own, capabilities_of, own_agent
 from hive.custody.location import PKCS11, VAULT, is_device
 from hive.custody.signer import Signer
 from hive.errors import ConfigError, NotPermitted, StateError
@@ -17,6 +17,7 @@ from hive.federation.invites import WRITER, write_token
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, NODE, require_agent_name, require_record_name
+from hive.node.identity.agents import next_key_missing
 from hive.node.identity.records import upcoming_datagram_key
 from hive.node.identity.rotation import (
     Member,
@@ -37,8 +38,10 @@ from hive.trust.invite import INVITE
 from hive.trust.issuing import NodePlace
 from hive.trust.keys import PublicKey
 from hive.trust.links import commitment_of
+from hive.trust.records import AgentRecord
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.rotation import next_generation
+from hive.wire.ids import Inception
 
 
 async def invite(
@@ -118,6 +121,14 @@ async def rotate(node: Node, name: str, ssh_key: str = "", custody: str = "") ->
     if custody and (ssh_key or key_name in node.signers.outside.names()):
         hint = "issue a new agent with `hive agent issue NAME --custody URI`"
         raise ConfigError("a key cannot move to or from ssh-agent", hint=hint)
+    if name != NODE and node.agents.signed(name) and not node.signers.public(key_name):
+        agent = own_agent(node, name)
+        _require_rotatable(node, name, cast("Signed[Member]", agent))
+        if ssh_key:
+            raise ConfigError(f"the key {name!r} is not in an ssh-agent", hint="omit --ssh-key")
+        if not custody:
+            return await _rotate_derived(node, agent)
+        await node.agents.move_to_key_file(agent)
     if key_name in node.keyring.names() and node.keyring.rotations_to(key_name, custody) > 1:
         await _rotate_once(node, name, key_name, ssh_key, custody)
     done = await _rotate_once(node, name, key_name, ssh_key, custody)
@@ -162,6 +173,31 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
         node.take_up(reply.leaf)
         if await node.certificate.reissue_in_device():
             node.present_identity()
+    return await _seal_old_key(node, name, key_name, revealed)
+
+
+async def _rotate_derived(node: Node, agent: Signed[AgentRecord]) -> View:
+    """No file changes: the new record's generation says which key to derive."""
+    old, derived = agent.record, node.signers.derived
+    key_name, generation = AGENT_PREFIX + old.name, old.generation + 1
+    revealed = derived.find(old.name, generation, old.next_key_digest)
+    if revealed is None:
+        raise next_key_missing(old.name)
+    seal_of(node.store, heads_signed_by(node.store, old))  # raises if the seal would be too large
+    make = partial(
+        next_generation,
+        old=agent,
+        key=revealed.public,
+        next_digest=derived.after(revealed, old.name, generation).public.digest,
+        now_ms=clocks.read().wall_us // 1_000,
+    )
+    node.store.apply([begun(node.store, key_name, generation)])
+    await admit_own(node, (await signed_by_issuer(node, old, revealed, make)).records)
+    node.agents.follow_rotation(Inception(old.inception))
+    return await _seal_old_key(node, old.name, key_name, revealed)
+
+
+async def _seal_old_key(node: Node, name: str, key_name: str, revealed: Signer) -> View:
     collected: dict[str, CollectedHeads] = {}
     standing = await end_former_generations(node, collected)
     return {

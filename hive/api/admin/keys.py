@@ -56,6 +56,14 @@ async def keys_unlock(call: Call, custody: str, secret: str) -> View:
     return {"devices": status(call.node)}
 
 
+@operation()
+async def keys_reseed(call: Call) -> View:
+    """Derive new agent keys from a new seed. Two rotations move an existing agent to it."""
+    async with changing_keys(call, ""), call.node.agents.creating:
+        await call.node.agents.add_seed()
+    return {"seeds": len(call.node.signers.derived.seeds)}
+
+
 @operation(destructive=True)
 async def org_rotate(
     call: Call, key: Literal["root", "org", "issuer"], custody: Custody = ""

@@ -256,6 +256,11 @@ def _previous(node: Node, current: Ended, reason: str) -> Ended:
         raise StateError(
             f"this {current.LABEL} key was never rotated", hint="see `hive org rotate`"
         )
+    if node.agents.is_leaving_former_issuer:
+        raise StateError(
+            "this node's idle agents may still depend on the previous key",
+            hint="leave the node running: it renews 256 of them a minute",
+        )
     members = [*core.trust.records_of(NodeRecord), *core.trust.records_of(AgentRecord)]
     if stored := core.trust.stored:  # the agents of other nodes are not all in memory
         for series in stored.series_held(lambda key: True):

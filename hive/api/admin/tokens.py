@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Annotated, Final, TypedDict
 
+from hive.api.arguments import ITEM_COUNT_MAX, Offset
 from hive.api.call import Call, Caller, find_agent
 from hive.api.operation import operation
 from hive.api.schema import Range
 from hive.api.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
+from hive.wire.ids import Inception
 
 LIFETIME_S_MAX: Final = 100 * 365 * 86_400
 
@@ -33,6 +36,7 @@ class TokenList(TypedDict):
     """Oldest first."""
 
     tokens: list[TokenInfo]
+    has_more: bool
 
 
 @operation()
@@ -43,24 +47,43 @@ async def token_create(
     label: Annotated[str, Range(0, 200), "A note on what the token is for."] = "",
 ) -> NewToken:
     """Create a bearer token for an agent. The node keeps only its hash."""
-    holder = Call(call.node, call.shared, Caller(find_agent(call.node, agent)), None, True)
-    token = new_token()
-    stored = StoredToken(
-        sha256=token_hash(token),
-        agent=holder.chain.name,
-        inception=holder.agent.hex(),
-        label=label,
-        created_at_ms=call.now_ms,
-        expires_at_ms=call.now_ms + expires_in_s * 1_000 if expires_in_s else 0,
-    )
-    await call.shared.tokens.add(stored)
-    return {**_info(stored), "token": token}
+    inception = find_agent(call.node, agent)
+    await call.node.agents.renew_if_expiring(inception, call.now_ms)
+    holder = Call(call.node, call.shared, Caller(inception), None, True)
+    return (await create_tokens(call, {inception: holder.chain.name}, expires_in_s, label))[0]
+
+
+async def create_tokens(
+    call: Call, agents: Mapping[Inception, str], expires_in_s: int | None, label: str
+) -> list[NewToken]:
+    """One token for each agent, stored in one transaction. `agents` gives their names."""
+    secrets = [new_token() for _ in agents]
+    stored = [
+        StoredToken(
+            sha256=token_hash(secret),
+            agent=name,
+            inception=inception.hex(),
+            label=label,
+            created_at_ms=call.now_ms,
+            expires_at_ms=call.now_ms + expires_in_s * 1_000 if expires_in_s else 0,
+        )
+        for secret, (inception, name) in zip(secrets, agents.items(), strict=True)
+    ]
+    await call.shared.tokens.add(*stored)
+    return [{**_info(each), "token": secret} for each, secret in zip(stored, secrets, strict=True)]
 
 
 @operation(read_only=True)
-async def token_list(call: Call) -> TokenList:
+async def token_list(
+    call: Call,
+    agent: Annotated[str | None, "Only the tokens of this agent."] = None,
+    offset: Offset = 0,
+    limit: Annotated[int, Range(1, ITEM_COUNT_MAX)] = ITEM_COUNT_MAX,
+) -> TokenList:
     """List the node's tokens, without their secrets."""
-    return {"tokens": [_info(each) for each in call.shared.tokens.all()]}
+    inception = find_agent(call.node, agent).hex() if agent else ""
+    found = call.shared.tokens.all(inception, offset, limit + 1)
+    return {"tokens": [_info(each) for each in found[:limit]], "has_more": len(found) > limit}
 
 
 @operation(destructive=True)

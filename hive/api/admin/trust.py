@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Any
+from typing import Annotated, Any, Final, NotRequired, TypedDict
 
 import trio
 
 from hive.api.admin import agents, copies, identities, revocations
 from hive.api.admin.keys import Custody, changing_keys
+from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
 from hive.api.arguments import ITEM_COUNT_MAX
 from hive.api.call import Call
 from hive.api.governance import require_listed_key
 from hive.api.operation import operation
-from hive.api.schema import Range
+from hive.api.schema import Pattern, Range
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
 from hive.custody.location import is_device
@@ -23,6 +24,7 @@ from hive.federation.file import lineage
 from hive.federation.renewal import revoked_issuers
 from hive.node import clocks, signing
 from hive.node.home import ISSUER, NODE
+from hive.node.identity.agent_table import NEVER_MS, AgentFilter
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.schedule import verified_schedule
 from hive.node.issuer.standby import STANDBY_META, require_own_issuer_key
@@ -30,9 +32,34 @@ from hive.node.views import View
 from hive.protocol.ports import PutMeta
 from hive.trust.envelope import parse_untrusted
 from hive.trust.keys import ED25519, P256, SEED_BYTES, PublicKey
+from hive.wire.ids import Inception
 
 Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]
 Wait = Annotated[int, Range(1, 300), "How long to wait for the holders' log heads, in seconds."]
+Name = Annotated[str, Pattern("^[a-z0-9_-]{0,63}$")]
+Age = Annotated[int, Range(1, LIFETIME_S_MAX)]
+BATCH_COUNT_MAX: Final = 1_000
+
+
+class AgentItem(TypedDict):
+    """One agent of a batch. Without capabilities it gets all the issuer's, without assertions."""
+
+    name: str
+    capabilities: NotRequired[Grants]
+
+
+class IssuedAgent(TypedDict):
+    """A new agent."""
+
+    name: str
+    inception: str
+    token: NotRequired[str]
+
+
+class IssuedAgents(TypedDict):
+    """In the order of the request."""
+
+    agents: list[IssuedAgent]
 
 
 @operation()
@@ -54,9 +81,43 @@ async def invite(
 
 
 @operation(name="agents", read_only=True)
-async def list_agents(call: Call) -> View:
-    """List the agents whose keys this node holds."""
-    return {"agents": agents.agents(call.node)}
+async def list_agents(
+    call: Call,
+    prefix: Annotated[Name, "Only names that start with this text."] = "",
+    assertion: Annotated[str, Range(0, 255), "Only agents with this assertion."] = "",
+    used_within_s: Annotated[Age | None, "Only agents that made a call this recently."] = None,
+    idle_for_s: Annotated[Age | None, "Only agents that made no call for this long."] = None,
+    after: Annotated[Name, "The `next` of the previous page."] = "",
+    limit: Annotated[int, Range(1, BATCH_COUNT_MAX)] = BATCH_COUNT_MAX,
+) -> View:
+    """List this node's agents by name, with their rights, assertions and last use."""
+    wanted = AgentFilter(
+        after=after,
+        prefix=prefix,
+        assertion=assertion,
+        used_since_ms=max(1, call.now_ms - used_within_s * 1_000) if used_within_s else 0,
+        used_until_ms=max(0, call.now_ms - idle_for_s * 1_000) if idle_for_s else NEVER_MS,
+    )
+    return await agents.agent_page(call.node, wanted, limit)
+
+
+@operation()
+async def agent_issue_many(
+    call: Call,
+    items: Annotated[Sequence[AgentItem], Range(1, BATCH_COUNT_MAX)],
+    hours: int = 24,
+    tokens: Annotated[bool, "Also create a bearer token for each agent."] = False,
+    expires_in_s: Annotated[Age | None, "The lifetime of those tokens."] = None,
+) -> IssuedAgents:
+    """Issue up to 1,000 agents with derived keys. If one item is invalid, none is issued."""
+    wanted = [(each["name"], each.get("capabilities", ())) for each in items]
+    made = await agents.issue_agents(call.node, wanted, hours)
+    names = {Inception(each.record.inception): each.record.name for each in made}
+    issued = [IssuedAgent(name=name, inception=id.hex()) for id, name in names.items()]
+    created = await create_tokens(call, names, expires_in_s, "") if tokens else ()
+    for agent, token in zip(issued, created, strict=False):
+        agent["token"] = token["token"]
+    return {"agents": issued}
 
 
 @operation()
@@ -68,7 +129,7 @@ async def agent_issue(
     ssh_keys: Sequence[str] = (),
     custody: Custody = "",
 ) -> View:
-    """Issue an agent with narrowed capabilities; its key is in a file, a device or ssh-agent."""
+    """Issue an agent with narrowed capabilities; its key is here, in a device or in ssh-agent."""
     async with changing_keys(call, custody):
         return await agents.issue_agent(call.node, name, capabilities, hours, ssh_keys, custody)
 
@@ -90,8 +151,7 @@ async def agent_join(call: Call, invite: str, custody: Custody = "") -> View:
     """Enrol an agent of this node with an invite from a node that can issue."""
     async with changing_keys(call, custody):
         made = await agents.join_agent(call.node, invite, custody)
-    listed = agents.agents(call.node)
-    return next(each for each in listed if each["inception"] == made.inception.hex())
+    return agents.agent_view(call.node, made.name, agents.own_agent(call.node, made.name))
 
 
 @operation(read_only=True)

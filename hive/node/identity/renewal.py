@@ -215,12 +215,12 @@ class RecordRenewal:
                 is_leaf_missing
                 or is_due(own.record, now_ms)
                 or is_deaf(self._keyring, own.record)
-                or self._is_outlived(own)
+                or self.is_outlived(own)
             )
         ):
             letters.append(node_renewal(self._keyring, own.id))
         for name, signed in self.agents().items():
-            if is_due(signed.record, now_ms) or self._is_outlived(signed):
+            if is_due(signed.record, now_ms) or self.is_outlived(signed):
                 letters += await self._signed(name, partial(agent_renewal, record=signed.id))
         return letters
 
@@ -239,8 +239,8 @@ class RecordRenewal:
         except (CustodyUnavailable, MissingKey):
             return []
 
-    def _is_outlived(self, signed: Signed[Any]) -> bool:
-        """Whether what it rests on ends before it does, while a newer record of that lives on."""
+    def is_outlived(self, signed: Signed[Any]) -> bool:
+        """True if a parent record expires before this one, and that parent has been renewed."""
         chain = self._core.trust.chain_of(signed.id)
         if chain is None or chain.not_after_ms >= signed.record.not_after_ms:
             return False
@@ -254,13 +254,14 @@ class RecordRenewal:
         return max(ends_ms, default=0) > chain.not_after_ms
 
     def agents(self) -> dict[str, Signed[AgentRecord]]:
-        """The newest record of every agent whose key this node can sign with."""
-        found: dict[str, Signed[AgentRecord]] = {}
-        for name, key in self._signers.publics(AGENT_PREFIX).items():
-            newest = self._newest_agent(key)
-            if newest is not None:
-                found[name] = newest
-        return found
+        """The newest record of every agent with a key file. `Agents` knows the others."""
+        found = ((name, self.agent(name)) for name in self._signers.publics(AGENT_PREFIX))
+        return {name: signed for name, signed in found if signed}
+
+    def agent(self, name: str) -> Signed[AgentRecord] | None:
+        """The same for one name."""
+        key = self._signers.public(AGENT_PREFIX + name)
+        return self._newest_agent(key) if key else None
 
     def _newest_agent(self, key: PublicKey) -> Signed[AgentRecord] | None:
         now_ms = clocks.read().wall_us // 1_000

@@ -15,7 +15,7 @@ from hive.errors import HiveError, NotPermitted, StateError, TransportError
 from hive.federation.file import issuers_of, newest
 from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, NODE
-from hive.node.identity.renewal import RecordRenewal
+from hive.node.identity.agents import Agents
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.client import ask_for_renewal, ungranted
 from hive.node.issuer.cosigning import end_of
@@ -53,7 +53,7 @@ class Rotating(Protocol):
     head_collector: HeadCollector
     signers: Signers
     sessions: Sessions
-    renewal: RecordRenewal
+    agents: Agents
     log: Log
 
     def org_peer_addresses(self) -> list[str]:
@@ -115,9 +115,9 @@ def _living_issuers(node: Rotating) -> list[RecordId]:
 
 
 def member(node: Rotating, key_name: str) -> Signed[Member] | None:
-    """The newest record of this node, or of an agent whose key lies here."""
+    """The newest record of this node or of one of its agents."""
     if key_name != NODE:
-        found = node.renewal.agents().get(key_name.removeprefix(AGENT_PREFIX))
+        found = node.agents.signed(key_name.removeprefix(AGENT_PREFIX))
         return cast("Signed[Member] | None", found)
     own = node.peer.core.trust.signed(node.peer.core.own.record)
     return cast("Signed[Member] | None", own)

@@ -355,11 +355,8 @@ def _clock_findings(core: Core, now_ms: int) -> list[View]:
 
 def _agent_findings(node: Node) -> list[View]:
     """Whether there is nobody to write here, or not the one whom the settings name."""
-    core, agents, wanted = node.peer.core, node.peer.record_sync.agents, node.settings.agent
-    records = [core.trust.signed(record) for record in agents.values()]
-    names = [getattr(signed.record, "name", "") for signed in records if signed is not None]
-    names += [inception.hex() for inception in agents]
-    if wanted in names or (agents and not wanted):
+    wanted = node.settings.agent
+    if node.agents.find(wanted) if wanted else node.peer.record_sync.agents:
         return []
     remedy = agent_remedy(node)
     cause = NO_AGENT

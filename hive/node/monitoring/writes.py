@@ -64,16 +64,15 @@ def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | Non
 def default_writes(node: Node, count_max: int = NAMESPACE_COUNT_MAX) -> dict[str, Refusal | None]:
     """The default agent's outcome by namespace, the default one first; empty without an agent."""
     core, now_ms = node.peer.core, clocks.read().wall_us // 1_000
-    for agent, record in node.peer.record_sync.agents.items():
-        chain = core.trust.chain_of(record)
-        if chain and node.settings.agent in (chain.name, agent.hex()):
-            others = (*(each.prefix for each in chain.capabilities), *core.policies.prefixes)
-            allowed = (
-                each for each in others if chain.allows(REMEMBER, each, core.own.region, now_ms)
-            )
-            names = list(filter(is_namespace, dict.fromkeys((node.settings.namespace, *allowed))))
-            return {name: write_refusal(node, agent, name) for name in names[:count_max]}
-    return {}
+    agent = node.agents.find(node.settings.agent)
+    record = node.agents.record_of(agent) if agent else None
+    chain = core.trust.chain_of(record) if record else None
+    if agent is None or chain is None:
+        return {}
+    others = (*(each.prefix for each in chain.capabilities), *core.policies.prefixes)
+    allowed = (each for each in others if chain.allows(REMEMBER, each, core.own.region, now_ms))
+    names = list(filter(is_namespace, dict.fromkeys((node.settings.namespace, *allowed))))
+    return {name: write_refusal(node, agent, name) for name in names[:count_max]}
 
 
 def writes_status(node: Node) -> View:

@@ -322,12 +322,12 @@ class Links:
 
     async def _accepted(self, stream: FrameStream) -> None:
         if stream.peer is None:
-            await self._serve_anonymous(stream)
+            await self._answer_anonymous(stream)
             return
         peer = peer_id(stream.peer.inception, stream.peer.org)
         await self._hold(peer, stream, is_ours=False)
 
-    async def _serve_anonymous(self, stream: FrameStream) -> None:
+    async def _answer_anonymous(self, stream: FrameStream) -> None:
         """Enrolment and renewal; a few small frames, then goodbye."""
         while (untrusted := await stream.receive()) is not None:
             if not await self._answer(stream, untrusted):

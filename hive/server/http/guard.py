@@ -19,7 +19,6 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from hive.api.call import Caller
 from hive.api.schema import ECHO_MAX
 from hive.api.service import Api
-from hive.api.tokens import TOKEN_COUNT_MAX
 from hive.errors import (
     DeltaTooLarge,
     HiveError,
@@ -35,6 +34,7 @@ from hive.server.http.problems import Rejected, problem
 BODY_S: Final = 10
 LINGER_S: Final = 2
 PUBLIC_BODY_BYTES_MAX: Final = 64 * 1_024
+BUCKET_COUNT_MAX: Final = 4_096
 CONCURRENT_COUNT_MAX: Final = 64
 """Requests and streams of one agent, so that it cannot take every connection."""
 FAILURE_BURST_COUNT: Final = 100
@@ -59,8 +59,8 @@ class Guard:
         self._hosts = {"localhost", "127.0.0.1", "::1", *names}
         self._origins = {f"https://{name}" for name in names}
         self._rate = api.node.settings.http_requests_per_s
-        self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, TOKEN_COUNT_MAX)
-        self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, TOKEN_COUNT_MAX)
+        self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, BUCKET_COUNT_MAX)
+        self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, BUCKET_COUNT_MAX)
         self._running = Counter[str]()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

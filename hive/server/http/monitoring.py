@@ -25,6 +25,7 @@ def router(api: Api) -> APIRouter:
 
     @routes.get("/metrics")
     async def metrics(request: Request) -> Response:
+        await api.prepare(request.auth)
         api.authorise(request.auth)
         reader = api.as_agent(node.settings.http_metrics_agent).agent
         if request.auth.task or request.auth.agent != reader:

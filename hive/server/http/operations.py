@@ -38,6 +38,7 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
             )
         if key is not None and not (operation.read_only or arguments.get("dry_run")):
             operation.validate(arguments)
+            await api.prepare(request.auth)
             api.authorise(request.auth)
             if task := request.auth.task:  # a task must not replay another caller's response
                 key = f"{task.name} {task.prefix} {task.actions} {key}"

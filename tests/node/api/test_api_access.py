@@ -141,7 +141,7 @@ def test_tokens_are_stored_hashed_and_stay_revoked(home):
         secret = kept.pop("token").removeprefix("hive_")
         assert hive.token_list()["tokens"] == [kept]
     assert not any(secret.encode() in f.read_bytes() for f in home.rglob("*") if f.is_file())
-    assert (home / "tokens.json").stat().st_mode & 0o077 == 0
+    assert (home / "tokens.sqlite").stat().st_mode & 0o077 == 0
     with connect(home, token=revoked["token"]) as hive, pytest.raises(Unauthenticated):
         hive.log()
 

@@ -1,0 +1,130 @@
+"""The table of a node's agents that have no key file, and of every agent's last use.
+
+It holds no secret and grants nothing: an agent's rights come from its verified record. The rows of
+derived keys can be rebuilt from the store and the seeds.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hive.node.sqlite_file import SqliteFile
+from hive.trust.records import AgentRecord
+from hive.wire.ids import Inception
+
+AGENTS_FILE: Final = "agents.sqlite"
+DERIVED: Final = "derived"
+CLIENT: Final = "client"
+"""The agent keeps its own key."""
+KEYRING: Final = "keyring"
+"""The agent has a key file, or a key in a device or ssh-agent. These agents have no row."""
+
+_SCHEMA: Final = """
+CREATE TABLE IF NOT EXISTS agents (name TEXT PRIMARY KEY, inception BLOB NOT NULL UNIQUE,
+    custody TEXT NOT NULL, origin TEXT NOT NULL, assertions TEXT NOT NULL) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS by_origin ON agents (origin) WHERE origin > '';
+CREATE TABLE IF NOT EXISTS uses (inception BLOB PRIMARY KEY, at_ms INTEGER NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS notes (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
+"""
+_HINT: Final = (
+    f"fix its permissions, or stop the node and delete {AGENTS_FILE}*: "
+    "the next start finds the agents with derived keys in the store"
+)
+_SELECT: Final = "SELECT name, inception, custody, origin FROM agents"
+_PAGE: Final = f"""{_SELECT} LEFT JOIN uses USING (inception)
+WHERE name > ?1 AND name >= ?2 AND name < ?2 || '~' AND coalesce(at_ms, 0) BETWEEN ?3 AND ?4
+AND (?5 = '' OR instr(assertions, ?5)) ORDER BY name LIMIT ?6"""
+_LAST_CHARACTER: Final = "\U0010ffff"
+NEVER_MS: Final = 2**63 - 1
+
+
+class AgentRow(NamedTuple):
+    name: str
+    inception: Inception
+    custody: str
+    origin: str = ""
+    """What created the agent, if not an operator."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AgentFilter:
+    """Selects agents. One that was never used counts as last used at time 0."""
+
+    after: str = ""
+    prefix: str = ""
+    assertion: str = ""
+    used_since_ms: int = 0
+    used_until_ms: int = NEVER_MS
+
+    def matches(self, name: str, record: AgentRecord, used_ms: int) -> bool:
+        """The test that `AgentTable.page` applies to its rows."""
+        return (
+            name > self.after
+            and name.startswith(self.prefix)
+            and self.used_since_ms <= used_ms <= self.used_until_ms
+            and (not self.assertion or self.assertion in assertions_of(record))
+        )
+
+
+def assertions_of(record: AgentRecord) -> list[str]:
+    """The assertions of all its capabilities, sorted."""
+    return sorted({each for capability in record.capabilities for each in capability.assertions})
+
+
+class AgentTable:
+    """Only the process that holds the store's lock uses it."""
+
+    def __init__(self, home: Path) -> None:
+        self.file = SqliteFile(home / AGENTS_FILE, _SCHEMA, _HINT)
+
+    def get(self, name: str) -> AgentRow | None:
+        rows = self.file.query(f"{_SELECT} WHERE name = ?", name) if name.isascii() else ()
+        return AgentRow(*rows[0]) if rows else None
+
+    def of(self, inception: bytes) -> AgentRow | None:
+        rows = self.file.query(f"{_SELECT} WHERE inception = ?", inception)
+        return AgentRow(*rows[0]) if rows else None
+
+    def page(self, wanted: AgentFilter, count: int) -> list[AgentRow]:
+        """The first matching rows by name."""
+        assertion = json.dumps(wanted.assertion) if wanted.assertion else ""
+        used = wanted.used_since_ms, wanted.used_until_ms
+        rows = self.file.query(_PAGE, wanted.after, wanted.prefix, *used, assertion, count)
+        return [AgentRow(*row) for row in rows]
+
+    def count(self, origin_prefix: str) -> int:
+        """How many agents have a non-empty origin that starts with this text."""
+        sql = "SELECT count(*) FROM agents WHERE origin > '' AND origin BETWEEN ? AND ?"
+        rows = self.file.query(sql, origin_prefix, origin_prefix + _LAST_CHARACTER)
+        return rows[0][0] if rows else 0
+
+    async def add(self, agents: Iterable[tuple[AgentRecord, str, str]]) -> None:
+        """Stores a row for each record, custody and origin, unless its name has one."""
+        rows = [
+            (record.name, record.inception, custody, origin, json.dumps(assertions_of(record)))
+            for record, custody, origin in agents
+        ]
+        await self.file.write(("INSERT OR IGNORE INTO agents VALUES (?, ?, ?, ?, ?)", rows))
+
+    async def remove(self, name: str) -> None:
+        await self.file.write(("DELETE FROM agents WHERE name = ?", [(name,)]))
+
+    def last_use_ms(self, inception: bytes) -> int:
+        """0 if no use was recorded."""
+        rows = self.file.query("SELECT at_ms FROM uses WHERE inception = ?", inception)
+        return rows[0][0] if rows else 0
+
+    async def record_uses(self, uses: Mapping[Inception, int]) -> None:
+        await self.file.write(("INSERT OR REPLACE INTO uses VALUES (?, ?)", list(uses.items())))
+
+    def note(self, name: str) -> bytes:
+        """A marker of background work that is complete; empty if there is none."""
+        rows = self.file.query("SELECT value FROM notes WHERE name = ?", name)
+        return rows[0][0] if rows else b""
+
+    async def set_note(self, name: str, value: bytes) -> None:
+        await self.file.write(("INSERT OR REPLACE INTO notes VALUES (?, ?)", [(name, value)]))

@@ -1,0 +1,495 @@
+"""Creates and finds a node's agents, and keeps only those in use in memory.
+
+An agent with a key file is always loaded, and `RecordRenewal` renews it. Any other agent is a row
+of the `AgentTable` and is *idle* until a call names it. It is then *active*: its record is verified
+and pinned in the trust state, and its key is derived. An active agent is renewed at half its
+record's lifetime. An idle one is left to expire, and its next call renews it first.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple, cast
+
+import trio
+
+from hive.custody.signer import HeldKey
+from hive.errors import ConfigError, HiveError, StateError, StoreError
+from hive.node import signing
+from hive.node.home import AGENT_PREFIX, require_agent_name
+from hive.node.identity.agent_table import (
+    CLIENT,
+    DERIVED,
+    KEYRING,
+    AgentFilter,
+    AgentRow,
+    AgentTable,
+)
+from hive.node.identity.records import agent_renewal, is_due
+from hive.node.identity.renewal import CHECK_INTERVAL_S, RecordRenewal
+from hive.node.issuer.messages import RenewalLetter
+from hive.node.issuer.service import IssuerService
+from hive.node.logs import Log
+from hive.node.signers import Signers
+from hive.protocol.core import Core
+from hive.trust.capability import Capability
+from hive.trust.chain import Chain
+from hive.trust.envelope import Signed
+from hive.trust.issuing import narrowed
+from hive.trust.keys import PublicKey
+from hive.trust.links import issuable_of
+from hive.trust.records import AgentRecord
+from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
+
+ACTIVE_COUNT_MAX: Final = 4_096
+IDLE_AFTER_MS: Final = 10 * 60_000
+URGENT_MS: Final = 2 * CHECK_INTERVAL_S * 1_000
+"""A call waits for the renewal of a record that has less than this left."""
+RETRY_MS: Final = 10_000
+"""The pause after a failed renewal, so that an unreachable issuer does not delay every call."""
+USE_RESOLUTION_MS: Final = 60_000
+COMMIT_COUNT: Final = 100
+"""Agents that are handled between two turns of the event loop."""
+MOVED_PER_PASS: Final = 256
+_SCANNED: Final = "scanned"
+_MOVED: Final = "moved"
+
+
+@dataclass(frozen=True, slots=True)
+class NewAgent:
+    """An agent to create. With `key` it keeps its own key; otherwise the node derives one."""
+
+    name: str
+    capabilities: Sequence[Capability]
+    hours: int = 24
+    origin: str = ""
+    key: PublicKey | None = None
+    next_key_digest: bytes = b""
+    custody_class: str = ""
+    is_shared: bool = False
+    """Derive from the seed that the organisation's nodes share."""
+
+
+class Listed(NamedTuple):
+    row: AgentRow
+    signed: Signed[AgentRecord]
+    last_use_ms: int
+
+
+@dataclass(slots=True)
+class _Active:
+    row: AgentRow
+    key: PublicKey
+    touched_ms: int
+    renewing: trio.Event | None = None
+    retry_at_ms: int = 0
+
+
+class Agents:
+    """All agents of one node, whatever holds their keys."""
+
+    def __init__(
+        self,
+        table: AgentTable,
+        core: Core,
+        current: dict[Inception, RecordId],
+        signers: Signers,
+        issuer: IssuerService,
+        renewal: RecordRenewal,
+        admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
+        renew: Callable[[RenewalLetter], Awaitable[None]],
+        log: Log,
+    ) -> None:
+        """`current` is the peer's map of the agents that can write, to their newest records."""
+        self.table = table
+        self._core, self._current, self._signers = core, current, signers
+        self._issuer, self._renewal, self._log = issuer, renewal, log
+        self._admit, self._renew = admit, renew
+        self._active: OrderedDict[Inception, _Active] = OrderedDict()
+        """Least recently used first."""
+        self._unsaved_uses: dict[Inception, int] = {}
+        self.creating = trio.Lock()
+        """Held from the check that a name is free until the agent has it."""
+
+    @property
+    def active_count(self) -> int:
+        return len(self._active)
+
+    # Look-ups.
+
+    def find(self, name: str) -> Inception | None:
+        """The agent with this name, or with this inception in hex."""
+        if key := self._signers.public(AGENT_PREFIX + name):
+            records = (signed.record for signed in self._core.trust.bearers_of(key))
+            own = (Inception(each.inception) for each in records if isinstance(each, AgentRecord))
+            if found := [each for each in own if each in self._current]:
+                return found[-1]
+        if len(name) == 2 * DIGEST_BYTES and not name.strip("0123456789abcdef"):
+            inception = Inception(bytes.fromhex(name))
+            return inception if self.record_of(inception) else None
+        if row := self.table.get(name) or self._unlisted(name):
+            return row.inception
+        # A key file can have another name than its record, after `hive keys recover`.
+        chains = (self._core.trust.chain_of(self._current[each]) for each in self._with_key_files())
+        return next((chain.identity for chain in chains if chain and chain.name == name), None)
+
+    def _with_key_files(self) -> Iterator[Inception]:
+        for key in self._signers.publics(AGENT_PREFIX).values():
+            for signed in self._core.trust.bearers_of(key)[-1:]:
+                if (inception := getattr(signed.record, "inception", None)) in self._current:
+                    yield inception
+
+    def record_of(self, agent: Inception) -> RecordId | None:
+        """The agent's newest record. An idle agent becomes active."""
+        if active := self._active.get(agent):
+            active.touched_ms = signing.now_ms()
+            self._active.move_to_end(agent)
+        elif agent not in self._current and (row := self._row_of(agent)):
+            self._activate(row)
+        return self._current.get(agent)
+
+    def signed(self, name: str) -> Signed[AgentRecord] | None:
+        """The newest record of the agent with this name. An idle agent becomes active."""
+        if self._signers.public(AGENT_PREFIX + name):
+            return self._renewal.agent(name)
+        agent = self.find(name)
+        record = self.record_of(agent) if agent else None
+        return cast("Signed[AgentRecord]", self._core.trust.signed(record)) if record else None
+
+    def row(self, name: str, record: AgentRecord) -> AgentRow:
+        """The agent's row, or its equivalent for an agent with a key file."""
+        inception = Inception(record.inception)
+        row = None if self._signers.public(AGENT_PREFIX + name) else self._row_of(inception)
+        return row or AgentRow(name, inception, KEYRING)
+
+    def last_use_ms(self, agent: Inception) -> int:
+        """When the agent last made a call, to the minute; 0 if it never did."""
+        return self._unsaved_uses.get(agent) or self.table.last_use_ms(agent)
+
+    async def page(self, wanted: AgentFilter, count: int) -> tuple[list[Listed], str]:
+        """Matching agents by name, and the `after` of the next page or "". None becomes active."""
+        await self.save_uses()
+        rows = {row.name: row for row in self.table.page(wanted, count + 1)}
+        with_files = self._renewal.agents()
+        for name, signed in with_files.items():
+            inception = Inception(signed.record.inception)
+            if wanted.matches(name, signed.record, self.last_use_ms(inception)):
+                rows[name] = AgentRow(name, inception, KEYRING)
+        names, listed = sorted(rows)[:count], list[Listed]()
+        for at, row in enumerate(map(rows.__getitem__, names), 1):
+            if found := with_files.get(row.name) or self._newest(row):
+                listed.append(Listed(row, found, self.last_use_ms(row.inception)))
+            if at % COMMIT_COUNT == 0:
+                await trio.lowlevel.checkpoint()
+        return listed, names[-1] if len(rows) > count else ""
+
+    def _row_of(self, agent: Inception) -> AgentRow | None:
+        return self.table.of(agent) or self._unlisted(agent.hex())
+
+    def _unlisted(self, name: str) -> AgentRow | None:
+        """An agent with a derived key whose record is stored but has no row, as after a crash."""
+        stored = self._core.trust.stored
+        for series in stored.series_named(name) if stored and self._signers.derived else ():
+            if record := self._derived_record(series):
+                return AgentRow(record.name, Inception(record.inception), DERIVED)
+        return None
+
+    def _derived_record(self, series: bytes) -> AgentRecord | None:
+        """The first record of a series, if it is an agent's whose key only the seeds give."""
+        stored = self._core.trust.stored
+        signed = stored.oldest(series) if stored else None
+        record = signed.record if signed else None
+        if not isinstance(record, AgentRecord) or record.org != self._core.own.org:
+            return None
+        has_file = self._signers.public(AGENT_PREFIX + record.name)
+        return record if not has_file and self._key_of(record) else None
+
+    def _key_of(self, record: AgentRecord) -> HeldKey | None:
+        return self._signers.derived.find(record.name, record.generation, record.key.digest)
+
+    def _newest(self, row: AgentRow) -> Signed[AgentRecord] | None:
+        trust, now_ms = self._core.trust, signing.now_ms()
+        named = trust.named(row.inception.hex(), now_ms)
+        own = [each for each in named if each.record.inception == row.inception]
+        own.sort(key=lambda signed: trust.precedence(signed, now_ms))
+        agents = cast("list[Signed[AgentRecord]]", own)
+        if row.custody == DERIVED and len({each.record.generation for each in agents}) > 1:
+            agents = [each for each in agents if self._key_of(each.record)]
+        return agents[-1] if agents else None
+
+    # Activation.
+
+    def _activate(self, row: AgentRow) -> None:
+        signed = self._newest(row)
+        key = self._key_of(signed.record) if signed and row.custody == DERIVED else None
+        if signed is None or (key is None and row.custody == DERIVED):
+            return
+        self._signers.activate(AGENT_PREFIX + row.name, signed.record.key, key)
+        self._active[row.inception] = _Active(row, signed.record.key, signing.now_ms())
+        self._current[row.inception] = signed.id
+        if len(self._active) > ACTIVE_COUNT_MAX:
+            self.deactivate(next(iter(self._active)))
+
+    def deactivate(self, agent: Inception) -> None:
+        """Makes an active agent idle. Its next use reads its newest record again."""
+        if active := self._active.pop(agent, None):
+            self._current.pop(agent, None)
+            self._signers.deactivate(AGENT_PREFIX + active.row.name, active.key)
+            self._core.trust.unpin(active.key)
+
+    def follow_rotation(self, agent: Inception) -> None:
+        """Switches an active agent to the key of its newest record."""
+        self.deactivate(agent)
+        self.record_of(agent)
+
+    async def move_to_key_file(self, signed: Signed[AgentRecord]) -> None:
+        """Copies a derived key and its successor to a key file, from where they can rotate away."""
+        record, agent = signed.record, Inception(signed.record.inception)
+        digests = record.key.digest, record.next_key_digest
+        secrets = self._signers.derived.secrets(record.name, record.generation, digests)
+        if len(secrets) < len(digests):
+            raise next_key_missing(record.name)
+        self._signers.keyring.create(AGENT_PREFIX + record.name, secrets[0], secrets[1])
+        self._signers.refresh()
+        self.deactivate(agent)
+        self._current[agent] = signed.id
+        await self.table.remove(record.name)
+
+    # Creation.
+
+    def require_free(self, name: str) -> None:
+        """Raises unless a new agent can have this name here. A revoked agent keeps its name."""
+        require_agent_name(name)
+        if self._renewal.agent(name) or self.table.get(name) or self._unlisted(name):
+            raise StateError(
+                f"agent {name!r} already exists on this node", hint="choose another name"
+            )
+
+    async def create(self, wanted: Sequence[NewAgent]) -> list[Signed[AgentRecord]]:
+        """Issues idle agents, durably. If one name or capability is invalid, none is issued."""
+        async with self.creating:
+            await self._validate(wanted)
+            if not self._signers.derived.seeds and not all(e.key or e.is_shared for e in wanted):
+                await self.add_seed()
+            made: list[Signed[AgentRecord]] = []
+            for start in range(0, len(wanted), COMMIT_COUNT):
+                try:
+                    made += await self._create(wanted[start : start + COMMIT_COUNT])
+                except HiveError as error:
+                    if not made:
+                        raise
+                    told = f"{error}; the first {len(made)} agents of this request were issued"
+                    raise StateError(told, hint=error.hint) from None
+            return made
+
+    async def add_seed(self) -> None:
+        """Derives new keys from a new seed. No stored agent has one, so no scan is needed."""
+        is_scanned = not self._signers.derived or self.table.note(_SCANNED) == self._seeds_digest()
+        if not self._signers.derived:
+            await self.table.set_note(_MOVED, self._authority())
+        self._signers.add_seed()
+        if is_scanned:
+            await self.table.set_note(_SCANNED, self._seeds_digest())
+
+    async def _validate(self, wanted: Sequence[NewAgent]) -> None:
+        issuable, names = issuable_of(self._issuer.require_agent_parent()[0].record), set[str]()
+        for each in wanted:
+            require_hours(each.hours)
+            self.require_free(each.name)
+            if self._signers.public(AGENT_PREFIX + each.name):
+                hint = f"use it with `hive agent issue {each.name}`, or choose another name"
+                raise StateError(f"the keyring already has a key for {each.name!r}", hint=hint)
+            if each.name in names:
+                raise ConfigError(f"agent {each.name!r} is listed twice", hint="list it once")
+            names.add(each.name)
+            narrowed(issuable, each.capabilities)
+            if len(names) % COMMIT_COUNT == 0:
+                await trio.lowlevel.checkpoint()
+
+    async def _create(self, wanted: Sequence[NewAgent]) -> list[Signed[AgentRecord]]:
+        made = [await self._sign(each) for each in wanted]
+        with trio.CancelScope(shield=True):  # an admitted record must get its row
+            outcomes = await self._admit([signed.to_bytes() for signed in made])
+            await self.table.add(
+                (signed.record, CLIENT if each.key else DERIVED, each.origin)
+                for each, signed, outcome in zip(wanted, made, outcomes, strict=False)
+                if outcome == "admitted"
+            )
+        if outcomes.count("admitted") < len(made):
+            why = next((each for each in outcomes if each != "admitted"), "it was not stored")
+            raise StateError(f"the new record was refused: {why}", hint="see `hive doctor`")
+        return made
+
+    async def _sign(self, new: NewAgent) -> Signed[AgentRecord]:
+        derived = self._signers.derived
+        if new.key:
+            key, next_digest = new.key, new.next_key_digest
+        else:
+            key, following = (
+                derived.new(new.name, generation, is_shared=new.is_shared).public
+                for generation in (0, 1)
+            )
+            next_digest = following.digest
+        return await signing.run(
+            self._issuer.agent,
+            name=new.name,
+            key=key,
+            next_key_digest=Digest(next_digest),
+            custody_class=new.custody_class or derived.custody_class,
+            capabilities=new.capabilities,
+            hours=new.hours,
+        )
+
+    # Use and renewal.
+
+    async def use(self, agent: Inception) -> None:
+        """Records a call by an agent, and renews its record first if that has all but expired."""
+        if self.record_of(agent) is None:
+            return
+        self._unsaved_uses[agent] = now_ms = signing.now_ms()
+        await self.renew_if_expiring(agent, now_ms)
+
+    async def renew_if_expiring(self, agent: Inception, now_ms: int) -> None:
+        """A failure is logged; the caller then finds the record expired."""
+        if agent in self._active and self._core.is_known_revoked(self._current[agent]):
+            self.deactivate(agent)  # another node may have rotated its key
+        record, active = self.record_of(agent), self._active.get(agent)
+        if record and active:
+            chain = self._core.trust.chain_of(record)
+            if not (chain and chain.is_valid_at(now_ms) and chain.is_valid_at(now_ms + URGENT_MS)):
+                await self._renew_active(active)
+
+    async def _renew_active(self, active: _Active) -> None:
+        """Concurrent calls share one attempt."""
+        if active.renewing:
+            await active.renewing.wait()
+            return
+        record = self._current.get(active.row.inception)
+        named = self._signers.find(active.key.digest)
+        if not record or not named or self._core.is_known_revoked(record):
+            return
+        if 0 < active.retry_at_ms - signing.now_ms() <= RETRY_MS:
+            return
+        active.renewing = trio.Event()
+        try:
+            await self._renew(agent_renewal(named.signer, record))
+        finally:
+            active.retry_at_ms = signing.now_ms() + RETRY_MS
+            active.renewing.set()
+            active.renewing = None
+
+    # Background work.
+
+    async def maintain(self) -> None:
+        """Renews active agents and unloads unused ones. Idle agents cost nothing here."""
+        now_ms, outlived = signing.now_ms(), self._renewal.is_outlived
+        for agent, active in list(self._active.items()):
+            record = self._current.get(agent)
+            signed = self._core.trust.signed(record) if record else None
+            if signed is None or abs(now_ms - active.touched_ms) > IDLE_AFTER_MS:
+                self.deactivate(agent)
+            elif is_due(cast("AgentRecord", signed.record), now_ms) or outlived(signed):
+                await self._renew_active(active)
+        try:
+            await self.save_uses()
+            if self._signers.derived and not self.table.file.is_read_only:
+                await self._rebuild_rows()
+                await self._leave_former_issuer()
+        except StoreError as error:  # agents with key files still work
+            self._log.write("error", "agent_table_failed", reason=str(error), hint=error.hint)
+
+    async def save_uses(self) -> None:
+        """Stores the times of last use that moved by a minute or more."""
+        if self.table.file.is_read_only:
+            return
+        uses, self._unsaved_uses = self._unsaved_uses, {}
+        if len(uses) <= COMMIT_COUNT:  # a short-lived process usually has nothing to write
+            saved = self.table.last_use_ms
+            uses = {k: ms for k, ms in uses.items() if abs(ms - saved(k)) >= USE_RESOLUTION_MS}
+        if uses:
+            await self.table.record_uses(uses)
+
+    async def close(self) -> None:
+        try:
+            await self.save_uses()
+        except StoreError as error:
+            self._log.write("error", "agent_table_failed", reason=str(error), hint=error.hint)
+        self.table.file.close()
+
+    def _seeds_digest(self) -> bytes:
+        """Changes when seeds are recovered, and when a restored store gets a new identity."""
+        seeds = *self._signers.derived.seeds, *self._signers.derived.shared
+        return digest("hive/agent-seeds", self._core.own.inception + b"".join(seeds))
+
+    async def _rebuild_rows(self) -> None:
+        """Adds the rows of all stored agents whose keys the seeds give, once for each new table."""
+        stored, marker = self._core.trust.stored, self._seeds_digest()
+        if stored is None or self.table.note(_SCANNED) == marker:
+            return
+        found: list[AgentRecord] = []
+        for at, series in enumerate(stored.series_held(lambda key: True), 1):
+            found += filter(None, [self._derived_record(series)])
+            if len(found) >= 10 * COMMIT_COUNT:
+                await self.table.add((each, DERIVED, "") for each in found)
+                found.clear()
+            elif at % COMMIT_COUNT == 0:
+                await trio.lowlevel.checkpoint()
+        await self.table.add((each, DERIVED, "") for each in found)
+        await self.table.set_note(_SCANNED, marker)
+
+    def _authority(self) -> bytes:
+        """Identifies the keys of the organisation and issuer that sign this node's agents."""
+        parent = self._issuer.agent_parent()
+        return _authority_of(
+            self._core.trust.chain_of(parent[0].id if parent else self._core.own.record)
+        )
+
+    @property
+    def is_leaving_former_issuer(self) -> bool:
+        """True while idle agents may still depend on an organisation or issuer key that rotated."""
+        has_rows = bool(self.table.page(AgentFilter(), 1))
+        return has_rows and self.table.note(_MOVED) != self._authority()
+
+    async def _leave_former_issuer(self) -> None:
+        """After such a rotation, renews every idle agent once, a page in each pass.
+
+        Otherwise revoking the former key would revoke the agents that made no call since.
+        """
+        authority, note = self._authority(), self.table.note(_MOVED)
+        if note == authority:
+            return
+        after = note[len(authority) :].decode() if note.startswith(authority) else ""
+        rows = self.table.page(AgentFilter(after=after), MOVED_PER_PASS)
+        for row in rows:
+            if self._is_stale(row, authority) and (active := self._active.get(row.inception)):
+                await self._renew_active(active)
+                if self._is_stale(row, authority) and not self._issuer.agent_parent():
+                    return  # the issuer is unreachable: the next pass repeats this page
+        is_done = len(rows) < MOVED_PER_PASS
+        await self.table.set_note(_MOVED, authority + (b"" if is_done else rows[-1].name.encode()))
+
+    def _is_stale(self, row: AgentRow, authority: bytes) -> bool:
+        record = self.record_of(row.inception) if row.custody == DERIVED else None
+        if record is None or self._core.is_known_revoked(record):
+            return False
+        return _authority_of(self._core.trust.chain_of(record)) != authority
+
+
+def _authority_of(chain: Chain | None) -> bytes:
+    subjects = chain.subjects[:2] if chain else ()
+    keys = b"".join(each.inception + each.generation.to_bytes(8) for each in subjects)
+    return digest("hive/agent-authority", keys)
+
+
+def require_hours(hours: int) -> None:
+    if not 1 <= hours <= 24:
+        raise ConfigError(f"{hours} hours", hint="an agent record's lifetime must be 1 to 24 hours")
+
+
+def next_key_missing(name: str) -> StateError:
+    return StateError(
+        f"the next key of {name!r} is not on this node",
+        hint="rotate it on the node where it was last rotated, or recover that node's keys",
+    )
