@@ -32,10 +32,11 @@ from hive.protocol.dissemination.events import (
 from hive.protocol.dissemination.messages import ID_BYTES, Push
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Interest
-from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, WallUs
+from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 
+from ..engine.harness import EngineHarness
 from ..engine.network import Network
 from ..engine.randomness import MILLION, Draws, entity_key
 from ..engine.scheduler import Engine
@@ -84,8 +85,10 @@ class GossipNode:
     tick_at: int | None = None
 
 
-class GossipWorld:
+class GossipWorld(EngineHarness[GossipNode]):
     """Nodes, links and deltas."""
+
+    tick_mark = TICK
 
     def __init__(
         self,
@@ -169,7 +172,7 @@ class GossipWorld:
             self.fates[id] = Fate(number, self.engine.now_us, namespace, residency)
             node.held[id] = None
             ids.append(id)
-        self._handle(node, DeltasStored(tuple(map(self._stored, ids)), None))
+        self._feed(node, DeltasStored(tuple(map(self._stored, ids)), None))
         return ids
 
     def kill(self, number: int) -> None:
@@ -214,44 +217,30 @@ class GossipWorld:
     def _post(self, delay_us: int, to: int, source: int, kind: int, what: Any) -> None:
         self.engine.post(delay_us, to, source, (kind, what), kind)
 
-    def _now(self) -> Now:
-        return Now(MonotonicUs(self.engine.now_us), WallUs(self.engine.now_us))
-
-    def _deliver(self, destination: int, source: int, event: tuple[int, Any]) -> None:
-        node, (kind, what) = self.nodes[destination], event
-        if not node.is_up:
+    def _deliver(self, destination: int, source: int, event: Ticked | tuple[int, Any]) -> None:
+        node = self.nodes[destination]
+        if isinstance(event, Ticked) or not node.is_up:
+            self._receive(node, event)
             return
-        if kind == TICK:
-            if node.tick_at == self.engine.now_us:
-                node.tick_at = None
-                self._handle(node, Ticked())
-        elif kind == FRAME:
+        kind, what = event
+        if kind == FRAME:
             if source in node.links:
                 self._frame(node, source, what)
         elif kind == DATAGRAM:
-            self._handle(node, Received(self.nodes[source].peer, what))
+            self._feed(node, Received(self.nodes[source].peer, what))
         elif kind == STORE:
             self._store(node, what, self.nodes[source].peer)
         elif kind == OPEN:
             self._opened(node, what)
         elif kind == CLOSE:
             if node.links.pop(what, 0) is None:
-                self._handle(node, LinkClosed(self.nodes[what].peer))
+                self._feed(node, LinkClosed(self.nodes[what].peer))
         elif kind == KNOW:
-            self._handle(node, MemberKnown(*what))
+            self._feed(node, MemberKnown(*what))
         else:
-            self._handle(node, MemberLost(what))
+            self._feed(node, MemberLost(what))
 
-    def _handle(self, node: GossipNode, event: Any) -> None:
-        for effect in node.machine.handle(event, self._now()):
-            self._perform(node, effect)
-        deadline = node.machine.deadline
-        if deadline is not None and (node.tick_at is None or deadline < node.tick_at):
-            wait_us = max(0, deadline - self.engine.now_us)
-            node.tick_at = self.engine.now_us + wait_us
-            self._post(wait_us, node.number, node.number, TICK, None)
-
-    def _perform(self, node: GossipNode, effect: Effect) -> None:
+    def _perform_one(self, node: GossipNode, effect: Effect) -> None:
         now_us = self.engine.now_us
         match effect:
             case Send():
@@ -283,7 +272,7 @@ class GossipWorld:
             return
         node.links[other] = None
         place = Place(there.place.org, there.place.region, layer)
-        self._handle(node, LinkOpened(there.peer, place))
+        self._feed(node, LinkOpened(there.peer, place))
 
     def _send(self, node: GossipNode, to: int, payload: bytes) -> None:
         if to not in node.links:
@@ -323,11 +312,11 @@ class GossipWorld:
         sender = self.nodes[source].peer
         if label == Interest.LABEL:
             message = Interest.from_body_untrusted(payload)
-            self._handle(node, InterestHeard(sender, message.prefixes))
+            self._feed(node, InterestHeard(sender, message.prefixes))
         elif label == Push.LABEL:
             self._pushed(node, source, Push.from_body_untrusted(payload))
         else:
-            self._handle(node, Received(sender, payload))
+            self._feed(node, Received(sender, payload))
 
     def _pushed(self, node: GossipNode, source: int, push: Push) -> None:
         sender = self.nodes[source]
@@ -340,7 +329,7 @@ class GossipWorld:
             if here != there:
                 fate.crossings[here, there] = fate.crossings.get((here, there), 0) + 1
             fate.hops.setdefault(node.number, push.hops)
-        self._handle(node, Pushed(sender.peer, push.hops, bool(push.is_aside), push.gateway, ids))
+        self._feed(node, Pushed(sender.peer, push.hops, bool(push.is_aside), push.gateway, ids))
         fresh = [id for id in ids if id not in node.held]
         if fresh:
             self._post(INGRESS_US, node.number, source, STORE, fresh)
@@ -355,7 +344,7 @@ class GossipWorld:
             fate.arrived_at_us[node.number] = self.engine.now_us
             fate.repaired += is_repair
         if fresh:
-            self._handle(node, DeltasStored(tuple(map(self._stored, fresh)), source))
+            self._feed(node, DeltasStored(tuple(map(self._stored, fresh)), source))
 
     def _stored(self, id: bytes) -> StoredDelta:
         fate = self.fates[id]

@@ -15,9 +15,11 @@ from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.events import DeltasStored, Pushed, StoredDelta
 from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Push, ids_in
 from hive.protocol.machine import Received, Send, Ticked
+from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 
+from ..engine.harness import EngineHarness
 from ..engine.network import Network
 from ..engine.randomness import Draws, entity_key
 from ..engine.scheduler import Engine
@@ -37,6 +39,7 @@ class _Node:
     luck: Draws
     arrived: dict[int, tuple[int, int]] = field(default_factory=dict)
     """By delta: when it was stored, and how many hops the push had come that brought it."""
+    is_up: bool = True
     tick_at: int | None = None
     bytes_sent: int = 0
 
@@ -55,8 +58,10 @@ class _Brought:
         return -1 if self.source is None else self.source
 
 
-class TreesWorld:
+class TreesWorld(EngineHarness[_Node]):
     """The real machines of a cell."""
+
+    tick_mark = TICK
 
     def __init__(self, config: OverlayConfig, seed: bytes) -> None:
         self.config = config
@@ -84,23 +89,22 @@ class TreesWorld:
         node = self.nodes[destination]
         if isinstance(event, _Brought):
             self._store(node, event)
-        elif event != TICK:
+        elif isinstance(event, Ticked):
+            self._receive(node, event)
+        else:
             self._frame(node, source, event)
-        elif node.tick_at == self.engine.now_us:
-            node.tick_at = None
-            self._feed(node, Ticked())
 
-    def _feed(self, node: _Node, event: Any) -> None:
-        now_us, end_us = self.engine.now_us, self.config.end_us
-        for effect in node.machine.handle(event, clock(now_us)):
-            if not isinstance(effect, Send):
-                raise StateError(f"static views do not support {type(effect).__name__}")
-            self._send(node, self._numbers[effect.receiver], effect.payload)
-        due = node.machine.deadline
-        due_us = end_us if due is None else due - clock(0).monotonic_us
-        if due_us < end_us and (node.tick_at is None or due_us < node.tick_at):
-            node.tick_at = due_us
-            self.engine.post(due_us - now_us, node.number, node.number, TICK, TICK)
+    def _now(self, node: _Node) -> Now:
+        return clock(self.engine.now_us)
+
+    def _perform_one(self, node: _Node, effect: Any) -> None:
+        if not isinstance(effect, Send):
+            raise StateError(f"static views do not support {type(effect).__name__}")
+        self._send(node, self._numbers[effect.receiver], effect.payload)
+
+    def _set_timer(self, node: _Node, delay_us: int) -> None:
+        if self.engine.now_us + delay_us < self.config.end_us:
+            super()._set_timer(node, delay_us)
 
     def _send(self, node: _Node, receiver: int, payload: bytes) -> None:
         node.bytes_sent += len(payload)

@@ -7,20 +7,20 @@ contacts in every other cell, and rings form by themselves.
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from hive.protocol.machine import Send, Sign, SignatureMade, Verified, Verify
+from hive.protocol.machine import Send, Sign, Ticked, Verify
 from hive.protocol.membership.cell import scope_of
 from hive.protocol.membership.config import SwimConfig
-from hive.protocol.membership.events import Event, Introduction, MemberDied, PeerUnknown
+from hive.protocol.membership.events import Event, Introduction, Joined, MemberDied, PeerUnknown
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.membership.messages import SIGNED_LABEL, Signed, Standing, Statement
 from hive.protocol.membership.place import Level, Place
-from hive.protocol.membership.rings import Effects, HierarchyConfig
+from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member, View
 from hive.wire import merkle
-from hive.wire.clock import MonotonicUs, Now, WallUs
+from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 
 from ..engine.link_faults import Loss
@@ -33,7 +33,7 @@ from .membership import (
     DATAGRAM_BYTES,
     INCARNATION,
     INTRODUCED_AFTER_US,
-    holds,
+    MemberHarness,
     introduction_of,
     signature_of,
 )
@@ -56,17 +56,56 @@ class HierarchyWorldConfig:
     far_us: int = 60_000
 
 
+class Datagram(NamedTuple):
+    """A message for the group at one level."""
+
+    level: Level
+    sender: PeerId
+    payload: bytes
+
+
+class HierarchyMachine(NamedTuple):
+    """A `Hierarchy` behind `handle`. Effects are `(level, effect)`, except `Verify` and `Sign`."""
+
+    hierarchy: Hierarchy
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return self.hierarchy.deadline
+
+    def handle(self, event: Event | Datagram, now: Now) -> list[Any]:
+        match event:
+            case Ticked():
+                effects = self.hierarchy.ticked(now)
+            case Joined(introduction):
+                effects = self.hierarchy.joined(introduction, now)
+            case Datagram(Level.ASIDE, sender, payload):
+                effects = self.hierarchy.told(sender, payload, now)
+            case Datagram(level, sender, payload):
+                effects = self.hierarchy.received(level, sender, payload, now)
+            case _:
+                effects = self.hierarchy.tell(event, now)
+        return [each[1] if isinstance(each[1], Verify | Sign) else each for each in effects]
+
+
 @dataclass(slots=True)
 class _Node:
+    number: int
     introduction: Introduction
     hierarchy: Hierarchy
     is_up: bool = True
     tick_at: int | None = None
     deaths: list[tuple[Level, PeerId]] = field(default_factory=list)
 
+    @property
+    def machine(self) -> HierarchyMachine:
+        return HierarchyMachine(self.hierarchy)
 
-class HierarchyWorld:
+
+class HierarchyWorld(MemberHarness[_Node]):
     """Members by number; those of one cell follow each other."""
+
+    tick_mark = TICK
 
     def __init__(self, config: HierarchyWorldConfig, seed: bytes) -> None:
         self.config = config
@@ -93,7 +132,7 @@ class HierarchyWorld:
             self._settle(number * config.member_count, place)
         self.numbers = {node.introduction.peer: n for n, node in enumerate(self.nodes)}
         for number in range(len(self.nodes)):
-            self._feed(number, TICK, None)
+            self._feed(self.nodes[number], Ticked())
             self._meet(number)
 
     def _settle(self, first: int, place: Place) -> None:
@@ -114,7 +153,7 @@ class HierarchyWorld:
             )
             rings = HierarchyConfig.for_lan()
             door = Hierarchy(rings, cell, one, seed=self._seed, incarnation=INCARNATION)
-            self.nodes.append(_Node(one, door))
+            self.nodes.append(_Node(len(self.nodes), one, door))
 
     def _meet(self, number: int) -> None:
         size = self.config.member_count
@@ -169,59 +208,19 @@ class HierarchyWorld:
 
     # What happens.
 
-    def _deliver(self, destination: int, source: int, event: tuple[int, Any]) -> None:
-        kind, what = event
-        node = self.nodes[destination]
-        if kind == TICK:
-            if node.tick_at != self.engine.now_us:
-                return  # an earlier one was wanted
-            node.tick_at = None
-        if node.is_up:
-            self._feed(destination, kind, what)
+    def _deliver(self, destination: int, source: int, event: Any) -> None:
+        self._receive(self.nodes[destination], event)
 
-    def _feed(self, number: int, kind: int, what: Any) -> None:
-        door, now = self.nodes[number].hierarchy, self._now()
-        if kind == TICK:
-            self._perform(number, door.ticked(now))
-        elif kind == JOIN:
-            self._perform(number, door.joined(what, now))
-        else:
-            level, sender, payload = what
-            heard = (
-                door.told(sender, payload, now)
-                if level == Level.ASIDE
-                else door.received(level, sender, payload, now)
-            )
-            self._perform(number, heard)
-
-    def _now(self) -> Now:
-        return Now(MonotonicUs(self.engine.now_us), WallUs(self.engine.now_us))
-
-    def _perform(self, number: int, effects: Effects) -> None:
-        node, waiting = self.nodes[number], list(effects)
-        while waiting:
-            level, effect = waiting.pop(0)
-            answer: Event | None = None
-            match effect:
-                case Send(receiver, payload):
-                    self._send(number, level, receiver, payload)
-                case Verify(token, checks):
-                    answer = Verified(token, tuple(map(holds, checks)))
-                case Sign(token, label, digest):
-                    key = node.introduction.public_key
-                    answer = SignatureMade(token, signature_of(key, label, digest))
-                case PeerUnknown(peer):
-                    self._introduce(number, peer)
-                case MemberDied(peer):
-                    node.deaths.append((level, peer))
-                case _:
-                    pass
-            if answer is not None:
-                waiting += node.hierarchy.tell(answer, self._now())
-        due = node.hierarchy.deadline
-        if due is not None and (node.tick_at is None or due < node.tick_at):
-            node.tick_at = max(due, self.engine.now_us)
-            self._post(node.tick_at - self.engine.now_us, number, number, TICK, None)
+    def _perform_one(self, node: _Node, effect: Any) -> None:
+        match effect:
+            case (level, Send(receiver, payload)):
+                self._send(node.number, level, receiver, payload)
+            case (_, PeerUnknown(peer)):
+                self._introduce(node.number, peer)
+            case (level, MemberDied(peer)):
+                node.deaths.append((level, peer))
+            case _:
+                super()._perform_one(node, effect)
 
     def _introduce(self, number: int, peer: PeerId) -> None:
         """Both meet a moment later, where both run."""
@@ -229,18 +228,15 @@ class HierarchyWorld:
         if self.nodes[other].is_up:
             for to, of in ((number, other), (other, number)):
                 met = self.nodes[of].introduction
-                self._post(INTRODUCED_AFTER_US, to, to, JOIN, met)
+                self.engine.post(INTRODUCED_AFTER_US, to, to, Joined(met), JOIN)
 
     def _send(self, source: int, level: Level, receiver: PeerId, payload: bytes) -> None:
         size, now = len(payload) + DATAGRAM_BYTES, self.engine.now_us
         to = self.numbers[receiver]
         packet = self.network.packet(source, to, size - HEADER_BYTES, now)
         if not packet.is_lost:
-            what = (level, self.nodes[source].introduction.peer, payload)
-            self._post(packet.at_us - now, to, source, DATAGRAM, what)
-
-    def _post(self, delay_us: int, to: int, source: int, kind: int, what: Any) -> None:
-        self.engine.post(delay_us, to, source, (kind, what), kind)
+            datagram = Datagram(level, self.nodes[source].introduction.peer, payload)
+            self.engine.post(packet.at_us - now, to, source, datagram, DATAGRAM)
 
 
 def _alive(one: Introduction, scope: str) -> Member:

@@ -21,10 +21,11 @@ from hive.protocol.discovery.events import (
 )
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.machine import Received, Send, Ticked, Token
-from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, WallUs
+from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Inception, PeerId, digest, peer_id
 from hive.wire.randomness import Stream
 
+from ..engine.harness import EngineHarness
 from ..engine.link_faults import Loss
 from ..engine.network import Network
 from ..engine.scheduler import Engine
@@ -81,10 +82,11 @@ class Looked:
 
 @dataclass(slots=True)
 class _Resident:
+    number: int
     contact: Contact
     machine: Discovery
     is_up: bool = True
-    ticks_at: int | None = None
+    tick_at: int | None = None
     messages_sent: int = 0
     lookup: Looked | None = None
 
@@ -100,8 +102,10 @@ class Answered:
     asked_dead_count: int
 
 
-class LookupWorld:
+class LookupWorld(EngineHarness[_Resident]):
     """Peers of as many organisations as halves of them, in three regions."""
+
+    tick_mark = TICK
 
     def __init__(self, config: LookupWorldConfig, seed: bytes) -> None:
         self.config = config
@@ -124,12 +128,12 @@ class LookupWorld:
         stream = Stream(seed, "lookup world", contact.peer)
         machine = Discovery(contact.peer, self._settings, NobodyKnown(), stream)
         known = self._stream.sample(range(number), INTRODUCTIONS)
-        self.residents.append(_Resident(contact, machine))
+        self.residents.append(_Resident(number, contact, machine))
         self._numbers[contact.peer] = number
         for other in known:
-            self._tell(number, ContactVerified(self.residents[other].contact))
-            self._tell(other, ContactVerified(contact))
-        self._tell(number, RefreshRequested())
+            self._feed(self.residents[number], ContactVerified(self.residents[other].contact))
+            self._feed(self.residents[other], ContactVerified(contact))
+        self._feed(self.residents[number], RefreshRequested())
         self.engine.run(self.engine.now_us + JOIN_US)
 
     def run(self) -> list[Answered]:
@@ -144,7 +148,7 @@ class LookupWorld:
         for number in askers:
             target = self._stream.bits(160).to_bytes(20, "big")
             self.residents[number].lookup = Looked(target, self.engine.now_us)
-            self._tell(number, LookupRequested(Token(1), target))
+            self._feed(self.residents[number], LookupRequested(Token(1), target))
             self.engine.run(self.engine.now_us + BETWEEN_US)
         end_us = self.engine.now_us + LOOKUP_US_MAX
         while self.engine.now_us < end_us and any(self._is_open(number) for number in askers):
@@ -175,34 +179,18 @@ class LookupWorld:
     # What happens.
 
     def _deliver(self, destination: int, source: int, event: Any) -> None:
-        resident = self.residents[destination]
-        if not resident.is_up:
-            return
-        if isinstance(event, Ticked):
-            if resident.ticks_at != self.engine.now_us:
-                return
-            resident.ticks_at = None
-        self._tell(destination, event)
+        self._receive(self.residents[destination], event)
 
-    def _tell(self, number: int, event: Any) -> None:
-        resident, now = self.residents[number], self.engine.now_us
-        clock = Now(MonotonicUs(now), WallUs(now))
-        for effect in resident.machine.handle(event, clock):
-            match effect:
-                case Send(receiver, payload):
-                    self._note_ask(resident, event, receiver)
-                    self._send(number, receiver, payload)
-                case Introduce(peer):
-                    self._introduce(number, self._numbers[peer])
-                case LookupFinished(_, contacts) if resident.lookup is not None:
-                    resident.lookup.ended_us = max(1, now)
-                    resident.lookup.found = tuple(contact.peer for contact in contacts)
-                case _:
-                    pass
-        due = resident.machine.deadline
-        if due is not None and (resident.ticks_at is None or due < resident.ticks_at):
-            resident.ticks_at = max(due, now)
-            self.engine.post(due - now, number, number, Ticked(), TICK)
+    def _perform_one(self, resident: _Resident, effect: Any) -> None:
+        match effect:
+            case Send(receiver, payload):
+                self._note_ask(resident, self._events[0], receiver)
+                self._send(resident.number, receiver, payload)
+            case Introduce(peer):
+                self._introduce(resident.number, self._numbers[peer])
+            case LookupFinished(_, contacts) if resident.lookup is not None:
+                resident.lookup.ended_us = max(1, self.engine.now_us)
+                resident.lookup.found = tuple(contact.peer for contact in contacts)
 
     def _note_ask(self, resident: _Resident, cause: Any, receiver: PeerId) -> None:
         """An ask that an answer caused is one farther than that answer; one that the clock

@@ -9,16 +9,15 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, Protocol, TypeVar
 
+from hive.protocol.events import SignAs
 from hive.protocol.machine import (
     Check,
     Received,
     Send,
     Sign,
-    SignatureMade,
     Ticked,
-    Verified,
     Verify,
 )
 from hive.protocol.membership.cell import scope_of
@@ -36,9 +35,10 @@ from hive.protocol.membership.messages import SIGNED_LABEL, Gossip, Signed, Stan
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member, View
 from hive.wire import merkle
-from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, WallUs
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs
 from hive.wire.ids import Digest, Inception, PeerId
 
+from ..engine.harness import EngineHarness, Entity
 from ..engine.link_faults import Loss
 from ..engine.network import HEADER_BYTES, Network
 from ..engine.randomness import Draws, entity_key
@@ -78,6 +78,7 @@ class CellWorldConfig:
 
 @dataclass(slots=True)
 class _Node:
+    number: int
     introduction: Introduction
     swim: Swim
     is_up: bool = True
@@ -85,6 +86,10 @@ class _Node:
     stands_until: int = 0
     bytes_sent: int = 0
     datagrams_sent: int = 0
+
+    @property
+    def machine(self) -> Swim:
+        return self.swim
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,8 +113,27 @@ def signature_of(public_key: bytes, label: str, digest: Digest) -> bytes:
     return hashlib.sha512(public_key + label.encode() + digest).digest()
 
 
-class CellWorld:
+class _Member(Entity, Protocol):
+    introduction: Introduction
+
+
+M = TypeVar("M", bound=_Member)
+
+
+class MemberHarness(EngineHarness[M]):
+    """Signs and verifies membership statements with stand-in signatures."""
+
+    def _holds(self, check: Check) -> bool:
+        return holds(check)
+
+    def _sign(self, host: M, effect: Sign | SignAs) -> bytes:
+        return signature_of(host.introduction.public_key, effect.label, effect.digest)
+
+
+class CellWorld(MemberHarness[_Node]):
     """Members that all hold each other alive when the world begins."""
+
+    tick_mark = TICK
 
     def __init__(self, config: CellWorldConfig, seed: bytes) -> None:
         self.config = config
@@ -147,6 +171,7 @@ class CellWorld:
         base = View.of(members)
         return [
             _Node(
+                number,
                 one,
                 Swim(
                     config.swim,
@@ -156,7 +181,7 @@ class CellWorld:
                     view=base.copy_for(one.peer),
                 ),
             )
-            for one in introductions
+            for number, one in enumerate(introductions)
         ]
 
     def _begin(self) -> None:
@@ -220,32 +245,16 @@ class CellWorld:
         elif now < node.stands_until:
             self.engine.post(node.stands_until - now, destination, source, event, EVENT)
         else:
-            if isinstance(event, Ticked):
-                if node.tick_at is not None and node.tick_at > now:
-                    return  # set before an earlier one was wanted
-                node.tick_at = None
-            self._feed(destination, event)
+            self._receive(node, event)
 
-    def _feed(self, number: int, event: Any) -> None:
-        node, now = self.nodes[number], self.engine.now_us
-        events = [event]
-        while events:
-            clock = Now(MonotonicUs(now), WallUs(now))
-            for effect in node.swim.handle(events.pop(0), clock):
-                match effect:
-                    case Send(receiver, payload):
-                        self._send(number, receiver, payload)
-                    case Verify(token, checks):
-                        events.append(Verified(token, tuple(map(holds, checks))))
-                    case Sign(token, label, digest):
-                        made = signature_of(node.introduction.public_key, label, digest)
-                        events.append(SignatureMade(token, made))
-                    case _:
-                        self._note(number, effect)
-        due = node.swim.deadline
-        if due is not None and (node.tick_at is None or due < node.tick_at):
-            node.tick_at = due
-            self.engine.post(due - now, number, number, Ticked(), TICK)
+    def _perform_one(self, node: _Node, effect: Any) -> None:
+        match effect:
+            case Send(receiver, payload):
+                self._send(node.number, receiver, payload)
+            case Verify() | Sign():
+                super()._perform_one(node, effect)
+            case _:
+                self._note(node.number, effect)
 
     def _send(self, source: int, receiver: PeerId, payload: bytes) -> None:
         node, destination = self.nodes[source], self._numbers.get(receiver)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
-from hive.protocol.machine import Received, Send, Sign, SignatureMade, Ticked, Verified, Verify
+from hive.protocol.machine import Received, Send, Sign, Ticked, Verify
 from hive.protocol.membership.cell import scope_of
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import (
@@ -46,7 +46,7 @@ from hive.protocol.membership.messages import (
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member, View
 from hive.wire import merkle
-from hive.wire.clock import SECOND_US, MonotonicUs, Now, WallUs
+from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
 
 from ..engine.link_faults import Loss
@@ -61,7 +61,7 @@ from .membership import (
     SLOW_PERIOD_US,
     STANDSTILL_US,
     TOLD_BY_LIAR,
-    holds,
+    MemberHarness,
     introduction_of,
     signature_of,
 )
@@ -165,6 +165,7 @@ class SettledConfig:
 
 @dataclass(slots=True)
 class _Node:
+    number: int
     introduction: Introduction
     swim: Swim
     draws: Draws
@@ -174,6 +175,10 @@ class _Node:
     stands_until: int = 0
     bytes_sent: int = 0
     victims: list[int] = field(default_factory=list)
+
+    @property
+    def machine(self) -> Swim:
+        return self.swim
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,8 +191,10 @@ class Verdict:
     subject: int
 
 
-class SettledWorld:
+class SettledWorld(MemberHarness[_Node]):
     """The real machines of these cells; all cells unless told."""
+
+    tick_mark = TICK
 
     def __init__(
         self, config: SettledConfig, seed: bytes, cells: Sequence[int] | None = None
@@ -218,9 +225,9 @@ class SettledWorld:
             view = base.copy_for(one.peer)
             swim = Swim(config.swim, one, seed=self._seed, incarnation=INCARNATION, view=view)
             draws = Draws(self._seed, "settled", entity_key(number))
-            self.nodes[number] = _Node(one, swim, draws, peers)
+            self.nodes[number] = _Node(number, one, swim, draws, peers)
             self._numbers[one.peer] = number
-            self.engine.post(draws.below(STARTS_WITHIN_US), number, number, TICK, TICK)
+            self.engine.post(draws.below(STARTS_WITHIN_US), number, number, Ticked(), TICK)
         faulty = config.faults(cell, self._seed)
         self.slow.update(dict.fromkeys(faulty.slow))
         for at_us, number in faulty.crashes:
@@ -255,33 +262,19 @@ class SettledWorld:
             self._lie(destination, node)
             self.engine.post(LIE_PERIOD_US, destination, destination, LIE, LIE)
         elif now < node.stands_until:
-            mark = TICK if event == TICK else MESSAGE
+            mark = TICK if isinstance(event, Ticked) else MESSAGE
             self.engine.post(node.stands_until - now, destination, destination, event, mark)
-        elif event != TICK:
-            self._feed(destination, node, event)
-        elif node.tick_at is None or node.tick_at <= now:
-            node.tick_at = None
-            self._feed(destination, node, Ticked())
+        else:
+            self._receive(node, event)
 
-    def _feed(self, number: int, node: _Node, event: Any) -> None:
-        now = self.engine.now_us
-        clock, events = Now(MonotonicUs(now), WallUs(now)), [event]
-        for each in events:
-            for effect in node.swim.handle(each, clock):
-                match effect:
-                    case Send(receiver, payload):
-                        self._send(number, node, receiver, payload)
-                    case Verify(token, checks):
-                        events.append(Verified(token, tuple(map(holds, checks))))
-                    case Sign(token, label, digest):
-                        made = signature_of(node.introduction.public_key, label, digest)
-                        events.append(SignatureMade(token, made))
-                    case _:
-                        self._note(number, effect)
-        due = node.swim.deadline
-        if due is not None and (node.tick_at is None or due < node.tick_at):
-            node.tick_at = due
-            self.engine.post(due - now, number, number, TICK, TICK)
+    def _perform_one(self, node: _Node, effect: Any) -> None:
+        match effect:
+            case Send(receiver, payload):
+                self._send(node.number, node, receiver, payload)
+            case Verify() | Sign():
+                super()._perform_one(node, effect)
+            case _:
+                self._note(node.number, effect)
 
     def _lie(self, number: int, node: _Node) -> None:
         """Accuses the victim of the moment at its own incarnation, to whomever chance names."""

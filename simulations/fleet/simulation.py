@@ -16,10 +16,9 @@ from enum import Enum
 from typing import Any, Final, TypeAlias
 from zlib import crc32
 
-from hive.errors import HiveError
 from hive.protocol import events as ev
 from hive.protocol.commands import Author
-from hive.protocol.machine import Check, SignatureMade, Ticked, Verified, Verify
+from hive.protocol.machine import Check, Sign, Ticked
 from hive.protocol.membership.events import Joined
 from hive.protocol.messages import Deltas
 from hive.wire.clock import SECOND_US, MonotonicUs, Now, WallUs
@@ -27,6 +26,7 @@ from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 
 from ..components.membership import DATAGRAM_BYTES, signature_of
+from ..engine.harness import Harness, apply_store
 from ..engine.link_faults import Loss, Luck
 from ..engine.network import HEADER_BYTES, Network
 from ..engine.randomness import Draws, entity_key
@@ -65,7 +65,7 @@ class Told:
     peer: PeerId
 
 
-class Fleet:
+class Fleet(Harness[Settler]):
     """The cells of one process; `cells` are all unless told."""
 
     def __init__(
@@ -101,8 +101,8 @@ class Fleet:
         with self.codec:
             for cell in here:
                 self._settle(cell)
-            for number, settler in self.settlers.items():
-                self._begin(number, settler)
+            for settler in self.settlers.values():
+                self._begin(settler)
 
     def _settle(self, cell: int) -> None:
         settled = self.settlement.settle(cell)
@@ -116,20 +116,19 @@ class Fleet:
                 write = ev.Asked(ev.RequestId(1), Author(settler.agent, namespace, (draft,)))
                 self.engine.post(writes_at_us(self._seed, number), number, number, write, INSIDE)
 
-    def _begin(self, number: int, settler: Settler) -> None:
+    def _begin(self, settler: Settler) -> None:
         """What long ago happened one by one: membership heard of contacts in other cells, and
         dissemination chose from its own, before streams to all of them were wanted."""
-        peer, now = settler.peer, self._now()
+        peer, now = settler.peer, self._now(settler)
         effects = [
             effect
             for contact in settler.contacts
             for effect in peer.neighbours.tell_membership(Joined(contact), now)
         ]
-        events: list[Event] = []
-        for effect in [*effects, *peer.replication.ticked(now)]:
-            self._perform(number, settler, effect, events)
+        events = self._events = []
+        self._perform(settler, [*effects, *peer.replication.ticked(now)])
         for event in events:
-            self._feed(number, settler, event)
+            self._feed(settler, event)
 
     # What is asked.
 
@@ -156,7 +155,7 @@ class Fleet:
 
     # What happens.
 
-    def _now(self) -> Now:
+    def _now(self, settler: Settler) -> Now:
         now_us = self.engine.now_us
         return Now(MonotonicUs(now_us), WallUs(START_US + now_us))
 
@@ -165,65 +164,56 @@ class Fleet:
         if not settler.is_up:
             return
         if kind is Ticked:
-            if settler.tick_at is not None and settler.tick_at > self.engine.now_us:
-                return  # set before an earlier one was wanted
-            settler.tick_at = None
+            if not self._fire_timer(settler):
+                return
             if settler.due_at is not None and settler.due_at > self.engine.now_us:
-                self._wake(destination, settler)  # what it was set for is over
+                self._arm(settler, settler.due_at, self._now(settler))  # the deadline moved
                 return
         elif kind is Told:
             self._hear(destination, settler, source, event)
             return
         elif kind is ev.FrameReceived and not settler.streams.get(source):
             return  # it was on its way when the stream ended
-        self._feed(destination, settler, event)
+        self._feed(settler, event)
 
-    def _feed(self, number: int, settler: Settler, event: Event) -> None:
-        now = self._now()
-        peer, events = settler.peer, [event]
-        for each in events:
-            for effect in peer.handle(each, now):
-                self._perform(number, settler, effect, events)
-        settler.due_at = peer.deadline
-        self._wake(number, settler)
+    def _arm(self, settler: Settler, deadline: int | None, now: Now) -> None:
+        settler.due_at = deadline
+        super()._arm(settler, deadline, now)
 
-    def _wake(self, number: int, settler: Settler) -> None:
-        """Sets a tick for when the peer next wants one, unless an earlier one is set."""
-        due = settler.due_at
-        if due is not None and (settler.tick_at is None or due < settler.tick_at):
-            settler.tick_at = due
-            self.engine.post(due - self.engine.now_us, number, number, Ticked(), TICK)
+    def _set_timer(self, settler: Settler, delay_us: int) -> None:
+        number = self._numbers[settler.id]
+        self.engine.post(delay_us, number, number, Ticked(), TICK)
 
-    def _perform(
-        self, number: int, settler: Settler, effect: ev.Effect, events: list[Event]
-    ) -> None:
+    def _holds(self, check: Check) -> bool:
+        return self.holds(check)
+
+    def _sign(self, settler: Settler, effect: Sign | ev.SignAs) -> bytes:
+        assert isinstance(effect, ev.SignAs)
+        return settler.keys.sign(effect.key, effect.label, effect.digest)
+
+    def _perform_one(self, settler: Settler, effect: ev.Effect) -> None:
+        number = self._numbers[settler.id]
         match effect:
             case ev.SendDatagram():
                 self._send_datagram(number, settler, effect)
             case ev.SendFrame():
                 self._send_frame(number, settler, effect)
-            case Verify():
-                verdicts = tuple(map(self.holds, effect.checks))
-                events.append(Verified(effect.token, verdicts))
-            case ev.SignAs():
-                made = settler.keys.sign(effect.key, effect.label, effect.digest)
-                events.append(SignatureMade(effect.token, made))
             case ev.Store():
-                events.append(_stored(settler, effect))
+                self._answer(settler, apply_store(settler.store, effect))
             case ev.Dial():
                 self._tell(number, settler, number_at(effect.endpoint), Word.GREETING)
             case ev.OpenStream():
                 self._open(number, settler, self._numbers[effect.peer])
             case ev.CloseStream():
                 if self._close(number, settler, self._numbers[effect.peer]):
-                    events.append(ev.StreamClosed(effect.peer))
+                    self._answer(settler, ev.StreamClosed(effect.peer))
             case ev.Admitted():
-                is_pushed = not _is_answer(events[0])
+                is_pushed = not _is_answer(self._events[0])
                 self.deliveries.note(number, effect, self.engine.now_us, is_pushed=is_pushed)
             case ev.MemberNews():
                 self.death_count += effect.state == "dead"
             case _:
-                pass
+                super()._perform_one(settler, effect)
 
     # Links.
 
@@ -284,13 +274,13 @@ class Fleet:
                 return  # nobody new is met
             if told.word is Word.GREETING:
                 self._tell(number, settler, other, Word.GREETED)
-            self._feed(number, settler, ev.Reached(told.peer, endpoint_of(other)))
+            self._feed(settler, ev.Reached(told.peer, endpoint_of(other)))
             return
         is_open = settler.streams.get(other)
         if told.word is Word.STREAM_ENDED:
             if is_open:
                 del settler.streams[other]
-                self._feed(number, settler, ev.StreamClosed(told.peer))
+                self._feed(settler, ev.StreamClosed(told.peer))
             return
         if told.word is Word.STREAM_WANTED:
             self._tell(number, settler, other, Word.STREAM_TAKEN)
@@ -298,7 +288,7 @@ class Fleet:
             return  # no longer wanted
         if not is_open:
             settler.streams[other] = True
-            self._feed(number, settler, ev.StreamOpened(told.peer))
+            self._feed(settler, ev.StreamOpened(told.peer))
 
 
 def topology_of(config: FleetConfig) -> Topology:
@@ -331,11 +321,3 @@ def _is_answer(event: Event) -> bool:
 def _holds(check: Check) -> bool:
     """The oracle: a stand-in holds where it is the one its key makes."""
     return signature_of(check.public_key, check.label, check.digest) == check.signature
-
-
-def _stored(settler: Settler, store: ev.Store) -> Event:
-    try:
-        settler.store.apply(store.writes)
-    except HiveError as error:
-        return ev.StoreFailed(store.token, False, str(error))
-    return ev.Stored(store.token)

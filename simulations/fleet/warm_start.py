@@ -121,6 +121,10 @@ class Settler:
     bytes_sent: int = 0
     is_up: bool = True
 
+    @property
+    def machine(self) -> Peer:
+        return self.peer
+
 
 @dataclass(frozen=True, slots=True)
 class _Person:

@@ -86,10 +86,10 @@ def test_a_replay_of_every_recorded_message_after_a_restart_changes_nothing() ->
     recorded: list[tuple[int, Received]] = []
     deliver = world._feed
 
-    def feed(number: int, event: object) -> None:
+    def feed(node, event: object) -> None:
         if isinstance(event, Received):
-            recorded.append((number, event))
-        deliver(number, event)
+            recorded.append((node.number, event))
+        deliver(node, event)
 
     world._feed = feed  # type: ignore[method-assign]
     world.run(SETTLE_US)

@@ -7,7 +7,6 @@ from bisect import bisect_left
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from heapq import heappop, heappush
 
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Address, Contact
@@ -32,10 +31,11 @@ from hive.protocol.discovery.records import (
     ProviderRecord,
     SignedRecord,
 )
-from hive.protocol.machine import Check, Received, Send, Ticked, Token, Verified, Verify
+from hive.protocol.machine import Check, Received, Send, Ticked, Token, Verify
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import Digest, Inception, PeerId, RecordId, digest, peer_id
 from hive.wire.randomness import Stream
+from simulations.engine.harness import QueueHarness
 
 WALL_START_US = 1_700_000_000_000_000
 INTRODUCTION_RTO_US = 150 * MILLISECOND_US
@@ -77,8 +77,8 @@ class Resident:
     org: Inception
     contact: Contact
     machine: Discovery
-    ticks_at: int | None = None
-    is_alive: bool = True
+    tick_at: int | None = None
+    is_up: bool = True
 
     @property
     def peer(self) -> PeerId:
@@ -97,8 +97,10 @@ def make_contact(index: int, org_name: str | None = None, name: str | None = Non
     return Contact(peer, org, (Address(host, 7000, 7001),))
 
 
-class World:
+class World(QueueHarness[Resident]):
     """The simulated peers, their network and a virtual clock."""
+
+    wall_start_us = WALL_START_US
 
     def __init__(
         self,
@@ -108,20 +110,18 @@ class World:
         introduction_trips: int = 0,
         config: DiscoveryConfig | None = None,
     ) -> None:
-        self.now_us = 0
         self.loss_percent = loss_percent
         self.introduction_trips = introduction_trips
         self.config = config or DiscoveryConfig()
         self.book = Book()
         self.residents: dict[PeerId, Resident] = {}
+        super().__init__(self.residents)
         self.finished: dict[int, tuple[DiscoveryEffect, int]] = {}
         self.sent_count = 0
         self.sent_bytes_max = 0
         self.liar: Callable[[Resident, Received], list[Send] | None] | None = None
         self._seed = seed.to_bytes(8, "big")
         self._stream = Stream(self._seed, "wire")
-        self._events: list[tuple[int, int, PeerId, DiscoveryEvent]] = []
-        self._sequence = 0
         self._token = 0
         self._sessions: dict[tuple[PeerId, PeerId], None] = {}
         self._trace = hashlib.sha256()
@@ -198,7 +198,7 @@ class World:
 
     def nearest(self, target: bytes, count: int, *, without: bytes = b"") -> list[PeerId]:
         position = int.from_bytes(target, "big")
-        alive = [r.peer for r in self.residents.values() if r.is_alive and r.peer != without]
+        alive = [r.peer for r in self.residents.values() if r.is_up and r.peer != without]
         return sorted(alive, key=lambda p: int.from_bytes(p, "big") ^ position)[:count]
 
     # Commands.
@@ -253,12 +253,10 @@ class World:
         return Now(MonotonicUs(self.now_us), WallUs(WALL_START_US + self.now_us))
 
     def run(self, *, until_us: int) -> None:
-        while self._events and self._events[0][0] <= until_us:
-            self._step()
-        self.now_us = until_us
+        self._run_to(until_us)
 
     def tell(self, resident: Resident, event: DiscoveryEvent) -> None:
-        if not resident.is_alive:
+        if not resident.is_up:
             return
         said = event.untrusted_payload if isinstance(event, Received) else repr(event).encode()
         self._trace.update(b"%d %b %b" % (self.now_us, resident.peer, said))
@@ -270,33 +268,27 @@ class World:
                 return
         if resident.peer in self._unsettled:
             self._unsettled.pop(resident.peer)(resident)
-        for effect in resident.machine.handle(event, self.clock()):
-            self._perform(resident, effect)
-        deadline = resident.machine.deadline
-        if deadline is not None and (resident.ticks_at is None or deadline < resident.ticks_at):
-            resident.ticks_at = max(deadline, self.now_us)
-            self._at(resident.ticks_at, resident.peer, Ticked())
+        self._feed(resident, event)
 
-    def _step(self) -> None:
-        self.now_us, _, peer, event = heappop(self._events)
-        resident = self.residents[peer]
-        if isinstance(event, Ticked):
-            if resident.ticks_at != self.now_us:
-                return
-            resident.ticks_at = None
-        self.tell(resident, event)
+    def _deliver(self, resident: Resident, event: DiscoveryEvent) -> None:
+        if not isinstance(event, Ticked) or self._fire_timer(resident):
+            self.tell(resident, event)
 
-    def _at(self, time_us: int, peer: PeerId, event: DiscoveryEvent) -> None:
-        self._sequence += 1
-        heappush(self._events, (time_us, self._sequence, peer, event))
+    def _key(self, resident: Resident) -> PeerId:
+        return resident.peer
 
-    def _perform(self, resident: Resident, effect: DiscoveryEffect) -> None:
+    def _holds(self, check) -> bool:
+        return is_good(check)
+
+    def _answer(self, resident: Resident, event) -> None:
+        self._put(0, resident.peer, event)
+
+    def _perform_one(self, resident: Resident, effect: DiscoveryEffect) -> None:
         match effect:
             case Send():
                 self._send(resident, effect)
-            case Verify(token=token, checks=checks):
-                verdicts = tuple(is_good(check) for check in checks)
-                self._at(self.now_us, resident.peer, Verified(token, verdicts))
+            case Verify():
+                super()._perform_one(resident, effect)
             case Introduce(peer=peer):
                 self._introduce(resident, peer)
             case _:
@@ -308,23 +300,22 @@ class World:
         assert (resident.peer, send.receiver) in self._sessions, "sent without a session"
         if self._stream.below(100) >= self.loss_percent:
             received = Received(resident.peer, send.payload)
-            self._at(self.now_us + self._latency_us(), send.receiver, received)
+            self._put(self._latency_us(), send.receiver, received)
 
     def _latency_us(self) -> int:
         return (10 + self._stream.below(41)) * MILLISECOND_US
 
     def _introduce(self, resident: Resident, peer: PeerId) -> None:
         other = self.residents.get(peer)
-        if other is None or not other.is_alive:
-            at_us = self.now_us + 15 * INTRODUCTION_RTO_US
-            self._at(at_us, resident.peer, ContactUnreachable(peer))
+        if other is None or not other.is_up:
+            self._put(15 * INTRODUCTION_RTO_US, resident.peer, ContactUnreachable(peer))
             return
-        at_us = self.now_us
+        delay_us = 0
         if (resident.peer, peer) not in self._sessions:
-            at_us += sum(self._trip_us() for _ in range(self.introduction_trips))
+            delay_us = sum(self._trip_us() for _ in range(self.introduction_trips))
         self._sessions[resident.peer, peer] = self._sessions[peer, resident.peer] = None
-        self._at(at_us, peer, ContactVerified(resident.contact))
-        self._at(at_us, resident.peer, ContactVerified(other.contact))
+        self._put(delay_us, peer, ContactVerified(resident.contact))
+        self._put(delay_us, resident.peer, ContactVerified(other.contact))
 
     def _trip_us(self) -> int:
         waited_us, rto_us = 0, INTRODUCTION_RTO_US

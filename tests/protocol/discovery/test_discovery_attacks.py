@@ -351,7 +351,7 @@ def test_messages_replayed_after_a_restart_change_nothing() -> None:
     for event in recorded:
         for effect in again.machine.handle(event, world.clock()):
             if not isinstance(effect, Send):
-                world._perform(again, effect)
+                world._perform_one(again, effect)
     again.machine.handle(Ticked(), world.clock())
     after = state_of(again)
     assert after[:2] == before[:2]

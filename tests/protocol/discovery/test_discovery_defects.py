@@ -228,7 +228,7 @@ def test_defect_5_every_holder_stores_a_record_under_the_same_key() -> None:
 def test_defect_6_publishing_to_dead_peers_reports_zero_copies() -> None:
     world, people = small(8)
     for other in people[1:]:
-        other.is_alive = False
+        other.is_up = False
     published = world.publish(people[0], peer_record(people[0]))
     assert published.stored_count == 0
 
@@ -250,9 +250,9 @@ def test_defect_6_a_read_repairs_a_stale_copy() -> None:
     author = people[1]
     world.publish(author, peer_record(author, sequence=1))
     stale = next(world.residents[p] for p in world.nearest(author.peer, 2, without=author.peer))
-    stale.is_alive = False
+    stale.is_up = False
     world.publish(author, peer_record(author, sequence=2))
-    stale.is_alive = True
+    stale.is_up = True
     reader = next(r for r in people if r not in (author, stale))
     for resident in people:
         world.acquaint(resident, stale) if resident is not stale else None

@@ -209,14 +209,14 @@ def test_a_lookup_is_bounded_when_a_liar_keeps_inventing_peers() -> None:
         return [Send(event.sender, encode_message(lie))]
 
     world.liar = answer
-    perform = world._perform
+    perform = world._perform_one
 
     def watch(resident: Resident, effect: object) -> None:
         if isinstance(effect, Introduce):
             introduced.append(effect.peer)
         perform(resident, effect)  # type: ignore[arg-type]
 
-    world._perform = watch  # type: ignore[method-assign]
+    world._perform_one = watch  # type: ignore[method-assign]
     finished, took_us = world.lookup(people[0], bytes(20))
     assert took_us <= CONFIG.lookup_timeout_us
     assert len(introduced) <= CONFIG.queries_max

@@ -130,8 +130,8 @@ def test_lookups_stay_accurate_when_a_third_of_the_peers_are_dead() -> None:
     world = World(5)
     people = world.populate(120)
     for resident in people[::3]:
-        resident.is_alive = False
-    alive = [resident for resident in people if resident.is_alive]
+        resident.is_up = False
+    alive = [resident for resident in people if resident.is_up]
     p50, p99, recall, _ = measure(world, alive, 60)
     print(
         f"\nlookup N=120 with 40 silent dead: p50 {p50:.0f} ms p99 {p99:.0f} ms recall {recall:.4f}"
@@ -142,7 +142,7 @@ def test_lookups_stay_accurate_when_a_third_of_the_peers_are_dead() -> None:
 def test_a_dead_contact_is_probed_and_evicted_without_swim() -> None:
     world = World(6)
     people = world.populate(30)
-    people[7].is_alive = False
+    people[7].is_up = False
     for resident in people[8:12]:
         world.lookup(resident, people[7].peer)
         world.run(until_us=world.now_us + 30_000_000)
@@ -166,7 +166,7 @@ def test_a_death_during_a_lookup_ends_the_query_to_that_peer() -> None:
     people = world.populate(10)
     world.tell(people[0], LookupRequested(Token(900), people[1].peer))
     for other in people[1:]:
-        other.is_alive = False
+        other.is_up = False
         world.tell(people[0], ContactDied(other.peer))
     finished, at_us = world.finished[900]
     assert at_us == world.now_us
@@ -189,15 +189,15 @@ def test_concurrent_lookups_share_handshakes() -> None:
     machine = newcomer.machine
     for token in (1, 2):
         for effect in machine.handle(LookupRequested(Token(token), people[9].peer), world.clock()):
-            world._perform(newcomer, effect)
-    plain = world._perform
+            world._perform_one(newcomer, effect)
+    plain = world._perform_one
 
     def watch(resident: Resident, effect: object) -> None:
         if resident is newcomer and isinstance(effect, Introduce):
             asked.append(effect.peer)
         plain(resident, effect)  # type: ignore[arg-type]
 
-    world._perform = watch  # type: ignore[method-assign]
+    world._perform_one = watch  # type: ignore[method-assign]
     world.run(until_us=world.now_us + 5_000_000)
     assert {1, 2} <= set(world.finished)
     assert len(asked) == len(set(asked)) > 10

@@ -106,7 +106,7 @@ def test_an_outsider_named_by_a_member_is_never_queried(is_mutant: bool) -> None
     pointer = pointer_to(outsider.peer, outsider.contact.addresses[0])
     lie = encode_message(Records(request, (), (pointer,), False, False)) + world.scope.tag
     for effect in reader.machine.handle(Received(asked.receiver, lie), world.clock()):
-        world._perform(reader, effect)
+        world._perform_one(reader, effect)
     world.run(until_us=world.now_us + 10_000_000)
     assert (outsider.peer in [send.receiver for _, send in world.said]) == is_mutant
     assert (reader.machine.table.contact(outsider.peer) is not None) == is_mutant

@@ -89,7 +89,7 @@ def test_a_full_read_follows_if_the_contact_gives_no_working_address(
         return [Send(event.sender, encode_message(Found(message.request, pointers, False)))]
 
     scene.answer = lie
-    sought.is_alive = says != "a wrong place"  # the address from the teller is dead
+    sought.is_up = says != "a wrong place"  # the address from the teller is dead
     found, question_count = scene.seek()
     assert [each.record for each in found.records] == [peer_record(sought)]
     assert question_count > 20

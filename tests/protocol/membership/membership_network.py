@@ -7,7 +7,6 @@ as `Peer` would do. The faults are latency, loss, cut links and killed nodes.
 from __future__ import annotations
 
 import hashlib
-import heapq
 from dataclasses import dataclass, field
 from functools import lru_cache
 
@@ -19,9 +18,7 @@ from hive.protocol.machine import (
     Received,
     Send,
     Sign,
-    SignatureMade,
     Ticked,
-    Verified,
     Verify,
 )
 from hive.protocol.membership.cell import scope_of
@@ -42,6 +39,7 @@ from hive.wire import merkle
 from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
+from simulations.engine.harness import QueueHarness
 
 SECOND = 1_000_000
 
@@ -110,8 +108,33 @@ class Node:
     sends: int = 0
     news: list[tuple[int, News]] = field(default_factory=list)
 
+    @property
+    def machine(self) -> Swim:
+        return self.swim
 
-class Network:
+
+class NamedNodes(QueueHarness):
+    """Nodes by name, each with an `identity` that signs for it."""
+
+    def __init__(self) -> None:
+        self.nodes = {}
+        self.names: dict[PeerId, str] = {}
+        super().__init__(self.nodes, SECOND)
+
+    def _key(self, node: Node) -> str:
+        return node.identity.name
+
+    def _now(self, node: Node):
+        return now_at(self.now_us)
+
+    def _holds(self, check) -> bool:
+        return signature_holds(check)
+
+    def _sign(self, node: Node, effect) -> bytes:
+        return node.identity.signature(effect.label, effect.digest)
+
+
+class Network(NamedNodes):
     """Nodes by name; `run` advances virtual time."""
 
     def __init__(
@@ -125,13 +148,9 @@ class Network:
         self.seed = seed
         self.latency_us = latency_us
         self.loss_per_mille = loss_per_mille
-        self.now = SECOND
-        self.nodes: dict[str, Node] = {}
-        self.names: dict[PeerId, str] = {}
+        super().__init__()
         self.cut: dict[tuple[str, str], None] = {}
         self._stream = Stream(seed, "test-network")
-        self._heap: list[tuple[int, int, str, Event]] = []
-        self._count = 0
         self._trace = hashlib.sha256()
 
     # Setup.
@@ -139,9 +158,9 @@ class Network:
     def add(self, name: str, org: str = "org", incarnation: int = 1) -> Node:
         identity = Identity.named(name, org)
         swim = Swim(self.config, identity.introduction, seed=self.seed, incarnation=incarnation)
-        return self._put(identity, swim)
+        return self._start(identity, swim)
 
-    def _put(self, identity: Identity, swim: Swim) -> Node:
+    def _start(self, identity: Identity, swim: Swim) -> Node:
         node = self.nodes[identity.name] = Node(identity, swim)
         self.names[identity.peer] = identity.name
         self.feed(identity.name, Ticked())
@@ -157,7 +176,7 @@ class Network:
                 1,
                 identity.says(identity.peer, Standing.ALIVE, 1),
                 (),
-                MonotonicUs(self.now),
+                MonotonicUs(self.now_us),
             )
             for identity in sorted(identities, key=lambda identity: identity.peer)
         ]
@@ -165,7 +184,9 @@ class Network:
             view = View(identity.peer)
             for member in members:
                 view.put(member)
-            self._put(identity, Swim(self.config, identity.introduction, seed=self.seed, view=view))
+            self._start(
+                identity, Swim(self.config, identity.introduction, seed=self.seed, view=view)
+            )
 
     def introduce(self, name: str, to: str) -> None:
         self.feed(to, Joined(self.nodes[name].identity.introduction))
@@ -179,7 +200,7 @@ class Network:
         """Restarts a node with the same identity and an empty view."""
         old = self.nodes[name]
         swim = Swim(self.config, old.identity.introduction, seed=self.seed, incarnation=incarnation)
-        self._put(old.identity, swim)
+        self._start(old.identity, swim)
 
     def leave(self, name: str) -> None:
         self.feed(name, LeaveRequested())
@@ -195,43 +216,30 @@ class Network:
     # Running.
 
     def feed(self, name: str, event: Event) -> None:
-        """Delivers an event and performs its effects in order, signing and verifying inline."""
-        node = self.nodes[name]
-        if not node.is_up:
-            return
-        events = [event]
-        while events:
-            for effect in node.swim.handle(events.pop(0), now_at(self.now)):
-                self._trace.update(f"{self.now} {name} {effect!r}\n".encode())
-                match effect:
-                    case Send(receiver, payload):
-                        self._carry(node, receiver, payload)
-                    case Verify(token, checks):
-                        verdicts = tuple(signature_holds(check) for check in checks)
-                        events.append(Verified(token, verdicts))
-                    case Sign(token, label, digest):
-                        events.append(SignatureMade(token, node.identity.signature(label, digest)))
-                    case _:
-                        self._note(node, effect)
-        self._schedule_tick(node)
+        if self.nodes[name].is_up:
+            self._feed(self.nodes[name], event)
+
+    def _perform_one(self, node: Node, effect) -> None:
+        self._trace.update(f"{self.now_us} {node.identity.name} {effect!r}\n".encode())
+        match effect:
+            case Send(receiver, payload):
+                self._carry(node, receiver, payload)
+            case Verify() | Sign():
+                super()._perform_one(node, effect)
+            case _:
+                self._note(node, effect)
 
     def run(self, duration_us: int) -> None:
-        end = self.now + duration_us
-        while self._heap and self._heap[0][0] <= end:
-            self.now, _, name, event = heapq.heappop(self._heap)
-            if isinstance(event, Ticked) and self.now >= (self.nodes[name].tick_at or 0):
-                self.nodes[name].tick_at = None
-            self.feed(name, event)
-        self.now = end
+        self._run_to(self.now_us + duration_us)
 
     def trace(self) -> str:
         return self._trace.hexdigest()
 
     def _note(self, node: Node, news: News) -> None:
-        node.news.append((self.now, news))
+        node.news.append((self.now_us, news))
         if isinstance(news, PeerUnknown) and news.peer in self.names:
             known = self.nodes[self.names[news.peer]].identity.introduction
-            self._push(self.now + 50_000, node.identity.name, Joined(known))
+            self._put(50_000, node.identity.name, Joined(known))
 
     def _carry(self, node: Node, receiver: PeerId, payload: bytes) -> None:
         assert len(payload) <= 1_100
@@ -243,17 +251,7 @@ class Network:
         name = self.names.get(receiver)
         if name is None or is_lost or (node.identity.name, name) in self.cut:
             return
-        self._push(self.now + delay, name, Received(node.identity.peer, payload))
-
-    def _schedule_tick(self, node: Node) -> None:
-        due = node.swim.deadline
-        if due is not None and (node.tick_at is None or due < node.tick_at):
-            node.tick_at = max(due, self.now)
-            self._push(node.tick_at, node.identity.name, Ticked())
-
-    def _push(self, at: int, name: str, event: Event) -> None:
-        self._count += 1
-        heapq.heappush(self._heap, (at, self._count, name, event))
+        self._put(delay, name, Received(node.identity.peer, payload))
 
     # Queries.
 

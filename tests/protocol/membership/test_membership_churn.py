@@ -98,7 +98,7 @@ def test_a_displaced_representative_is_not_considered_gone() -> None:
     (displaced,) = peers.keys() - network.named(listener.super_peers(CELLS[1]))
     assert listener.standing(peers[displaced]) is None
     ping, hierarchy = Ping(1, 0, ()).to_body(), network.nodes[displaced].hierarchy
-    said = hierarchy.received(Level.REGION, own, ping, now_at(network.now))
+    said = hierarchy.received(Level.REGION, own, ping, now_at(network.now_us))
     payloads = [e.payload for level, e in said if level == Level.REGION and isinstance(e, Send)]
     (reply,) = map(message_from_untrusted, payloads)
     assert isinstance(reply, Gossip)
@@ -113,5 +113,5 @@ def test_a_dead_ring_member_that_reconnects_is_no_longer_considered_dead() -> No
     network.kill("1.0")
     network.run(40 * SECOND)
     assert listener.standing(peer) == Standing.DEAD
-    listener.joined(network.nodes["1.0"].identity.introduction, now_at(network.now))
+    listener.joined(network.nodes["1.0"].identity.introduction, now_at(network.now_us))
     assert listener.standing(peer) is None

@@ -6,9 +6,9 @@ Members join, leave, lie and are retired at random, while signing and verificati
 from __future__ import annotations
 
 import pytest
-from membership_network import SECOND, Event, Network, now_at, signature_holds
+from membership_network import SECOND, Event, Network
 
-from hive.protocol.machine import Received, Send, Sign, SignatureMade, Verified, Verify
+from hive.protocol.machine import Received
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Joined, LeaveRequested, Retired
 from hive.protocol.membership.messages import Gossip, Standing
@@ -28,24 +28,8 @@ class Late(Network):
         super().__init__(SwimConfig.for_lan(), seed=seed, loss_per_mille=50)
         self.draws = Stream(seed, "events")
 
-    def feed(self, name: str, event: Event) -> None:
-        node = self.nodes[name]
-        if not node.is_up:
-            return
-        for effect in node.swim.handle(event, now_at(self.now)):
-            late = self.now + DELAYS_US[self.draws.below(len(DELAYS_US))]
-            match effect:
-                case Send(receiver, payload):
-                    self._carry(node, receiver, payload)
-                case Verify(token, checks):
-                    verdicts = tuple(map(signature_holds, checks))
-                    self._push(late, name, Verified(token, verdicts))
-                case Sign(token, label, digest):
-                    made = node.identity.signature(label, digest)
-                    self._push(late, name, SignatureMade(token, made))
-                case _:
-                    self._note(node, effect)
-        self._schedule_tick(node)
+    def _answer(self, node, event: Event) -> None:
+        self._put(DELAYS_US[self.draws.below(len(DELAYS_US))], node.identity.name, event)
 
     def anyone(self) -> str:
         """The name of a random node."""

@@ -77,7 +77,7 @@ def test_all_members_detect_a_crash_within_nine_seconds() -> None:
     network = cell(16)
     network.run(5 * SECOND)
     network.kill("n3")
-    killed_at = network.now
+    killed_at = network.now_us
     network.run(15 * SECOND)
     assert all_see(network, "n3", Standing.DEAD)
     assert network.deaths_of("n3")[-1] - killed_at < 9 * SECOND
@@ -89,7 +89,7 @@ def test_six_nodes_on_loopback_detect_a_crash_within_seven_seconds() -> None:
     network.run(5 * SECOND)
     for name in ("n1", "n4"):
         network.kill(name)
-        killed_at = network.now
+        killed_at = network.now_us
         network.run(10 * SECOND)
         assert 2 * SECOND < network.deaths_of(name)[-1] - killed_at < 7 * SECOND
 
@@ -312,7 +312,7 @@ def test_a_stalled_node_worsens_its_own_health_and_accuses_nobody() -> None:
     network.run(3 * SECOND)
     swim = network.nodes["n0"].swim
     others = [node.identity.peer for node in network.nodes.values()]
-    effects = swim.handle(Ticked(), now_at(network.now + 600 * SECOND))
+    effects = swim.handle(Ticked(), now_at(network.now_us + 600 * SECOND))
     assert not any(isinstance(effect, Sign | MemberDied) for effect in effects)
     assert swim.tally.stalls == 1
     assert swim.health_score > 0

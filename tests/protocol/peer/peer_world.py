@@ -6,7 +6,6 @@ frames and datagrams after a latency; links can be cut, nodes stopped and starte
 
 from __future__ import annotations
 
-import heapq
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
@@ -22,7 +21,7 @@ from hive.protocol.commands import AdmitRecords, Answer, Author, Command, Join, 
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.ingress.verdicts import Step
-from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify
+from hive.protocol.machine import Ticked, Verify
 from hive.protocol.peer import Peer
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.store.memory_store import MemoryStore
@@ -33,6 +32,7 @@ from hive.trust.keys import SigningKey
 from hive.trust.records import AgentRecord
 from hive.wire.clock import HOUR_US, MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import DeltaId, Inception, PeerId
+from simulations.engine.harness import QueueHarness
 from simulations.world.federation import START_US, Federation, own_node, peer_record
 from simulations.world.nodes import Custody
 from simulations.world.recall import answer_recall
@@ -59,7 +59,11 @@ class Node:
     answers: dict[int, Answer] = field(default_factory=dict)
     news: list[ev.Effect] = field(default_factory=list)
     store_fails: bool = False
-    ticked_at: int | None = None
+    tick_at: int | None = None
+
+    @property
+    def machine(self) -> Peer:
+        return self.peer
 
 
 class Grants(CapabilityRules):
@@ -79,18 +83,16 @@ class Grants(CapabilityRules):
         return tuple(self.grants)
 
 
-class World:
+class World(QueueHarness[Node]):
     """Nodes, links, time."""
 
     def __init__(self, federation: Federation) -> None:
         self.federation = federation
-        self.now_us = 0
         self.nodes: dict[PeerId, Node] = {}
         self.cut: dict[tuple[PeerId, PeerId], None] = {}
         self.streams: dict[tuple[PeerId, PeerId], None] = {}
         self.verdicts = Verdicts()
-        self._queue: list[tuple[int, int, PeerId, ev.Event]] = []
-        self._sequence = 0
+        super().__init__(self.nodes)
         self._request = 0
         self._greetings: dict[bytes, tuple[PeerId, PeerId]] = {}
 
@@ -161,19 +163,15 @@ class World:
         wall = WallUs(START_US + self.now_us + node.skew_us)
         return Now(MonotonicUs(self.now_us), wall)
 
-    def _put(self, delay_us: int, peer: PeerId, event: ev.Event) -> None:
-        self._sequence += 1
-        heapq.heappush(self._queue, (self.now_us + delay_us, self._sequence, peer, event))
+    def _now(self, node: Node) -> Now:
+        return self.now(node)
+
+    def _key(self, node: Node) -> PeerId:
+        return node.peer.core.own.peer
 
     def run(self, seconds: float) -> None:
         """Runs virtual time forward."""
-        end = self.now_us + int(seconds * 1_000_000)
-        while self._queue and self._queue[0][0] <= end:
-            self.now_us, _, peer, event = heapq.heappop(self._queue)
-            node = self.nodes[peer]
-            if node.is_up:
-                self._deliver(node, event)
-        self.now_us = end
+        self._run_to(self.now_us + int(seconds * 1_000_000))
 
     def run_until(self, is_done: Callable[[], bool], seconds_max: float) -> int:
         """Runs on until something holds; gives the virtual microseconds that it took."""
@@ -183,19 +181,14 @@ class World:
             self.run(0.001)
         return self.now_us - began_us
 
-    def _deliver(self, node: Node, event: ev.Event) -> None:
-        # A superseded tick must not arm another timer, or timers multiply without end.
-        if isinstance(event, Ticked) and self.now_us >= (node.ticked_at or 0):
-            node.ticked_at = None
-        self._perform(node, node.peer.handle(event, self.now(node)))
-        self._arm(node)
+    def _answer(self, node: Node, event: ev.Event) -> None:
+        self._put(0, self._key(node), event)
 
-    def _arm(self, node: Node) -> None:
-        deadline = node.peer.deadline
-        if deadline is None or (node.ticked_at is not None and node.ticked_at <= deadline):
-            return
-        node.ticked_at = deadline
-        self._put(max(0, deadline - self.now_us), node.peer.core.own.peer, Ticked())
+    def _holds(self, check) -> bool:
+        return self.verdicts.of(check)
+
+    def _sign(self, node: Node, effect: ev.SignAs) -> bytes:
+        return node.keys.by_digest[effect.key].sign(effect.label, effect.digest)
 
     def let_pass(self, hours: int) -> None:
         """Time passes in which nothing happens; then everybody has a record of that day, and all
@@ -241,12 +234,8 @@ class World:
     def _perform_one(self, node: Node, effect: ev.Effect) -> None:
         own = node.peer.core.own.peer
         match effect:
-            case Verify():
-                verdicts = tuple(map(self.verdicts.of, effect.checks))
-                self._put(0, own, Verified(effect.token, verdicts))
-            case ev.SignAs():
-                signature = node.keys.by_digest[effect.key].sign(effect.label, effect.digest)
-                self._put(0, own, SignatureMade(effect.token, signature))
+            case Verify() | ev.SignAs():
+                super()._perform_one(node, effect)
             case ev.SendDatagram():
                 if effect.receiver in node.admitted and self.is_linked(own, effect.receiver):
                     opened = ev.DatagramOpened(own, effect.kind, effect.payload)
