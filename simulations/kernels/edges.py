@@ -87,7 +87,7 @@ def carry(c: Tables, i: Any, k: Any, count: Any, kind: Any) -> None:
 
 @compiled
 def _affords(c: Tables, i: Any, k: Any, size: Any) -> Any:
-    """`Link.affords`, by what is spent and not by what is left."""
+    """`Link.try_spend`, by what is spent and not by what is left."""
     link, s, now = c.links[i, k], c.s, c.g[t.G_NOW]
     refill = (now - link[t.REFILLED_AT]) * s[t.S_REFILL] // SECOND_US
     link[t.SPENT] = max(0, link[t.SPENT] - refill)

@@ -28,17 +28,17 @@ from hive.wire.clock import Now
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 
 GREETING_MAX: Final = 16
-"""Fork proofs told to a newly connected peer."""
+"""Fork proofs sent to a newly connected peer."""
 CHECKS_MAX: Final = 1_024
-"""Told proofs whose signatures are being checked; who told most loses its oldest first."""
+"""Received proofs awaiting verification. The organisation that sent most loses its oldest first."""
 WAITING_OF_PEER_MAX: Final = 4 * GREETING_MAX
-"""Told proofs of one peer that wait for a leaf; the oldest is dropped first."""
+"""Proofs per peer that wait for a signing record. The oldest is dropped first."""
 TELLERS_MAX: Final = 256
-"""Peers whose proofs wait; the oldest's are dropped first."""
+"""Peers with waiting proofs. The least recent sender's are dropped first."""
 
 
 class ForkProofs:
-    """The part of a peer that deals with forks."""
+    """Verifies fork proofs, applies their quarantines and forwards them."""
 
     def __init__(self, core: Core, write_queue: WriteQueue) -> None:
         self._core = core
@@ -52,13 +52,13 @@ class ForkProofs:
         return self._core.access.may_hold(peer, header.namespace, header.residency)
 
     def greet(self, peer: PeerId) -> Effects:
-        """The proofs that a newly connected peer may know of; reconciliation tells the rest."""
+        """Sends a new peer some proofs that it may hold. Reconciliation sends the rest."""
         proofs = [each for each in self._core.quarantine.proofs() if self._may(peer, each)]
         told = tuple(proof.to_bytes() for proof in proofs[:GREETING_MAX])
         return [SendFrame(peer, Forks(told).to_body())] if told else []
 
     def apply(self, proof: ForkProof, generation: int, first_bad: int) -> Effects:
-        """A verified fork: kept, the log cut before its first bad position, everybody told."""
+        """Stores a verified proof, cuts the log before `first_bad` and forwards the proof."""
         header = proof.first.header
         writes: list[Write] = [
             PutFork(proof.id, proof.chain, proof.sequence, generation, proof.to_bytes())
@@ -80,12 +80,12 @@ class ForkProofs:
         return [Truncate(proof.chain, first_bad - 1)]
 
     def cuts_anew(self) -> list[Write]:
-        """The cuts of all kept proofs, for a store that may be older than some of them."""
+        """The cuts of all kept proofs, for a store that may predate some of them."""
         proofs = self._core.quarantine.proofs()
         return [cut for each in proofs for cut in self._cut(each, self._first_bad(each, NOWHERE))]
 
     def told(self, message: Forks, sender: PeerId, now: Now) -> Effects:
-        """Proofs from a peer: each is verified by itself before it counts."""
+        """Handles proofs from a peer. Each is verified separately before it takes effect."""
         effects: Effects = []
         for untrusted in message.proofs:
             try:
@@ -136,7 +136,7 @@ class ForkProofs:
         return leaf is not None and withdrawn.covers(header, leaf.generation)
 
     def is_excluded(self, header: Header) -> bool:
-        """Whether a fork or a withdrawal keeps this delta out of its log."""
+        """Whether a fork or a withdrawal excludes this delta from its log."""
         leaf = self._core.trust.chain_of(RecordId(header.leaf))
         if leaf is None or self.is_withdrawn(header):
             return True
@@ -157,7 +157,7 @@ class ForkProofs:
         return self._core.pending.delta(id) if id else None
 
     def is_void(self, proof: ForkProof) -> bool:
-        """Whether a revocation or a withdrawal takes away one of the two deltas."""
+        """Whether a revocation or a withdrawal removes one of the two deltas."""
         trust = self._core.trust
         for delta in (proof.first, proof.second):
             leaf = trust.chain_of(RecordId(delta.header.leaf))
@@ -172,7 +172,7 @@ class ForkProofs:
         return [SendFrame(sender, WantRecords((leaf,)).to_body())]
 
     def records_admitted(self, records: Sequence[RecordId]) -> Effects:
-        """New trust records: proofs that waited for them are checked, and those made void go."""
+        """Rechecks the proofs that waited for these records, and lifts those that became void."""
         found = map(self._core.trust.signed, records)
         if any(signed and isinstance(signed.record, RevocationRecord) for signed in found):
             self._core.quarantine.lift(self.is_void)
@@ -188,7 +188,7 @@ class ForkProofs:
         return effects
 
     def verified(self, token: Token, is_valid: bool, now: Now) -> Effects:
-        """A told proof's signatures were checked."""
+        """Applies a received proof if its signatures verified."""
         checked = self._checks.pop(token)
         if checked is None or not is_valid or self.is_void(checked[0]):
             return []
@@ -199,10 +199,10 @@ class ForkProofs:
         return self.apply(proof, generation, self._first_bad(proof, end))
 
     def _first_bad(self, proof: ForkProof, end: int) -> int:
-        """The first held position that the proof excludes: a later generation's word stays, also
-        where whoever stole the former key forks behind the seal.
+        """The first stored position that the proof excludes, or `NOWHERE`.
 
-        From `end` on nothing is held that it could exclude, so a log is read once for all proofs.
+        Deltas of a later key generation stay, even if a thief of the old key forks after the seal.
+        Positions from `end` on were already excluded, so a log is read only once over all proofs.
         """
         pending, chain = self._core.pending, proof.chain
         head = pending.head(chain)

@@ -24,16 +24,16 @@ from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 
 Say: TypeAlias = Callable[[PeerId, bytes], SendFrame | SendDatagram]
-"""By a stream, or as small talk."""
+"""Builds the effect that sends a payload, on a stream or as a datagram."""
 TELLERS: Final = 2
-"""From how many neighbours, at least, statements are heard."""
+"""The fewest neighbours from which this node subscribes to statements."""
 STATEMENT_BYTES_PER_MESSAGE: Final = SMALL_TALK_BYTES_MAX - 64
-"""All but what wraps them."""
+"""The room in one datagram, less the message's framing."""
 
 
 @dataclass(slots=True)
-class _News:
-    """A statement to be told on, and who has it already."""
+class _Batched:
+    """A statement to forward, and the peers that already have it."""
 
     id: RecordId
     envelope: bytes
@@ -41,30 +41,30 @@ class _News:
 
 
 class FreshnessGossip:
-    """The part of a peer that keeps knowledge of revocations fresh."""
+    """Signs, forwards and subscribes to freshness statements."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
         self._due_at: MonotonicUs | None = None
         self._unsigned: dict[Token, tuple[FreshnessRecord, PublicKey]] = {}
         self._idle_at_version: int | None = None
-        self._news: dict[bytes, _News] = {}
-        self._tells_at: MonotonicUs | None = None
-        self._misses_at: MonotonicUs | None = None
-        self._tellers: dict[PeerId, None] = {}
-        self._first: dict[bytes, PeerId | None] = {}  # who brought the newest of an issuer
-        self._hushed: dict[PeerId, None] = {}
-        self._asked: dict[PeerId, None] = {}  # by small talk, and silent since
-        self._not_told: dict[PeerId, None] = {}
+        self._batch: dict[bytes, _Batched] = {}
+        self._forward_at: MonotonicUs | None = None
+        self._late_at: MonotonicUs | None = None
+        self._sources: dict[PeerId, None] = {}
+        self._first: dict[bytes, PeerId | None] = {}  # first sender, by issuer
+        self._unsubscribed: dict[PeerId, None] = {}
+        self._asked: dict[PeerId, None] = {}  # asked by datagram, no reply yet
+        self._non_subscribers: dict[PeerId, None] = {}
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the next own statement is due, what was heard is told on, or a wave is missing."""
-        return earliest(self._signs_at, self._tells_at, self._misses_at)
+        """When to sign next, to forward the batch, or to treat a statement as late."""
+        return earliest(self._signs_at, self._forward_at, self._late_at)
 
     @property
     def _signs_at(self) -> MonotonicUs | None:
-        """At once where an issuer may have come to life."""
+        """When to sign next. Immediately if the trust state changed while this node had no duty."""
         if self._idle_at_version in (None, self._core.trust.version):
             return self._due_at
         return MonotonicUs(0)
@@ -79,7 +79,7 @@ class FreshnessGossip:
         self._due_at = MonotonicUs(0)
 
     def duties(self, now: Now) -> list[tuple[RecordId, IssuerRecord]]:
-        """The issuer records named by the root whose keys this node holds, newest of each."""
+        """The valid records of the freshness issuers whose keys this node holds, one per issuer."""
         found: dict[Inception, tuple[RecordId, IssuerRecord]] = {}
         for signed in self._core.trust.records_of(IssuerRecord):
             record = signed.record
@@ -93,9 +93,9 @@ class FreshnessGossip:
         return list(found.values())
 
     def ticked(self, now: Now) -> Effects:
-        """Makes the statements that are due, and tells on what was gathered."""
-        effects = self._tell(now)
-        if self._misses_at is not None and self._misses_at <= now.monotonic_us:
+        """Forwards the batched statements, asks for late ones and signs those that are due."""
+        effects = self._forward(now)
+        if self._late_at is not None and self._late_at <= now.monotonic_us:
             silent, self._asked = self._asked, {}
             effects += [SendFrame(peer, StatementsWanted(1).to_body()) for peer in silent]
             effects += self._ask_all()
@@ -142,7 +142,9 @@ class FreshnessGossip:
         return epoch_root(UNKNOWN_EPOCH if table.is_syncing() else table.newest_epoch)
 
     def signed(self, token: Token, signature: bytes) -> bytes | None:
-        """The envelope of an own statement once its signature is made; to be taken like any."""
+        """The envelope of a newly signed statement, which must be admitted like any
+        other record.
+        """
         unsigned = self._unsigned.pop(token, None)
         if unsigned is None or not signature:
             return None
@@ -154,7 +156,7 @@ class FreshnessGossip:
     def heard(
         self, statements: Sequence[Signed[FreshnessRecord]], sender: PeerId | None, now: Now
     ) -> Effects:
-        """Takes verified statements; new ones are gathered for every other connected peer."""
+        """Records verified statements, and batches new ones for the other connected peers."""
         effects: Effects = []
         has_news = False
         if sender is not None:
@@ -162,51 +164,51 @@ class FreshnessGossip:
         for statement in statements:
             is_new = self._core.freshness.hear(statement, now)
             has_news = has_news or is_new
-            self._gather(statement, is_new, sender, now)
+            self._add_to_batch(statement, is_new, sender, now)
             if not is_new:
                 continue
             root = Digest(statement.record.revocation_root)
             if sender is not None and self._core.freshness.lacks(root):
                 effects.append(self._core.want_revocations(sender))
         if sender in self._core.connected and statements:
-            effects += self._judge(sender, has_news)
+            effects += self._update_subscription(sender, has_news)
         if has_news:
             self._expect(now, 0)
         return effects
 
     def _expect(self, now: Now, rest_us: int) -> None:
-        """When all are asked, unless every issuer was heard again before; not before a rest."""
+        """Sets when a statement counts as late, at least `rest_us` from now."""
         silent_since = self._core.freshness.silent_since(now)
         wait_us = self._core.freshness.config.interval_us * 3 // 2
-        self._misses_at = (
+        self._late_at = (
             None
             if silent_since is None
             else MonotonicUs(max(silent_since + wait_us, now.monotonic_us + rest_us))
         )
 
-    def _gather(
+    def _add_to_batch(
         self, statement: Signed[FreshnessRecord], is_new: bool, sender: PeerId | None, now: Now
     ) -> None:
         issuer = statement.record.issuer
         if is_new:
             self._first[issuer] = sender
-            self._news[issuer] = _News(statement.id, statement.to_bytes())
-            if self._tells_at is None:
+            self._batch[issuer] = _Batched(statement.id, statement.to_bytes())
+            if self._forward_at is None:
                 gather_us = self._core.freshness.config.gather_us
                 wait_us = gather_us - self._core.stream.below(gather_us // 2 + 1)
-                self._tells_at = MonotonicUs(now.monotonic_us + wait_us)
-        news = self._news.get(issuer)
+                self._forward_at = MonotonicUs(now.monotonic_us + wait_us)
+        news = self._batch.get(issuer)
         if news is not None and news.id == statement.id and sender is not None:
             news.known_to[sender] = None
 
-    def _tell(self, now: Now) -> Effects:
-        """One message for each neighbour, with all that it may not have heard."""
-        if self._tells_at is None or now.monotonic_us < self._tells_at:
+    def _forward(self, now: Now) -> Effects:
+        """Sends each subscribed neighbour the batched statements that it may lack."""
+        if self._forward_at is None or now.monotonic_us < self._forward_at:
             return []
-        news, self._news, self._tells_at = tuple(self._news.values()), {}, None
+        news, self._batch, self._forward_at = tuple(self._batch.values()), {}, None
         effects: Effects = []
         for peer in self._core.connected:
-            if peer in self._not_told:
+            if peer in self._non_subscribers:
                 continue
             fresh = tuple(each.envelope for each in news if peer not in each.known_to)
             effects += [
@@ -215,51 +217,53 @@ class FreshnessGossip:
             ]
         return effects
 
-    # Who tells whom.
+    # Subscriptions.
 
-    def _judge(self, teller: PeerId, has_news: bool) -> Effects:
-        """Whoever is first becomes a teller; whoever is late and not needed may be silent."""
-        if has_news or len(self._tellers) < TELLERS:
-            self._tellers[teller] = None
-        elif self._is_spare(teller):
-            self._tellers.pop(teller, None)
-            self._hushed[teller] = None
-            return [small_talk(teller, StatementsWanted(0).to_body())]  # else it is told again
+    def _update_subscription(self, source: PeerId, has_news: bool) -> Effects:
+        """Subscribes to a neighbour that delivered first, or unsubscribes from a redundant one."""
+        if has_news or len(self._sources) < TELLERS:
+            self._sources[source] = None
+        elif self._is_redundant(source):
+            self._sources.pop(source, None)
+            self._unsubscribed[source] = None
+            return [small_talk(source, StatementsWanted(0).to_body())]  # repeated until it stops
         return []
 
-    def _is_spare(self, teller: PeerId) -> bool:
-        """Not whoever was first with any issuer's word: by those ways the next wave comes. To cut
-        one of them because another was first with the rest would leave peers without any."""
-        if teller in self._first.values():
+    def _is_redundant(self, source: PeerId) -> bool:
+        """Whether the subscription can be dropped.
+
+        A neighbour that was first with any issuer's statement is kept, because the next one will
+        take the same route. Dropping it could leave some peers with no source for that issuer.
+        """
+        if source in self._first.values():
             return False
-        return len(self._tellers) > TELLERS or teller not in self._tellers
+        return len(self._sources) > TELLERS or source not in self._sources
 
     def _ask_all(self) -> Effects:
-        """Everybody may speak again: the next wave shows who is first."""
-        asked = {**self._hushed, **self._tellers}
+        """Resubscribes to all neighbours. The next statements show which are fastest."""
+        asked = {**self._unsubscribed, **self._sources}
         self._asked |= asked
-        self._hushed, self._tellers = {}, {}
+        self._unsubscribed, self._sources = {}, {}
         return [small_talk(peer, StatementsWanted(1).to_body()) for peer in asked]
 
     def wanted(self, peer: PeerId, is_wanted: bool, say: Say = SendFrame) -> Effects:
-        """A neighbour says whether it hears statements from others; it is answered the way that it
-        asked."""
+        """Handles a neighbour's subscription change. `say` replies by the channel that it used."""
         if is_wanted:
-            self._not_told.pop(peer, None)
+            self._non_subscribers.pop(peer, None)
             return self.greet(peer, say)
-        self._not_told[peer] = None
+        self._non_subscribers[peer] = None
         return []
 
     def parted(self, peer: PeerId) -> Effects:
-        """The stream to a neighbour is gone: a teller is replaced."""
-        self._hushed.pop(peer, None)
+        """Handles a closed stream, and resubscribes to all if that peer was a source."""
+        self._unsubscribed.pop(peer, None)
         self._asked.pop(peer, None)
-        self._not_told.pop(peer, None)
-        was_teller = self._tellers.pop(peer, 0) is None
+        self._non_subscribers.pop(peer, None)
+        was_teller = self._sources.pop(peer, 0) is None
         return self._ask_all() if was_teller else []
 
     def greet(self, peer: PeerId, say: Say = SendFrame) -> Effects:
-        """The newest word of every issuer, which a newly connected peer should know at once."""
+        """Sends a newly connected peer the newest statement of every issuer."""
         known = [signed.to_bytes() for signed in self._core.trust.records_of(FreshnessRecord)]
         told = portions(known, STATEMENT_BYTES_PER_MESSAGE)
         return [say(peer, Records(portion).to_body()) for portion in told]

@@ -57,28 +57,30 @@ from hive.wire.ids import Digest, Inception, PeerId, RecordId, digest, peer_id
 from hive.wire.schema import Record
 
 STATEMENTS_KEPT: Final = 16
-"""Freshness statements admitted last, by digest of their envelope: they come again and again."""
+"""Recently admitted freshness statements, cached by envelope digest because they arrive
+repeatedly.
+"""
 SENT_COUNT_MAX: Final = 4_096
-_PASSED_ON = (RootRecord, OrgRecord, IssuerRecord, RevocationRecord)
-_NOT_TO_BE_HELD = (Reason.FULL, Reason.QUOTA_EXCEEDED, Reason.NOT_YET_VALID)
+_FORWARDED = (RootRecord, OrgRecord, IssuerRecord, RevocationRecord)
+_UNSTORABLE = (Reason.FULL, Reason.QUOTA_EXCEEDED, Reason.NOT_YET_VALID)
 _OF_ANOTHER_ROOT = (Reason.SIGNER_SUPERSEDED, Reason.FRESHNESS_NOT_NAMED)
-_NOBODYS_FAULT = (Reason.STALE, Reason.SIGNER_REVOKED, *_OF_ANOTHER_ROOT, *_NOT_TO_BE_HELD)
-"""What hangs on when and after what else a record comes: an honest peer may have taken it."""
+_BLAMELESS = (Reason.STALE, Reason.SIGNER_REVOKED, *_OF_ANOTHER_ROOT, *_UNSTORABLE)
+"""Refusals that depend on timing or order, so an honest peer may have accepted the record."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecordSyncConfig:
-    """Bounds of record exchange."""
+    """Limits of trust record exchange."""
 
     orphan_count_max: int = 512
-    """Records that wait for their signers. More survives odd orders, less bounds memory.
+    """Records waiting for their signers' records (*orphans*).
 
-    Shared by the organisations that brought them, as the bytes are.
+    This limit and the byte limit are shared fairly among the organisations that sent them.
     """
     orphan_bytes_max: int = 8 * 1024 * 1024
-    """Bytes of records that wait for their signers. Sane: 1 MiB–64 MiB."""
+    """Bytes of records waiting for their signers' records. 1–64 MiB."""
     record_bytes_per_message: int = 1024 * 1024
-    """Bytes of records in one message, one larger record excepted. Sane: 64 KiB–2 MiB."""
+    """Bytes of records in one message. A larger record is sent alone. 64 KiB–2 MiB."""
 
     def __post_init__(self) -> None:
         if min(self.orphan_count_max, self.orphan_bytes_max, self.record_bytes_per_message) < 1:
@@ -89,7 +91,7 @@ class RecordSyncConfig:
 
 @dataclass(slots=True)
 class Taken:
-    """What became of a list of envelopes."""
+    """The result of `RecordSync.take`."""
 
     outcomes: list[str] = field(default_factory=list)
     admitted: list[RecordId] = field(default_factory=list)
@@ -97,9 +99,11 @@ class Taken:
     writes: list[Write] = field(default_factory=list)
     effects: Effects = field(default_factory=list)
     absent: dict[RecordId, None] = field(default_factory=dict)
-    """For which there was no room or it is too early, and nodes that are not known yet."""
+    """Records refused for lack of room or as not yet valid, and node records with
+    unknown signers.
+    """
     is_faulty: bool = False
-    """Whether one of them is such as no honest peer brings."""
+    """Whether a record was one that no honest peer would send."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,11 +114,11 @@ class _Orphan:
 
 
 _OrphanKey: TypeAlias = tuple[RecordId, PeerId | None]
-"""A record and who brought it: an id does not cover signatures, so nobody displaces another's."""
+"""A record id and its sender. The id excludes signatures, so each sender has its own entry."""
 
 
 class RecordSync:
-    """The part of a peer that keeps trust records."""
+    """Admits, stores, forwards and serves trust records."""
 
     def __init__(
         self, core: Core, config: RecordSyncConfig, refused: Callable[[PeerId, RecordId], None]
@@ -135,7 +139,7 @@ class RecordSync:
 
     @property
     def orphan_count(self) -> int:
-        """Records that wait for the one above them."""
+        """The number of records waiting for their signers' records."""
         return len(self._orphans)
 
     def recover(self, now: Now) -> None:
@@ -167,7 +171,7 @@ class RecordSync:
     ) -> Taken:
         """Admits records from a peer, from custody or from an operator.
 
-        Of what a stranger shows (`is_shown`) nothing is looked at behind a faulty record.
+        For records in an unauthenticated greeting (`is_shown`), stops at the first faulty one.
         """
         taken = Taken()
         fresh: list[Signed[Record]] = []
@@ -195,7 +199,7 @@ class RecordSync:
     ) -> None:
         name = digest("hive/envelope", envelope)
         statement = self._statements.get(name)
-        if statement is not None:  # several neighbours pass on the same
+        if statement is not None:  # several neighbours forward the same one
             taken.outcomes.append("admitted")
             taken.statements.append(statement)
             return
@@ -217,7 +221,7 @@ class RecordSync:
                     return
                 if not is_known:
                     fresh.append(kept)
-                if not is_known or sender is None:  # shown again here: it may count only now
+                if not is_known or sender is None:  # a local repeat may take effect only now
                     self._note(kept, now)
             case Unknown(missing):
                 taken.outcomes.append("waiting")
@@ -229,10 +233,10 @@ class RecordSync:
             case TrustRefusal(reason, detail, step):
                 taken.outcomes.append(f"{reason.value} at {step}: {detail}")
                 taken.effects.append(TrustNews(signed.record.LABEL, reason.value, sender))
-                taken.is_faulty |= reason not in _NOBODYS_FAULT
-                if reason in _NOT_TO_BE_HELD:
+                taken.is_faulty |= reason not in _BLAMELESS
+                if reason in _UNSTORABLE:
                     taken.absent[signed.id] = None
-                if sender is not None and reason not in _NOBODYS_FAULT:
+                if sender is not None and reason not in _BLAMELESS:
                     self._refused(sender, signed.id)
                     self._blame(sender, now)
 
@@ -241,12 +245,14 @@ class RecordSync:
             self._core.budgets.blame(sender, now.monotonic_us)
 
     def _keep_orphan(self, record: RecordId, orphan: _Orphan) -> None:
-        """The organisation that brought most orphans loses its oldest where there is no room."""
+        """Buffers an orphan. If full, the organisation that sent the most loses its oldest."""
         org = self._core.budgets.org_of(orphan.sender)
         self._orphans.put(org, (record, orphan.sender), orphan, len(orphan.envelope))
 
     def _adopt(self) -> list[tuple[bytes, PeerId | None]]:
-        """The orphans of whom a signer has come, each with who brought it and answers for it."""
+        """Removes and returns the orphans for which a missing record arrived, with
+        their senders.
+        """
         adopted = [
             key
             for key, orphan in self._orphans.items()
@@ -256,7 +262,7 @@ class RecordSync:
         return [(orphan.envelope, orphan.sender) for orphan in found if orphan is not None]
 
     def _crowd_out(self, absent: dict[RecordId, None]) -> None:
-        """No revocation can be held without room for it, nor without whoever signed it."""
+        """Tells `Freshness` which revocations cannot be stored, for lack of room or of a signer."""
         for record in absent:
             self._core.freshness.crowd_out(record, record)
         for (record, _), orphan in self._orphans.items():
@@ -275,7 +281,7 @@ class RecordSync:
         if isinstance(record, NodeRecord):
             self._core.update_region(Inception(record.inception), Inception(record.org))
         if isinstance(record, NodeRecord) and record.inception == self._core.own.inception:
-            self._take_up(record, signed, now_ms)
+            self._update_own_record(record, signed, now_ms)
 
     def _newest(self, record: AgentRecord, found: Signed[Record], now_ms: int) -> RecordId:
         before = self.agents.get(Inception(record.inception))
@@ -285,8 +291,8 @@ class RecordSync:
         rank = self._core.trust.precedence
         return found.id if rank(found, now_ms) >= rank(known, now_ms) else known.id
 
-    def _take_up(self, record: NodeRecord, found: Signed[Record], now_ms: int) -> None:
-        """This node's own newest record, and the key that signs from then on."""
+    def _update_own_record(self, record: NodeRecord, found: Signed[Record], now_ms: int) -> None:
+        """Switches to this node's newest record and its key, if custody holds that key."""
         own, rank = self._core.own, self._core.trust.precedence
         known = self._core.trust.signed(own.record)
         is_newest = known is None or rank(found, now_ms) >= rank(known, now_ms)
@@ -297,19 +303,19 @@ class RecordSync:
         effects: Effects = [TrustNews(signed.record.LABEL, "admitted", sender) for signed in fresh]
         if any(isinstance(signed.record, IssuerRecord) for signed in fresh):
             effects.append(IssuersChanged())
-        passed_on = [signed for signed in fresh if isinstance(signed.record, _PASSED_ON)]
+        passed_on = [signed for signed in fresh if isinstance(signed.record, _FORWARDED)]
         told = self.tell_all([signed.to_bytes() for signed in passed_on], sender)
         effects += told
         if any(isinstance(signed.record, RevocationRecord) for signed in fresh):
             revoked = self._revoked_peers()
-            effects += _last_words(told, revoked)
+            effects += _notify_revoked(told, revoked)
             effects += [RetireContact(peer) for peer in revoked]
         return effects
 
     def _revoked_peers(self) -> list[PeerId]:
-        """Nodes that were expelled, not rotated: no generation of theirs stands.
+        """The nodes with no unrevoked record left: expelled, and not merely rotated.
 
-        A node has a record for every half day; one that stands answers for all.
+        A node has a record for every half day, so the search skips a node once one is valid.
         """
         revoked: dict[bytes, PeerId] = {}
         standing: dict[bytes, None] = {}
@@ -332,7 +338,7 @@ class RecordSync:
         return [(each, cause) for each in copies if (cause := source_revocation(trust, each))]
 
     def tell_all(self, envelopes: Sequence[bytes], but: PeerId | None) -> list[SendFrame]:
-        """The same records to every connected peer, in messages that fit a frame."""
+        """Sends records to every connected peer except `but`, split to fit frames."""
         bytes_max = self._config.record_bytes_per_message
         payloads = [Records(some).to_body() for some in portions(envelopes, bytes_max)]
         return [
@@ -343,16 +349,19 @@ class RecordSync:
         ]
 
     def greet(self, peer: PeerId, shown: Chain, now: Now) -> Effects:
-        """Tells a newly connected peer what was renewed above it: it may have been away then, and
-        nobody else has a chain that rests on the same."""
+        """Sends a newly connected peer the renewals of the records in its own chain.
+
+        It may have been offline when they were issued, and it would not fetch them for another
+        chain.
+        """
         newest = self._core.trust.newest_above(shown, now.wall_us // MILLISECOND_US)
         fresh = tuple(each.to_bytes() for each in newest if each.id not in shown.record_ids)
         return [SendFrame(peer, Records(fresh).to_body())] if fresh else []
 
-    # What peers ask.
+    # Requests from peers.
 
     def wanted(self, request: WantRecords, sender: PeerId) -> Effects:
-        """Sends the records asked for, each behind those it rests on."""
+        """Sends the requested records, each after the records of its chain."""
         bytes_max = self._config.record_bytes_per_message
         envelopes: dict[RecordId, bytes] = {}
         size = 0
@@ -381,23 +390,25 @@ class RecordSync:
         return chain.record_ids if chain else (record,)
 
     def revocations_wanted(self, request: WantRevocations, sender: PeerId) -> Effects:
-        """Sends the sorted ids of every revocation admitted here, unless the sender has them."""
+        """Sends the sorted ids of all admitted revocations, unless the sender's root matches."""
         if request.held == self._core.trust.revocation_root():
             return []
         ids = self._core.trust.revocation_ids()[:REVOCATION_COUNT_MAX]
         return [SendFrame(sender, RevocationList(ids).to_body())]
 
     def revocations_listed(self, listed: RevocationList, sender: PeerId) -> Effects:
-        """Asks for the revocations on the list that are unknown here."""
+        """Requests the listed revocations that this node lacks."""
         unknown = self._core.freshness.cover(tuple(RecordId(i) for i in listed.ids))
         if not unknown:
             return []
         return [SendFrame(sender, WantRecords(unknown[:ID_COUNT_MAX]).to_body())]
 
 
-def _last_words(told: Sequence[SendFrame], revoked: Sequence[PeerId]) -> Effects:
-    """What the revoked are told once more in datagrams: no stream is opened to them any more, so
-    over a link that rests they would hear nothing."""
+def _notify_revoked(told: Sequence[SendFrame], revoked: Sequence[PeerId]) -> Effects:
+    """Repeats a revocation to the revoked peers by datagram.
+
+    No stream is opened to them any more, so on an idle link they would not receive it.
+    """
     return [
         small_talk(each.receiver, each.payload)
         for each in told

@@ -19,16 +19,18 @@ from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 
 FORMER_COUNT_MAX: Final = 64
-"""Former contacts remembered; the organisation with most of them loses its oldest first."""
+"""Former contacts kept. The organisation with the most loses its oldest first."""
 FORMER_TURN: Final = 16
-"""One greeting in so many goes to a former contact, some 5 B/s: most of them never come back."""
+"""One greeting in this many goes to a former contact (about 5 B/s), since most never return."""
 
 ALONE_WAIT_DIVISOR: Final = 4
-"""Who knows nobody waits for this part of the time since then, up to `bootstrap_interval_us`."""
+"""A node without contacts waits for the time it has been alone divided by this, up to
+`bootstrap_interval_us`.
+"""
 
 
 class Bootstrap:
-    """Addresses to greet, and when."""
+    """Schedules greetings to bootstrap addresses and former contacts."""
 
     def __init__(self, handshakes: Handshakes, config: HandshakeConfig, stream: Stream) -> None:
         self._handshakes = handshakes
@@ -38,43 +40,46 @@ class Bootstrap:
         self._former: SharedMap[PeerId, Endpoint] = SharedMap(FORMER_COUNT_MAX, 1)
         self._due_at = MonotonicUs(0)
         self._alone_at: MonotonicUs | None = None
-        """Since when nobody is known."""
+        """Since when this node has had no contacts."""
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When somebody is greeted next."""
+        """When the next greeting is due."""
         return self._due_at if self._seeds or self._former else None
 
     @property
     def former(self) -> list[Endpoint]:
-        """Where contacts were whose records ended, the oldest first."""
+        """The last addresses of contacts whose records expired, oldest first."""
         return [endpoint for _, endpoint in self._former.items()]
 
     def begin(self, seeds: Iterable[Endpoint], now: Now) -> Effects:
-        """Greets these addresses, and from now on those of them at which nobody is reached."""
+        """Greets these addresses now, and later again those at which no contact is reached."""
         self._seeds = tuple(seeds)
         self._due_at = MonotonicUs(now.monotonic_us + self._config.repeat_interval_us)
         return [Dial(endpoint) for endpoint in self._seeds]
 
     def hurry(self, now: Now) -> None:
-        """Nobody is known any more."""
+        """Makes the next greeting due now, because no contact is left."""
         self._due_at = now.monotonic_us
 
     def parted(self, known: KnownPeer) -> None:
-        """A contact's record ended; maybe it has a newer one that did not come here."""
+        """Remembers an expired contact's address. It may have a newer record that never arrived."""
         self._former.put(known.chain.org, known.peer, known.endpoint)
 
     def reached(self, peer: PeerId) -> None:
-        """It is a contact again."""
+        """Removes a peer from the former contacts, because it is a contact again."""
         self._former.pop(peer)
 
     def is_due(self, now: Now) -> bool:
-        """Whether it is time to greet somebody."""
+        """Whether a greeting is due."""
         return self._due_at <= now.monotonic_us
 
     def next(self, now: Now) -> Effects:
-        """Who knows nobody greets all addresses, the longer the rarer: it may be its own clock that
-        refuses everybody, or they are too busy, and each try costs them a handshake."""
+        """Greets one unreached address, or all seeds if this node has no contacts.
+
+        Greeting all seeds backs off, because each attempt costs them a handshake, and the cause may
+        be their load or this node's own clock.
+        """
         is_alone, wait_us = not self._handshakes.known, self._config.bootstrap_interval_us
         self._alone_at = (self._alone_at or now.monotonic_us) if is_alone else None
         if self._alone_at is not None:
@@ -84,15 +89,15 @@ class Bootstrap:
         self._due_at = MonotonicUs(now.monotonic_us + wait_us)
         if is_alone:
             return [Dial(at) for at in self._seeds]
-        lost = self._lost()
+        lost = self._unreached()
         return [Dial(lost[self._stream.below(len(lost))])] if lost else []
 
     def rest(self, now: Now) -> None:
-        """Nobody is sought: the next look may wait, unless it is for former contacts."""
+        """Postpones the next check by `bootstrap_rest_us`, unless there are former contacts."""
         if not self._former:
             self._due_at = MonotonicUs(now.monotonic_us + self._config.bootstrap_rest_us)
 
-    def _lost(self) -> list[Endpoint]:
+    def _unreached(self) -> list[Endpoint]:
         if self._former and not self._stream.below(FORMER_TURN):
             return self.former
         known = [each for _, each in self._handshakes.known.items()]

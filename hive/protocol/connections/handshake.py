@@ -46,44 +46,50 @@ from hive.wire.interning import interned
 from hive.wire.randomness import Stream
 
 FORGIVEN_MULTIPLE: Final = 4
-"""Who needed no greeting at home for so many of the last waits has the shortest again."""
+"""The wait between greetings at a signed address resets after this many waits without one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HandshakeConfig:
-    """How persistently contacts are made."""
+    """Limits and retry intervals for handshakes."""
 
     contact_count_max: int = 4_096
-    """Contacts remembered; the organisation with most of them loses its oldest first."""
+    """Contacts kept. The organisation with the most loses its oldest first."""
     repeat_interval_us: int = SECOND_US
-    """Between two tries for a missing peer record or stream."""
+    """Shortest time between two attempts to get a missing peer record or stream."""
     rest_interval_us: int = 10 * SECOND_US
-    """Between two looks at contacts while nothing is missing and nothing changes. Less finds
-    records that ended sooner; each look costs some microseconds a contact. 1–60 s."""
+    """Time between upkeep passes while nothing is missing or changing. Lower values notice expired
+    records sooner. A pass costs a few microseconds per contact. 1–60 s.
+    """
     redial_interval_us: int = 5 * SECOND_US
-    """Between the first two greetings of a contact believed dead; each wait is twice the one
-    before, so that a partition is noticed to have healed within its own length. 1–30 s."""
+    """Initial time between greetings of a dead contact. It doubles, so the end of a partition is
+    noticed within the partition's own duration. 1–30 s.
+    """
     redial_interval_max_us: int = 60 * SECOND_US
-    """Where it ends. Less finds who was away for long sooner; each greeting costs 1,200 B."""
+    """Upper bound of that backoff. Lower values find a returning peer sooner, at 1,200 B per
+    greeting.
+    """
     search_interval_max_us: int = 300 * SECOND_US
-    """Longest pause between two searches for a peer that others speak of and that was not found:
-    the first is `redial_interval_us`, each twice the one before. Less finds sooner who was hidden
-    for long; each search is a hundred questions to others, who may be too busy. 30–3,600 s."""
+    """Upper bound of the backoff between DHT searches for a peer that others named but that was not
+    found. It starts at `redial_interval_us`. Each search costs about 100 requests. 30–3,600 s.
+    """
     bootstrap_interval_us: int = 15 * SECOND_US
-    """Between two greetings of a bootstrap address at which nobody is reached. Less finds the other
-    side of a healed partition sooner, and costs 1,200 B each. 5–60 s."""
+    """Time between greetings of an unreached bootstrap address. Lower values find the other side of
+    a healed partition sooner, at 1,200 B per greeting. 5–60 s.
+    """
     bootstrap_rest_us: int = 60 * SECOND_US
-    """Until the next look whether one is lost, where none was. 15–300 s."""
+    """Time until the next check after one that found every bootstrap address reached. 15–300 s."""
     reverse_dial_after_us: int = 3 * SECOND_US
-    """The one with the larger peer id dials where no stream came so long: the other may be unable
-    to reach it behind its NAT. Less makes two streams at once likelier."""
+    """The peer with the larger id dials if no stream has opened after this long, because it may be
+    behind a NAT. Lower values make duplicate streams more likely.
+    """
     homing_interval_max_us: int = 3_600 * SECOND_US
-    """Longest wait between two greetings of a contact where its record says that it listens, while
-    it was reached elsewhere: the first is `redial_interval_us`, each twice the one before. Less
-    ends sooner what a relay on the path began; more spares who knows peers behind NATs 5 kB each
-    time. 60–86,400 s."""
+    """Upper bound of the backoff between greetings at a contact's signed address, while it is
+    reached at another. It starts at `redial_interval_us`. Lower values remove a relay from the path
+    sooner, but cost 5 kB each time for every contact behind a NAT. 60–86,400 s.
+    """
     introduce_timeout_us: int = 3 * SECOND_US
-    """After this long a pointer that discovery wants introduced counts as unreachable."""
+    """Time after which a handshake that discovery requested counts as failed."""
 
     def __post_init__(self) -> None:
         if min(self.contact_count_max, self.repeat_interval_us, self.redial_interval_us) < 1:
@@ -97,7 +103,7 @@ class HandshakeConfig:
 
 @dataclass(slots=True)
 class KnownPeer:
-    """One contact: who it is, where it was reached, and what it says of itself."""
+    """One contact: its verified chain, the address where it was reached, and its peer record."""
 
     peer: PeerId
     chain: Chain
@@ -105,7 +111,7 @@ class KnownPeer:
     datagram_key: bytes
     is_reached: bool = False
     version: int = 0
-    """Of the protocol, as agreed when it was first reached; 0 before."""
+    """The protocol version agreed when it was first reached, or 0 before that."""
     record: PeerRecord | None = None
     signed: SignedRecord | None = None
     is_dead: bool = False
@@ -121,30 +127,30 @@ class KnownPeer:
 
     @property
     def homes(self) -> list[Endpoint]:
-        """Where it says that it listens."""
+        """The addresses in its signed peer record."""
         listed = self.record.addresses if self.record is not None else ()
         return [Endpoint(each.host, each.udp_port) for each in listed]
 
     @property
     def is_at_home(self) -> bool:
-        """Whether it was reached where it says, or says nothing."""
+        """Whether it was reached at a signed address. True if it has no peer record yet."""
         listed = self.record.addresses if self.record is not None else ()
         reached = (self.endpoint.host, self.endpoint.port)
         return not listed or any((each.host, each.udp_port) == reached for each in listed)
 
     @property
     def endpoints(self) -> tuple[Endpoint, ...]:
-        """Where it was reached, then everywhere else that it says it listens."""
+        """The address where it was reached, followed by its other signed addresses."""
         return tuple(dict.fromkeys((self.endpoint, *self.homes)))
 
     @property
     def doors(self) -> tuple[Endpoint, ...]:
-        """The same, and where it accepts streams: an invite does not tell one from the other."""
+        """`endpoints` plus its TLS ports, because an invite's address may be of either kind."""
         listed = self.record.addresses if self.record is not None else ()
         return *self.endpoints, *(Endpoint(each.host, each.tls_port) for each in listed)
 
     def is_missed_at_home(self, config: HandshakeConfig, now: Now) -> bool:
-        """Whether it is time to greet it at home; each wait is twice the one before."""
+        """Whether a greeting at its signed address is due. If so, doubles the wait for the next."""
         since_us = now.monotonic_us - self.homed_at
         if since_us < self.homing_wait_us:
             return False
@@ -156,12 +162,15 @@ class KnownPeer:
         return True
 
     def is_astray(self, within_us: int, now: Now) -> bool:
-        """Whether others said within that time that they reach it, and we did not."""
+        """Whether others reported reaching it within `within_us`, while this node could not."""
         return self.astray_at is not None and now.monotonic_us - self.astray_at < within_us
 
     def is_sought_anew(self, config: HandshakeConfig, now: Now) -> bool:
-        """Others reach it and we do not: they are asked where it is. Two that moved at once tell
-        each other nothing; where a firewall is between, each wait is twice the one before."""
+        """Whether to ask others for the address of a contact that only they can reach.
+
+        Two peers that move at the same time cannot tell each other. The wait doubles while the
+        condition lasts, because a firewall may be the cause.
+        """
         if self.is_astray(self.astray_wait_us, now):
             return False
         is_lasting = self.is_astray(4 * self.astray_wait_us, now)
@@ -171,24 +180,26 @@ class KnownPeer:
         return True
 
     def redialled(self, config: HandshakeConfig, now: Now) -> list[Dial]:
-        """A greeting of one that is dead or was never reached, where its wait is over."""
+        """Greets a dead or unreached contact if its backoff has passed."""
         if self.dialled_at is not None and now.monotonic_us - self.dialled_at < self.redial_wait_us:
             return []
         self.dialled_at = now.monotonic_us
         longer_us = max(config.redial_interval_us, 2 * self.redial_wait_us)
         self.redial_wait_us = min(longer_us, config.redial_interval_max_us)
-        endpoints = self.endpoints  # in turn: of several interfaces one may be down
+        endpoints = self.endpoints  # rotate, because one interface may be down
         self.redial_count += 1
         return [Dial(endpoints[(self.redial_count - 1) % len(endpoints)])]
 
 
 SOUGHT_COUNT_MAX: Final = 256
 TRY_WAIT_DIVISOR: Final = 4
-"""Between two tries for a stream or a record goes this part of the time for which it is missing."""
+"""The wait between attempts is the time that a stream or record has been missing,
+divided by this.
+"""
 
 
 class Handshakes:
-    """The part of a peer that makes contacts."""
+    """Makes and maintains this peer's contacts."""
 
     def __init__(
         self,
@@ -207,30 +218,34 @@ class Handshakes:
         )
         self._wanted: dict[PeerId, MonotonicUs] = {}
         self.change_count = 0
-        """Grows with every contact that comes, goes, or stands otherwise than before."""
-        self._looked_at: tuple[int, int] | None = None
+        """Increases whenever a contact is added, removed or changes state."""
+        self._checked_version: tuple[int, int] | None = None
         self._soon_at = self._rest_at = MonotonicUs(0)
         self.wants_stream: Callable[[KnownPeer], bool] = lambda known: True
-        """With which complete contacts streams are kept; who replicates says so."""
+        """Whether to keep a stream to a contact. Replication supplies this."""
         self.sought: BoundedMap[PeerId, None] = BoundedMap(SOUGHT_COUNT_MAX)
-        """Peers that may have what is lacking here: a stream is wanted until there was one."""
+        """Peers that may hold data that this node lacks. Each needs a stream until one
+        has opened.
+        """
         self.searches: Backoff[bytes] = Backoff(
             config.redial_interval_us,
             config.search_interval_max_us,
             config.contact_count_max,
             Stream(core.own.peer, "searches"),
         )
-        """Peers that others speak of and who were sought; under a set's tag, our place in it."""
+        """Backoff for DHT searches, keyed by peer id, or by an admissible set's tag for joining its
+        DHT.
+        """
         core.budgets.home_of = self.home_of
 
     @property
     def deadline(self) -> MonotonicUs:
-        """When contacts are looked after next: late where nothing is missing or changed."""
-        return self._rest_at if self._looked_at == self._standing else self._soon_at
+        """When the next upkeep pass is due. It is later if nothing is missing or changed."""
+        return self._rest_at if self._checked_version == self._version else self._soon_at
 
     @property
     def is_alone(self) -> bool:
-        """Whether nobody lives whom this node reached."""
+        """Whether this node has no reached, live contact."""
         return not any(each.is_reached and not each.is_dead for _, each in self.known.items())
 
     @property
@@ -252,12 +267,14 @@ class Handshakes:
         return None
 
     @property
-    def _standing(self) -> tuple[int, int]:
+    def _version(self) -> tuple[int, int]:
         return self.change_count, self._core.trust.version
 
     def home_of(self, peer: PeerId) -> Home | None:
-        """With whom a contact pays: its organisation, and the subnet where it was reached. Before
-        that anybody may have shown its record, from a subnet that others use up."""
+        """The organisation and subnet whose budgets a contact shares, once it has been reached.
+
+        Before that, anyone could have presented its record from an exhausted subnet.
+        """
         known = self.known.get(peer)
         if known is None or not known.version:
             return None
@@ -266,8 +283,8 @@ class Handshakes:
     # Greetings.
 
     def greeted(self, event: Greeted, now: Now) -> Effects:
-        """Judges a node record; its chain has been taken into the trust state before."""
-        found = self._node_behind(event.untrusted_records)
+        """Admits or refuses a greeting. Its records must already be in the trust state."""
+        found = self._parse_node_record(event.untrusted_records)
         if found is None:
             return [RefuseContact(event.conversation)]
         record, record_id = found
@@ -283,7 +300,7 @@ class Handshakes:
             AdmitContact(event.conversation, peer, chain.org, event.endpoint, record.datagram_key)
         ]
 
-    def _node_behind(self, untrusted: Sequence[bytes]) -> tuple[NodeRecord, RecordId] | None:
+    def _parse_node_record(self, untrusted: Sequence[bytes]) -> tuple[NodeRecord, RecordId] | None:
         try:
             signed = parse_untrusted(untrusted[0]) if untrusted else None
         except MalformedFrame:
@@ -295,8 +312,11 @@ class Handshakes:
     def _remember(
         self, peer: PeerId, chain: Chain, endpoint: Endpoint, datagram_key: bytes
     ) -> None:
-        """Anybody can show a record: where a known contact is, and that it lives, is believed once
-        it was reached."""
+        """Adds or updates a contact from a greeting.
+
+        Anyone can present a record, so a known contact's address and liveness change only in
+        `reached`.
+        """
         known = self.known.get(peer)
         if known is None:
             known = KnownPeer(peer, chain, interned(endpoint), datagram_key)
@@ -312,7 +332,8 @@ class Handshakes:
         known = self.known.get(peer)
         if known is None:
             return []
-        if known.record is not None or not known.is_reached:  # else it was silent all the while
+        # Otherwise its record is still overdue.
+        if known.record is not None or not known.is_reached:
             known.missed_at = None
         known.is_reached, known.is_dead, known.endpoint = True, False, interned(endpoint)
         known.dialled_at, known.redial_wait_us = None, 0
@@ -326,26 +347,26 @@ class Handshakes:
         return [SendDatagram(peer, INTRODUCTION, self.own_record.to_bytes())]
 
     def _ask(self, known: KnownPeer, now: Now) -> Effects:
-        """Asks for the peer record where it is missing and it is time to."""
+        """Requests the peer record if it is missing and a retry is due."""
         if known.record is not None or not self._is_due(known, now):
             return []
         known.tried_at = now.monotonic_us
         return [SendDatagram(known.peer, INTRODUCTION_WANTED, b"")]
 
     def announce(self, record: SignedRecord) -> Effects:
-        """We listen elsewhere from now on: whoever is reached hears of it at once."""
+        """Sends this node's new peer record to every reached contact."""
         self.own_record = record
         reached = [peer for peer, known in self.known.items() if known.is_reached]
         return [effect for peer in reached for effect in self._introduce_to(peer)]
 
     def wanted(self, sender: PeerId) -> Effects:
-        """A contact asks where we listen."""
+        """Answers a contact's request for this node's peer record."""
         return self._introduce_to(sender)
 
     # Peer records.
 
     def introduced(self, sender: PeerId, untrusted: bytes) -> Effects:
-        """A contact's own peer record, to be verified with its node key."""
+        """Requests verification of a contact's peer record with its node key, if it is newer."""
         known = self.known.get(sender)
         if known is None:
             return []
@@ -366,7 +387,7 @@ class Handshakes:
         return [Verify(self._core.tokens.route("introduction", token), (check,))]
 
     def verified(self, token: Token, *, is_valid: bool) -> KnownPeer | None:
-        """The complete contact, where its peer record is genuine."""
+        """Stores a peer record that verified and returns its contact, or else None."""
         checked = self._checking.pop(token)
         if checked is None or not is_valid:
             return None
@@ -381,14 +402,14 @@ class Handshakes:
         return known
 
     def contact(self, peer: PeerId) -> Contact | None:
-        """The complete contact of that id, while it lives as far as is known."""
+        """The peer as a discovery contact, if it is reached, alive and has a peer record."""
         known = self.known.get(peer)
         if known is None or known.record is None or known.is_dead or not known.is_reached:
             return None
         return self.contact_of(known)
 
     def contact_of(self, known: KnownPeer) -> Contact:
-        """The contact as discovery keeps it: the address that was reached comes first."""
+        """Converts a contact for discovery, with the address that was reached first."""
         assert known.record is not None
         endpoint, first = known.endpoint, known.record.addresses[0]
         listens = (each for each in known.record.addresses if each.host == endpoint.host)
@@ -399,7 +420,7 @@ class Handshakes:
         return interned(Contact(known.peer, known.chain.org, addresses, known.record.sequence))
 
     def member_of(self, known: KnownPeer) -> Introduction:
-        """The contact as membership knows it, by its newest record."""
+        """Converts a contact for membership, using its newest record."""
         key, leaf = known.chain.key, self._core.trust.recalled(known.chain.leaf)
         record = None if leaf is None else leaf.record
         place = Place(known.chain.region)
@@ -411,7 +432,7 @@ class Handshakes:
     # Streams.
 
     def stream_wanted(self, known: KnownPeer, now: Now) -> Effects:
-        """Opens the stream where none is there and it is ours to open, or nobody else does."""
+        """Opens a stream if one is wanted and missing, and it is this side's turn to dial."""
         if known.record is None:
             return []
         is_there = known.peer in self._core.connected
@@ -431,16 +452,20 @@ class Handshakes:
         return [self.open_stream(known)]
 
     def _is_due(self, known: KnownPeer, now: Now) -> bool:
-        """Whether to try again for what a contact lacks, record or stream: the longer it is
-        missing, the rarer, as the other side may be too busy to answer."""
+        """Whether to retry for a contact's missing record or stream.
+
+        Retries slow down the longer it is missing, because the contact may be overloaded.
+        """
         known.missed_at = known.missed_at or now.monotonic_us
         missed_us = now.monotonic_us - known.missed_at
         wait_us = min(missed_us // TRY_WAIT_DIVISOR, self._config.redial_interval_max_us)
         return known.tried_at is None or now.monotonic_us - known.tried_at >= wait_us
 
     def open_again(self, known: KnownPeer, now: Now) -> Effects:
-        """A stream for a link that rests. Whoever has it rest and asks for it without end costs a
-        handshake a second: who asks in earnest asks again."""
+        """Reopens the stream of an idle link, at most once per `repeat_interval_us`.
+
+        The limit stops a peer from forcing constant handshakes. An honest peer asks again.
+        """
         tried_at, least_us = known.tried_at, self._config.repeat_interval_us
         if tried_at is not None and now.monotonic_us - tried_at < least_us:
             return []
@@ -448,14 +473,14 @@ class Handshakes:
         return [self.open_stream(known)]
 
     def open_stream(self, known: KnownPeer) -> OpenStream:
-        """A stream to a complete contact, where it listens now."""
+        """The effect that opens a stream to a contact, which must have a peer record."""
         port = self.contact_of(known).addresses[0].tls_port
         return OpenStream(known.peer, known.chain.identity, known.endpoint.host, port)
 
-    # Discovery asks for introductions.
+    # Handshakes that discovery requests.
 
     def introduce(self, peer: PeerId, address: Address, now: Now) -> KnownPeer | Effects:
-        """The complete contact at once, or a greeting on its way."""
+        """Returns the contact if it is complete, and otherwise greets the address."""
         known = self.known.get(peer)
         is_met = known is not None and known.record is not None and known.is_reached
         if known is not None and is_met and not self._may_be_at(address.host, known, now):
@@ -465,7 +490,7 @@ class Handshakes:
         return [Dial(Endpoint(address.host, address.udp_port))]
 
     def is_sought_anew(self, peer: PeerId, now: Now) -> bool:
-        """Others reach a contact and we do not: whether they are asked where it is."""
+        """Whether to ask others for the address of a contact that only they can reach."""
         known = self.known.get(peer)
         return known is not None and known.is_sought_anew(self._config, now)
 
@@ -476,14 +501,14 @@ class Handshakes:
     # Upkeep.
 
     def died(self, peer: PeerId) -> None:
-        """Membership gave the contact up."""
+        """Marks a contact that membership declared dead."""
         known = self.known.get(peer)
         if known is not None:
             known.is_dead = True
             self.change_count += 1
 
     def may_be_gone(self, peer: PeerId, now: Now) -> None:
-        """It left a ring, or everything: in a while, when that is over, it is greeted again."""
+        """Marks a contact that left a ring, and perhaps the network, to be greeted after a wait."""
         known = self.known.get(peer)
         if known is not None:
             known.is_reached, known.dialled_at = False, now.monotonic_us
@@ -491,14 +516,14 @@ class Handshakes:
             self.change_count += 1
 
     def may_have_restarted(self, peer: PeerId) -> None:
-        """Nobody watches it and its stream broke: it is greeted at once and until it answers."""
+        """Marks an unmonitored contact whose stream broke, to be greeted until it answers."""
         known = self.known.get(peer)
         if known is not None:
             known.is_reached, known.dialled_at, known.redial_wait_us = False, None, 0
             self.change_count += 1
 
     def lives(self, peer: PeerId) -> KnownPeer | None:
-        """Membership says that the contact lives."""
+        """Marks a contact that membership reports alive."""
         known = self.known.get(peer)
         if known is not None:
             known.is_dead, known.dialled_at, known.redial_wait_us = False, None, 0
@@ -506,18 +531,18 @@ class Handshakes:
         return known
 
     def retire(self, peer: PeerId) -> None:
-        """The contact's record ended or was revoked, or it was never there."""
+        """Removes a contact whose record expired or was revoked, or that never answered."""
         self.known.pop(peer)
         self.change_count += 1
 
     def _arm(self, now: Now) -> None:
-        """Something is under way: it is looked after when it has had its time."""
-        self._looked_at = None
+        """Schedules an upkeep pass within `repeat_interval_us`, to check on a pending attempt."""
+        self._checked_version = None
         if self._soon_at <= now.monotonic_us:
             self._soon_at = MonotonicUs(now.monotonic_us + self._config.repeat_interval_us)
 
     def ticked(self, now: Now) -> tuple[Effects, list[PeerId], list[KnownPeer]]:
-        """Upkeep; also names peers unreachable for discovery, and contacts whose records ended."""
+        """Runs upkeep. Returns effects, peers whose handshake timed out, and expired contacts."""
         if now.monotonic_us < self.deadline:
             return [], [], []
         self._soon_at = MonotonicUs(now.monotonic_us + self._config.repeat_interval_us)
@@ -526,21 +551,21 @@ class Handshakes:
         for peer, known in self.known.items():
             if self._has_ended(known, now):
                 ended.append(known)
-            elif self._was_only_shown(known, now):
+            elif self._never_answered(known, now):
                 self.retire(peer)
             else:
-                effects += self._look_after(known, now)
+                effects += self._maintain(known, now)
         late = [peer for peer, at in self._wanted.items() if at <= now.monotonic_us]
         for peer in late:
             del self._wanted[peer]
-        self._looked_at = None if self._wanted else self._standing
-        dues = (self._due_of(known, now) for _, known in self.known.items())
+        self._checked_version = None if self._wanted else self._version
+        dues = (self._next_upkeep_at(known, now) for _, known in self.known.items())
         rest_at = min(dues, default=now.monotonic_us + self._config.rest_interval_us)
         self._rest_at = MonotonicUs(max(rest_at, self._soon_at))
         return effects, late, ended
 
-    def _due_of(self, known: KnownPeer, now: Now) -> int:
-        """When this contact wants a look, if nothing changes before."""
+    def _next_upkeep_at(self, known: KnownPeer, now: Now) -> int:
+        """When this contact next needs upkeep, unless something changes first."""
         now_us = now.monotonic_us
         if known.is_dead or not known.is_reached:
             return (known.dialled_at or now_us) + known.redial_wait_us
@@ -558,17 +583,17 @@ class Handshakes:
         known.chain = newest
         return False
 
-    def _was_only_shown(self, known: KnownPeer, now: Now) -> bool:
-        """Anybody can show a record at any address; who never answered there is called no more."""
+    def _never_answered(self, known: KnownPeer, now: Now) -> bool:
+        """Whether the contact never answered. Anyone can present a record from any address."""
         if known.is_reached or known.record is not None or known.dialled_at is None:
             return False
         is_last = known.redial_wait_us >= self._config.redial_interval_max_us
         return is_last and now.monotonic_us - known.dialled_at >= known.redial_wait_us
 
-    def _look_after(self, known: KnownPeer, now: Now) -> Effects:
+    def _maintain(self, known: KnownPeer, now: Now) -> Effects:
         homed: Effects = []
         if not known.is_at_home and known.is_missed_at_home(self._config, now):
-            # Behind a NAT nobody answers there; behind a relay the contact itself does.
+            # If a relay is in the path, the contact answers there. Behind a NAT, nothing does.
             homed = [Dial(at) for at in known.homes]
         if known.is_dead or not known.is_reached:
             return [*homed, *known.redialled(self._config, now)]
@@ -578,13 +603,13 @@ class Handshakes:
 
 
 def own_member(own: OwnNode) -> Introduction:
-    """This node as membership knows it, by the key that signs now."""
+    """This node as a member, with its current signing key."""
     place = Place.of(own.region, own.cell)
     return Introduction(own.peer, own.key.algorithm, own.key.octets, own.org, place)
 
 
 class NodeKeys:
-    """The key book that discovery asks: live, verified nodes only."""
+    """Discovery's `KeyBook`, which knows only nodes with a currently valid chain."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -597,11 +622,11 @@ class NodeKeys:
         return self._core.live_chain(chain.leaf, self.now)
 
     def signing_key(self, inception: Inception) -> tuple[int, bytes] | None:
-        """Algorithm and key that sign for a node now."""
+        """The algorithm and public key with which the node currently signs."""
         chain = self._chain(inception)
         return (chain.key.algorithm, chain.key.octets) if chain else None
 
     def org_of(self, inception: Inception) -> Inception | None:
-        """The organisation that the node's verified record names."""
+        """The organisation in the node's verified record."""
         chain = self._chain(inception)
         return chain.org if chain else None

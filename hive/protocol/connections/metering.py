@@ -50,35 +50,36 @@ from hive.wire.ids import PeerId
 from hive.wire.schema import Record
 
 SPARED_BURST: Final = 8
-"""Unpaid batches of signatures, at most seven each, that are looked at all the same."""
+"""Batches of up to seven signatures per peer that are verified even if it is over budget."""
 SPARED_REFILL_US: Final = SECOND_US
-"""Time for one more of them."""
+"""Time to earn one more such batch."""
 SEEKS_BURST: Final = 512
-"""Unknown peers sought at once because one organisation named them: a newcomer hears of a full
-cell in one go."""
+"""Burst size for searches for unknown peers that one organisation named. A newcomer learns of a
+full cell at once.
+"""
 SEEKS_REFILL_US: Final = SECOND_US // 16
-"""Time for one more of them."""
+"""Time to earn one more search."""
 
 
 class Metering:
-    """The till at the door of streams and datagrams."""
+    """Charges incoming frames and datagrams to their senders' budgets."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._pledges: BoundedMap[Token, PeerId] = BoundedMap(ROUTE_COUNT_MAX)
-        self._spared: TokenBuckets[PeerId] = TokenBuckets(
+        self._deposits: BoundedMap[Token, PeerId] = BoundedMap(ROUTE_COUNT_MAX)
+        self._free_batches: TokenBuckets[PeerId] = TokenBuckets(
             SPARED_BURST, SPARED_REFILL_US, core.budgets.peer_count_max
         )
-        self._seeks: TokenBuckets[bytes] = TokenBuckets(
+        self._searches: TokenBuckets[bytes] = TokenBuckets(
             SEEKS_BURST, SEEKS_REFILL_US, core.budgets.peer_count_max
         )
 
     def ask(self, sender: PeerId, size: int, now: Now) -> Effects:
-        """A step of reconciliation or an ask for deltas; empty where it is paid."""
+        """Charges a reconciliation message or request for deltas. Returns a refusal or nothing."""
         return self._pay(sender, size, 1, 1, "asks", now)
 
     def message(self, message: Record, sender: PeerId, size: int, now: Now) -> Effects:
-        """Any other message, by what it makes this node do; empty where it is paid."""
+        """Charges any other message by the work that it causes. Returns a refusal or nothing."""
         checks, requests = 1, 0
         match message:
             case Deltas() | Push() if message.envelopes:
@@ -116,7 +117,7 @@ class Metering:
         return [RefusedNews(Refusal(LACKS[lack], what), sender, b"")]
 
     def datagram(self, event: DatagramOpened, now: Now) -> Effects:
-        """A datagram of any part but membership; empty where it is paid."""
+        """Charges a datagram other than membership's. Returns a refusal or nothing."""
         untrusted = event.untrusted_payload
         is_telling = event.kind == INTRODUCTION
         if event.kind in (DISCOVERY, SCOPED_DISCOVERY):
@@ -124,38 +125,45 @@ class Metering:
         return self._pay(event.sender, len(untrusted), 0, not is_telling, "datagrams", now)
 
     def linked(self, event: DatagramOpened, now: Now) -> Effects:
-        """Small talk, which pays as the frame it is over a link; else it is refused, and paid."""
+        """Checks a frame that arrived as a datagram. Without a link it is charged and refused.
+
+        With a link, it is charged later like any other frame.
+        """
         if event.sender in self._core.connected:
             return []
         unpaid = self.datagram(event, now)
         return unpaid or [RefusedNews(Refusal(refusals.NO_SESSION), event.sender, b"")]
 
     def pledge(self, sender: PeerId, wanted: Verify, now: Now, *, is_spared: bool) -> bool:
-        """Whether the signatures that a datagram brought are to be verified."""
+        """Takes the deposit for a datagram's signatures, and returns whether to verify them."""
         budgets = self._core.budgets
         price = len(wanted.checks) * budgets.forgery_verifications
         if budgets.charge(sender, 0, price, now.monotonic_us):
-            self._pledges.put(wanted.token, sender)
+            self._deposits.put(wanted.token, sender)
             return True
-        return is_spared and self._spared.take(sender, now.monotonic_us)
+        return is_spared and self._free_batches.take(sender, now.monotonic_us)
 
     def redeem(self, event: Verified, now: Now) -> None:
-        """Gives back what was pledged for signatures that held."""
-        sender = self._pledges.pop(event.token)
+        """Refunds the deposit for the signatures that verified."""
+        sender = self._deposits.pop(event.token)
         if sender is not None:
             back = event.verdicts.count(True) * (self._core.budgets.forgery_verifications - 1)
             self._core.budgets.repay(sender, back)
 
     def seek(self, told_by: PeerId, now: Now) -> bool:
-        """Whether a peer that somebody named is looked for: names are made up in no time, and each
-        costs a lookup, of which there are few."""
-        return self._seeks.take(self._core.budgets.org_of(told_by), now.monotonic_us)
+        """Whether a search may start for a peer that `told_by` named.
+
+        Peer ids are free to invent, but each search uses one of a few lookup slots.
+        """
+        return self._searches.take(self._core.budgets.org_of(told_by), now.monotonic_us)
 
     def answered(
         self, sender: PeerId, effects: Sequence[Effect], now: Now, *, is_told_on: bool = False
     ) -> Effects:
-        """Charges a peer for the bytes of what goes to it in answer, with `is_told_on` for all that
-        anybody is told because of it; gives the effects back."""
+        """Charges a peer for the bytes sent in reply to it, and returns the effects unchanged.
+
+        With `is_told_on`, bytes sent to other peers because of its message count too.
+        """
         size = sum(
             len(effect.payload)
             for effect in effects
@@ -166,16 +174,16 @@ class Metering:
         return list(effects)
 
     def malformed(self, sender: PeerId, what: str, now: Now) -> Effects:
-        """What does not decode is its sender's fault."""
+        """Blames the sender of a message that does not decode."""
         self._core.budgets.blame(sender, now.monotonic_us)
         return [RefusedNews(Refusal(refusals.MALFORMED, what), sender, b"")]
 
     def is_shunned(self, peer: PeerId, now: Now) -> bool:
-        """Whether nothing of a peer is served now."""
+        """Whether all of the peer's messages are currently refused."""
         return self._core.budgets.is_shunned(peer, now.monotonic_us)
 
     def shut_out(self) -> Effects:
-        """Closes the streams of those who sank below the floor since the last call."""
+        """Closes the streams of the peers that were shunned since the last call."""
         effects: Effects = []
         for peer in self._core.budgets.newly_shunned():
             effects += [RefusedNews(Refusal(refusals.SHUNNED), peer, b""), CloseStream(peer)]

@@ -51,29 +51,30 @@ _ORG_MARK: Final = "@"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProviderConfig:
-    """How much of what is held is told, and how eagerly what is lacking is sought."""
+    """Limits and intervals for publishing and looking up provider records."""
 
     look_interval_us: int = 10 * SECOND_US
-    """Between two looks at what is held and what is lacking. Sane: 1–60 s."""
+    """Time between checks of which names to publish and to look up. 1–60 s."""
     provided_max: int = 16
-    """Names this node says it serves. Each costs one publication an hour: among 1,000 peers some
-    100 kB, so 28 B/s by estimate. Sane: 4–256."""
+    """Names that this node publishes. Each costs one publication an hour: an estimated 100 kB, or
+    28 B/s, among 1,000 peers. 4–256.
+    """
     signed_per_look: int = 4
-    """Records signed in one look, so that a start does not publish everything at once."""
+    """Records signed per check, so that a starting node does not publish everything at once."""
     life_us: int = 4 * HOUR_US
-    """After this a record ends, unless it was signed anew. Sane: 1–48 h."""
+    """Lifetime of a provider record. 1–48 h."""
     sought_max: int = 64
-    """Names sought at one time; those beyond it wait."""
+    """Names being looked up at one time. Further ones wait."""
     seek_interval_us: int = 5 * 60 * SECOND_US
-    """Between two reads of one name."""
+    """Time between two reads of one name."""
     org_interval_us: int = 30 * 60 * SECOND_US
     """Longest time between two reads of an organisation's nodes. Newcomers read sooner."""
     asked_life_us: int = 10 * 60 * SECOND_US
-    """How long a name that an agent asked about is sought."""
+    """How long a prefix is looked up after an agent asked about it."""
     holders_max: int = 4
-    """Providers dialled of one read. More finds an honest one among liars sooner."""
+    """Providers dialled per read. Higher values find an honest one among liars sooner."""
     bodies_looked_at: int = 64
-    """Missing bodies whose namespaces are looked at."""
+    """Missing bodies examined per check for namespaces to look up."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -88,7 +89,7 @@ class ProviderConfig:
 
 @dataclass(slots=True)
 class _Provided:
-    """A name that this node says it serves; without a token nobody keeps the record yet."""
+    """A published name. `token` is set while its publication is in progress."""
 
     not_after_us: int
     key: Digest
@@ -99,7 +100,7 @@ class _Provided:
 
 @dataclass(slots=True)
 class Counts:
-    """What happened, for metrics."""
+    """Counters for metrics."""
 
     records_signed: int = 0
     records_withdrawn: int = 0
@@ -109,25 +110,25 @@ class Counts:
 
 @dataclass(slots=True)
 class Told:
-    """What discovery is asked, and what the driver is to do."""
+    """Requests for discovery, and effects for the driver."""
 
     requests: list[DiscoveryEvent] = field(default_factory=list)
     effects: Effects = field(default_factory=list)
 
 
 class Wanted(Protocol):
-    """What this node wants, beside what its neighbours do."""
+    """This node's interests, compared with those of its neighbours."""
 
     @property
     def is_among_others(self) -> bool:
-        """Whether this node wants everything and some neighbour wants less."""
+        """Whether this node wants every namespace and some neighbour does not."""
 
     def lonely(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
-        """What is wanted here and by fewer than so many of the neighbours that a set admits."""
+        """The wanted prefixes that fewer than `count` of the admitted neighbours fully cover."""
 
 
 class Providers:
-    """The part of a peer that says what it serves and finds who serves what it lacks."""
+    """Publishes the namespaces that this node holds, and finds providers of those it lacks."""
 
     def __init__(
         self,
@@ -140,11 +141,11 @@ class Providers:
         self._core = core
         self._config = config
         self.wanted: Wanted | None = None
-        """What this node wants, and with whom; the composer says it."""
+        """The source of this node's interests."""
         self.orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]] = lambda regions: ()
         """The organisations whose nodes this node must meet, by the regions of a DHT."""
         self._org_reads: dict[str, tuple[int, int]] = {}
-        """For each of them when it is read next, and the interval before that read."""
+        """For each organisation, when it is read next and the interval before that read."""
         self._handshakes = handshakes
         self._provided: dict[str, _Provided] = {}
         self._unsigned: dict[Token, tuple[str, ProviderRecord]] = {}
@@ -158,12 +159,12 @@ class Providers:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """The next look."""
+        """When the next check is due."""
         return self._look_at
 
     @property
     def provided(self) -> dict[str, int]:
-        """The names this node says it serves, and at how many peers each record lies."""
+        """The published names, each with the number of peers that stored its record."""
         return {
             name: each.stored_count
             for name, each in sorted(self._provided.items())
@@ -172,20 +173,20 @@ class Providers:
 
     @property
     def sought(self) -> tuple[str, ...]:
-        """The names whose providers are looked for now."""
+        """The names whose providers are being looked up."""
         return tuple(sorted(self._due))
 
     def names_of(self, peer: PeerId) -> tuple[str, ...]:
-        """The names that this peer was found to serve."""
+        """The names that the peer was found to provide."""
         return self._served_by.get(peer) or ()
 
     def asked_about(self, prefix: str, now: Now) -> None:
-        """An agent asks about what lies under a prefix."""
+        """Records that an agent queried a prefix, so that it is looked up if nothing is held."""
         if prefix:
             self._asked.put(prefix, now.monotonic_us)
 
     def look_up(self, prefix: str) -> Told:
-        """Reads once who serves a prefix; for a private one, the nodes of its holders."""
+        """Reads a prefix's providers once; for a private prefix, the nodes of its holders."""
         told, orgs = Told(), self._core.access.holders.of(prefix)[: self._config.holders_max]
         names = [prefix, ""] if self._may_seek(prefix) else list(map(_org_name, orgs))
         for name in names if self._look_at is not None else ():
@@ -194,7 +195,7 @@ class Providers:
         return told
 
     def ticked(self, now: Now, is_joined: bool) -> Told:
-        """Looks at what is held and what is lacking, while this node is in the DHT."""
+        """Publishes and looks up names if a check is due and this node has joined the DHT."""
         told = Told()
         if not is_joined:
             self._look_at = None
@@ -206,7 +207,7 @@ class Providers:
         self._seek_orgs(told, now)
         return told
 
-    # What is held.
+    # Publishing.
 
     def _provide(self, told: Told, now: Now) -> None:
         names = self._chosen()
@@ -219,9 +220,9 @@ class Providers:
             told.effects.append(self._sign(name, now))
 
     def _chosen(self) -> dict[str, None]:
-        """Every name held and what lies above one, as many as may be."""
+        """The names to publish: held namespaces and their prefixes, up to `provided_max`."""
         above = dict.fromkeys(prefix for name in self._held() for prefix in prefixes_of(name))
-        names, own = list(filter(self._may_tell, above)), self._core.own.peer
+        names, own = list(filter(self._may_reveal, above)), self._core.own.peer
         if len(names) > self._config.provided_max:
             names.sort(key=lambda name: digest("hive/provides", own + name.encode()))
         everything = [""] if self.wanted is not None and self.wanted.is_among_others else []
@@ -234,8 +235,8 @@ class Providers:
     def _belongs_here(self, namespace: str) -> bool:
         return self._core.access.rules.regions(namespace) == self._scope.regions
 
-    def _may_tell(self, name: str) -> bool:
-        """Whether everybody here may hear a name, and something under it may belong here."""
+    def _may_reveal(self, name: str) -> bool:
+        """Whether every member of this DHT may learn the name, and it can belong in this DHT."""
         regions, core = self._scope.regions, self._core
         if name and not core.access.holders.is_shared(name):
             return name.startswith(_ORG_MARK)
@@ -263,12 +264,12 @@ class Providers:
         return self._core.sign("provider", Sign(token, ProviderRecord.LABEL, subject))
 
     def signed(self, token: Token, signature: bytes) -> list[DiscoveryEvent]:
-        """Publishes a record once it is signed; without a signature a later look tries again."""
+        """Publishes a record once it is signed. If signing failed, a later check retries."""
         unsigned = self._unsigned.pop(token, None)
         if unsigned is None or not signature:
             return []
         name, record = unsigned
-        if not self._may_tell(name):
+        if not self._may_reveal(name):
             return []
         self.counts.records_signed += 1
         publishing = self._core.tokens.fresh()
@@ -279,7 +280,7 @@ class Providers:
         return [PublishRequested(publishing, signed.to_bytes())]
 
     def published(self, event: Published) -> None:
-        """So many peers keep a record now; where none does, the next look signs it again."""
+        """Records how many peers stored a record. If none did, the next check signs it again."""
         for each in self._provided.values():
             if each.token == event.token:
                 each.token, each.stored_count = None, event.stored_count
@@ -290,7 +291,7 @@ class Providers:
         key = provider_key(name_digest(name))
         told.requests.append(WithdrawRequested(key, self._core.own.inception))
 
-    # What is lacking.
+    # Looking up.
 
     def _seek(self, told: Told, now: Now) -> None:
         lacking = dict.fromkeys(self._lacking(now))
@@ -322,13 +323,17 @@ class Providers:
         told.requests.append(RecordRequested(token, provider_key(name_digest(name))))
 
     def _first_delays(self, lacking: dict[str, None]) -> list[tuple[str, int]]:
-        """A missing body is given one look's time to come by itself; a wanted name none."""
+        """Pairs each name with its delay in checks: 1 if only bodies are missing, otherwise 0."""
         names = list(filter(self._may_seek, lacking))[: self._config.sought_max]
         return [(name, int(self._holds(name))) for name in names]
 
     def _may_seek(self, name: str) -> bool:
-        """Where a rule is gone, nothing says any more which prefix it bound: none is named that
-        lies above what was signed under it, unless something of this directory lies there too."""
+        """Whether the name may be looked up in this DHT without revealing a restricted prefix.
+
+        If a residency rule was removed, only signed headers show that a namespace is restricted,
+        and its prefix is unknown. A prefix above such a namespace is therefore looked up only if it
+        also covers a namespace held for this DHT.
+        """
         core = self._core
         under = (
             each
@@ -341,7 +346,7 @@ class Providers:
             if core.access.rules.regions(each) != core.access.rules.declared_regions(each)
         )
         is_safe = all(core.access.may_be_in(self._scope.regions, each) for each in bound)
-        return self._may_tell(name) and (is_safe or self._holds(name))
+        return self._may_reveal(name) and (is_safe or self._holds(name))
 
     def _lacking(self, now: Now) -> Iterator[str]:
         for prefix, since in self._asked.items():
@@ -360,10 +365,10 @@ class Providers:
         return any(covers_namespace(prefix, name) for name in self._held())
 
     def found(self, found: RecordFound, now: Now) -> tuple[list[PeerId], Effects] | None:
-        """Who serves what was read: peers to be located, and streams to known ones.
+        """Handles a read's result. Returns the peers to locate, and streams to known providers.
 
-        None where the read was not ours. What nobody can vouch for is a hint: whoever is dialled
-        proves itself.
+        Returns None if the read was not started here. Unverified records are used as hints, because
+        a dialled peer must authenticate itself.
         """
         name = self._reading.pop(found.token, None)
         if name is None:
@@ -382,7 +387,7 @@ class Providers:
         holders = dict.fromkeys(_peer_of(each) for each in chosen)
         holders.pop(self._core.own.peer, None)
         self.counts.holders_found += len(holders)
-        return self._approach(tuple(holders), name, now)
+        return self._connect(tuple(holders), name, now)
 
     def _unmet(self, records: list[FoundRecord]) -> list[PeerId]:
         """The nodes of an organisation to locate: the next ones by peer id, and as many at random,
@@ -393,14 +398,16 @@ class Providers:
         return [*unmet[:count], *self._core.stream.sample(unmet[count:], count)]
 
     def _preference(self, each: FoundRecord, name: str) -> tuple[bool, bool, bytes]:
-        """The attested first; who was found before did not end the lack, and comes after who was
-        not. Else an order of each seeker's own: so holders share the seekers, and who seeks the
-        same is joined through many."""
+        """A sort key: attested providers first, and those not tried before.
+
+        Ties use an order specific to this node, which spreads the load over the providers and
+        connects the nodes that want the same name through many of them.
+        """
         was_found = name in self.names_of(_peer_of(each))
         order = digest("hive/holder", self._core.own.peer + each.record.inception)
         return not each.is_attested, was_found, order
 
-    def _approach(
+    def _connect(
         self, holders: tuple[PeerId, ...], name: str, now: Now
     ) -> tuple[list[PeerId], Effects]:
         unknown: list[PeerId] = []
@@ -428,5 +435,5 @@ def _peer_of(found: FoundRecord) -> PeerId:
 
 
 def name_digest(namespace: str) -> Digest:
-    """What stands for a namespace, or a prefix of some, in provider records."""
+    """The digest that stands for a namespace or prefix in provider records."""
     return digest("hive/namespace", namespace.encode())

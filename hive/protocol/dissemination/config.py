@@ -1,4 +1,4 @@
-"""Every interval and bound of dissemination: one config for views, one for trees."""
+"""Intervals and limits of dissemination: one config for views and one for trees."""
 
 from __future__ import annotations
 
@@ -12,43 +12,44 @@ MEBIBYTE = 1_024 * 1_024
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ViewConfig:
-    """The bounds of one partial view (HyParView, Leitao et al. 2007, section 4)."""
+    """The limits of one partial view (HyParView, Leitao et al. 2007, section 4)."""
 
     active_max: int = 6
-    """Neighbours that deltas are passed to; more is sturdier and costs duplicates. 3–8."""
+    """Size of the active view. More neighbours are more robust and cause more duplicates. 3–8."""
     passive_max: int = 30
-    """Peers kept to replace a lost neighbour; more survives larger failures. 10–100."""
+    """Size of the passive view, from which failed neighbours are replaced. 10–100."""
     mesh_max: int = 8
-    """Up to so many members everybody is everybody's neighbour and one hop reaches all. 0–16."""
+    """Cells with up to this many other members form a full mesh instead of using views. 0–16."""
     own_choice_min: int = 2
-    """Active places that requests of others never take: what a take-over cannot reach. 1–4."""
+    """Active slots reserved for peers that this node chose, so that attackers cannot
+    take all. 1–4.
+    """
     outlook_count: int = 2
-    """Further neighbours of other orgs, chosen here, lazily linked, changed each shuffle. 0–4."""
+    """Extra lazy links to random peers of other organisations. One is replaced per shuffle. 0–4."""
     guest_max: int = 8
-    """Peers that chose this node as an outlook; further ones are declined. 2–32."""
+    """Peers that may use this node as an outlook. Further ones are declined. 2–32."""
     join_walk_hops: int = 6
-    """Steps of a newcomer's walk until somebody takes it as a neighbour (ARWL)."""
+    """Length of a newcomer's random walk (the paper's ARWL)."""
     passive_walk_hops: int = 3
-    """Steps left at which a walk leaves the newcomer in a passive view (PRWL)."""
+    """Hops left at which the walk adds the newcomer to a passive view (the paper's PRWL)."""
     shuffle_active_count: int = 3
-    """Active peers named in a shuffle."""
+    """Active peers included in a shuffle."""
     shuffle_passive_count: int = 4
-    """Passive peers named in a shuffle."""
+    """Passive peers included in a shuffle."""
     shuffle_interval_us: int = 60 * SECOND_US
-    """Between two shuffles, and two changes of outlooks. 10–300 s."""
+    """Time between shuffles, and between outlook replacements. 10–300 s."""
     fill_interval_us: int = 500 * MILLISECOND_US
-    """Between two looks at whether places are free. 0.1–5 s."""
+    """Initial time between attempts to fill free active slots. 0.1–5 s."""
     fill_rest_us: int = 60 * SECOND_US
-    """The longest wait between such looks where everybody asked was full; a place that becomes
-    free is filled at once. More is quieter. 10–300 s."""
+    """Upper bound of the backoff between those attempts. Losing a neighbour resets it. 10–300 s."""
     request_timeout_us: int = 500 * MILLISECOND_US
-    """A neighbour request unanswered by then is asked of another."""
+    """Time after which an unanswered neighbour request goes to another peer."""
     link_timeout_us: int = 10 * SECOND_US
-    """A neighbour whose stream is not open by then is replaced."""
+    """Time after which a neighbour whose stream has not opened is replaced."""
     shun_us: int = 120 * SECOND_US
-    """How long a neighbour that failed is not taken again."""
+    """How long a failed neighbour is banned from the view."""
     member_max: int = 1_024
-    """Members known to a view; at least a cell (512). The newcomer beyond it is not counted."""
+    """Members known to a view. At least a full cell (512). Further ones are ignored."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -63,63 +64,72 @@ class ViewConfig:
 
     @classmethod
     def for_ring(cls) -> ViewConfig:
-        """Between super-peers: six neighbours, never a mesh."""
+        """For the overlay of super-peers: six neighbours, and never a mesh."""
         return cls(active_max=6, mesh_max=0)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class TreeConfig:
-    """The bounds of the trees (PlumTree, Leitao et al. 2007, section 3)."""
+    """The limits of the broadcast trees (Plumtree, Leitao et al. 2007, section 3)."""
 
     graft_first_us: int = 80 * MILLISECOND_US
-    """From a digest to the first graft; less repairs sooner, and grafts what was on its way."""
+    """Time from an announcement to the first graft. Lower values repair sooner, but request
+    payloads that are already on their way.
+    """
     graft_next_us: int = 40 * MILLISECOND_US
-    """Until the next announcer is asked."""
+    """Time from a graft until the next announcer is asked."""
     graft_far_us: int = 400 * MILLISECOND_US
-    """The same where the last one asked is in another region: a round trip and ingress there. Less
-    asks a second one for what is on its way, and two copies cross."""
+    """As `graft_next_us`, after a graft to another region. It should cover a round trip and
+    ingress, or two copies cross between the regions.
+    """
     graft_longest_us: int = 5 * SECOND_US
-    """Payloads that come later than their digests, of themselves, raise the first wait up to
-    here: where everything is slow, grafts would only send it twice."""
+    """Upper bound of the adaptive first wait. The wait grows when pushed payloads arrive after
+    their announcements, because grafts would then only duplicate them.
+    """
     mesh_graft_us: int = SECOND_US
-    """The first wait in a mesh, whose payloads come straight from their authors."""
+    """As `graft_first_us`, in a mesh, where payloads come directly from their authors."""
     mesh_digest_interval_us: int = 250 * MILLISECOND_US
     """As `digest_interval_us`, in a mesh."""
     crossing_wait_us: int = SECOND_US
-    """Digests from another region wait longer, each node as long as it once drew below this, so
-    that one graft and not many fetches a delta across: several round trips. More saves copies,
-    less saves time."""
+    """Upper bound of an extra wait for announcements from another region. Each node draws its wait
+    once, so usually one node fetches a delta across. Several round trips; higher values save copies
+    but add latency.
+    """
     digest_interval_us: int = 20 * MILLISECOND_US
-    """Ids gathered into one digest; more saves messages and delays repair. 1–100 ms."""
+    """How long ids are batched into one digest. Higher values delay repair. 1–100 ms."""
     digest_ids_max: int = 4_096
-    """Ids waiting for one peer; beyond it the oldest are dropped, counted, reconciled."""
+    """Ids queued for one peer. Further ones are dropped and counted, and left to reconciliation."""
     reply_interval_us: int = SECOND_US
-    """Between two prunes of an edge that is lazy already."""
+    """Shortest time between two prunes for an edge that is already lazy."""
     cache_us: int = 30 * SECOND_US
-    """How long a payload answers grafts; what is asked later, reconciliation brings."""
+    """How long a payload is cached for grafts. After that, peers get it by reconciliation."""
     cache_bytes_max: int = 32 * MEBIBYTE
-    """Payloads kept for grafts, together."""
+    """Total size of the payload cache."""
     seen_max: int = 65_536
-    """Ids remembered; some 200 B each. A forgotten one costs a duplicate. 2^10–2^20."""
+    """Ids kept to detect duplicates, about 200 B each. A forgotten id costs a
+    duplicate. 2^10–2^20.
+    """
     missing_max: int = 16_384
-    """Announced ids waited for; of further ones whoever announced most leaves its own to
-    reconciliation."""
+    """Announced ids awaiting their payload. At the limit, ids from the peer that announced the most
+    are dropped and left to reconciliation.
+    """
     tree_max: int = 1_024
-    """Namespaces with a tree of their own; the longest unused begins again."""
+    """Namespaces with their own tree. The least recently used tree is evicted."""
     failure_max: int = 8
-    """Grafts in a row that a neighbour leaves unanswered before it is replaced. 2–64."""
+    """Consecutive unanswered grafts after which a neighbour is replaced. 2–64."""
     late_min: int = 8
-    """Deltas in one shuffle interval that only reconciliation brought, before neighbours are
-    suspected of withholding."""
+    """Recent deltas that must arrive only by reconciliation in one shuffle interval before the
+    neighbours are suspected of withholding.
+    """
 
     message_bytes_max: int = MEBIBYTE
-    """Envelopes in one message; one larger delta still goes alone. Must fit a frame."""
+    """Bytes of envelopes in one message. A larger delta is sent alone. Must fit in a frame."""
     link_burst_bytes: int = 8 * MEBIBYTE
-    """What one neighbour may be sent at once; beyond it only digests go, and it grafts."""
+    """Burst size of a link's byte budget. Over the budget, the neighbour gets digests instead."""
     link_refill_bytes_per_s: int = 8 * MEBIBYTE
-    """Refill of that budget; above what the slowest link carries it only fills its outbox."""
+    """Refill rate of that budget. A rate above the slowest link's only fills its outbox."""
     link_max: int = 1_024
-    """Neighbours; a newcomer beyond it is left to reconciliation."""
+    """The most links. Further peers get deltas only by reconciliation."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -133,21 +143,21 @@ class TreeConfig:
             raise ConfigError("link_burst_bytes must cover one message")
 
     def wait_us(self, is_mesh: bool) -> int:
-        """From a digest to the first graft, before anything was seen to come late."""
+        """Time from an announcement to the first graft, before any adaptation."""
         return self.mesh_graft_us if is_mesh else self.graft_first_us
 
     def next_us(self, is_far: bool) -> int:
-        """From a graft to the next announcer's."""
+        """Time from a graft until the next announcer is asked."""
         return self.graft_far_us if is_far else self.graft_next_us
 
     def gather_us(self, is_mesh: bool) -> int:
-        """How long ids are gathered into one digest."""
+        """How long ids are batched into one digest."""
         return self.mesh_digest_interval_us if is_mesh else self.digest_interval_us
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class DisseminationConfig:
-    """Views and trees of one node."""
+    """Settings for a node's views and trees."""
 
     cell: ViewConfig = field(default_factory=ViewConfig)
     ring: ViewConfig = field(default_factory=ViewConfig.for_ring)
@@ -155,12 +165,12 @@ class DisseminationConfig:
 
     @classmethod
     def for_lan(cls) -> DisseminationConfig:
-        """One site: round trips of a millisecond."""
+        """For one site, with round trips of about a millisecond."""
         return cls()
 
     @classmethod
     def for_internet(cls) -> DisseminationConfig:
-        """Round trips of up to some hundred milliseconds, links of some ten Mbit/s."""
+        """For round trips of a few hundred milliseconds and links of tens of Mbit/s."""
         return cls(
             cell=ViewConfig(request_timeout_us=2 * SECOND_US, link_timeout_us=20 * SECOND_US),
             ring=ViewConfig(
@@ -180,5 +190,5 @@ class DisseminationConfig:
 
     @classmethod
     def for_simulation(cls) -> DisseminationConfig:
-        """As on a LAN, with shuffles often enough for short virtual times."""
+        """The LAN settings, with more frequent shuffles for short simulations."""
         return cls(cell=ViewConfig(shuffle_interval_us=10 * SECOND_US))

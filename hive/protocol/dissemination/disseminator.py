@@ -1,9 +1,9 @@
-"""The door of dissemination: the views of cell and ring, and the trees over both.
+"""The entry point of dissemination: the cell and ring views, and the trees that span both.
 
-A plain node has neighbours in its cell. A super-peer has neighbours in its ring too, and each
-tree passes through it from one to the other. Everybody tells its neighbours the prefixes that it
-wants, a super-peer in a ring also those that members of its cell want, and gets what they cover,
-nothing else. Reconciliation compares what both sides want.
+An ordinary node has neighbours in its cell. A super-peer also has neighbours in its ring, and each
+tree passes through it between the two. Every node tells its neighbours which namespace prefixes it
+wants, and is pushed only those. A super-peer with ring neighbours adds the prefixes of its cell.
+Reconciliation compares the namespaces that both sides want.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _TREE = {cls.LABEL: cls for cls in (IHave, Graft, Prune)}
 
 
 class Disseminator:
-    """One node's part in passing on what is new."""
+    """One node's state machine for pushing new deltas."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class Disseminator:
         self.interest = summed(tuple(interest))
         """The prefixes that this node itself wants."""
         self.speaks_for: Callable[[PeerId], bool] = lambda peer: True
-        """Whether this node carries for a member of its cell what that one wants."""
+        """Whether this node, as a super-peer, also subscribes to that cell member's prefixes."""
         self._wanted = self.interest
         self.announced: Callable[[PeerId, tuple[str, ...]], tuple[str, ...]]
         self.announced = lambda peer, wanted: tuple(
@@ -74,33 +74,33 @@ class Disseminator:
         self.is_shared: Callable[[str], bool] = lambda namespace: True
         """Whether every organisation may relay a namespace."""
         self.pinned: dict[PeerId, None] = {}
-        self._places: dict[PeerId, int] = {}
+        self._layers: dict[PeerId, int] = {}
         self.cell = PartialView(config.cell, CELL, own, place, Stream(seed, "cell view", own))
         self.ring = PartialView(config.ring, RING, own, place, Stream(seed, "ring view", own))
         self.tree = PlumTree(
             config.tree, own, place.region, self, may, self.wants, Stream(seed, "trees", own)
         )
-        self._judged_at: MonotonicUs | None = None
+        self._withholding_check_at: MonotonicUs | None = None
         self.deadline: MonotonicUs | None = None
-        """The earliest timer of views and trees."""
+        """The earliest timer of the views and trees."""
         self.malformed_count = 0
 
     def _next_due(self) -> MonotonicUs | None:
         return earliest(self.cell.deadline, self.ring.deadline, self.tree.deadline)
 
-    # What the trees ask of the views.
+    # The `Views` interface, used by the trees.
 
     def is_in_mesh(self, peer: PeerId) -> bool:
-        """Whether a link is one of a mesh, in which one hop reaches all."""
+        """Whether the link to the peer is part of a full mesh."""
         return self._view(peer).is_mesh and not self._is_only_pinned(peer)
 
     @property
     def outlooks(self) -> tuple[PeerId, ...]:
-        """Peers of other orgs to whom own deltas go too."""
+        """Peers of other organisations that also get this node's own deltas."""
         return self.cell.outlooks
 
     def is_guest(self, peer: PeerId) -> bool:
-        """Whether a link is for digests only."""
+        """Whether the link to the peer carries only digests."""
         return self._view(peer).is_guest(peer) and not self._is_only_pinned(peer)
 
     def carries(self, peer: PeerId, namespace: str) -> bool:
@@ -112,24 +112,24 @@ class Disseminator:
 
     @property
     def has_links(self) -> bool:
-        """Whether anybody is there to pass anything on to."""
+        """Whether any neighbour is connected."""
         return bool(self.tree.links)
 
     def is_wanted(self, peer: PeerId) -> bool:
-        """Whether a stream to the peer is wanted."""
+        """Whether the views want a stream to the peer."""
         return self._view(peer).is_wanted(peer)
 
     def _view(self, peer: PeerId) -> PartialView:
-        return self.ring if self._places.get(peer) == RING else self.cell
+        return self.ring if self._layers.get(peer) == RING else self.cell
 
     # Interest.
 
     def wants(self, namespace: str) -> bool:
-        """Whether this node, or as a super-peer somebody of its cell, wants the namespace."""
+        """Whether this node wants the namespace, for itself or as a super-peer for its cell."""
         return any(covers_namespace(prefix, namespace) for prefix in self._wanted)
 
     def shares(self, peer: PeerId, namespace: str) -> bool:
-        """Whether both want a namespace; a neighbour that said nothing yet may."""
+        """Whether both sides want the namespace. A peer with unknown interests is assumed to."""
         if not self.wants(namespace):
             return False
         link = self.tree.links.get(peer)
@@ -137,12 +137,12 @@ class Disseminator:
 
     @property
     def is_among_others(self) -> bool:
-        """Whether this node wants everything and some neighbour wants less."""
+        """Whether this node wants every namespace and some neighbour does not."""
         told = [link for link in self.tree.links.values() if link.prefixes is not None]
         return "" in self.interest and not all(link.wants("") for link in told)
 
     def lonely(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
-        """What is wanted here and, as a whole, by fewer than so many neighbours within a set."""
+        """The wanted prefixes that fewer than `count` of the admitted neighbours fully cover."""
         if "" in self.interest and not self.is_among_others:
             return ()
         links = [link for link in self.tree.links.values() if admits(link.peer)]
@@ -153,8 +153,8 @@ class Disseminator:
         )
 
     def _prefixes(self) -> tuple[str, ...]:
-        """Own interest; where there are ring neighbours, with that of the cell."""
-        if "" in self.interest or RING not in self._places.values():
+        """This node's prefixes, plus those of its cell if it knows ring members."""
+        if "" in self.interest or RING not in self._layers.values():
             return self.interest
         wanted = dict.fromkeys(self.interest)
         for link in self.tree.links.values():
@@ -162,8 +162,8 @@ class Disseminator:
                 wanted.update(dict.fromkeys(link.prefixes or ()))
         return summed(tuple(wanted))
 
-    def _tell(self, peer: PeerId) -> list[Effect]:
-        """Sends a neighbour the prefixes that it may hear, unless it has them already."""
+    def _send_interest(self, peer: PeerId) -> list[Effect]:
+        """Sends a neighbour the prefixes that it may see, unless it has them already."""
         link, prefixes = self.tree.links.get(peer), self.announced(peer, self._wanted)
         if link is not None:
             if link.told == prefixes:
@@ -171,53 +171,53 @@ class Disseminator:
             link.told = prefixes
         return [Send(peer, Interest(prefixes).to_body())]
 
-    def _tell_all(self) -> list[Effect]:
-        return [effect for peer in self.tree.links for effect in self._tell(peer)]
+    def _send_interest_to_all(self) -> list[Effect]:
+        return [effect for peer in self.tree.links for effect in self._send_interest(peer)]
 
-    def _retell(self) -> list[Effect]:
-        """Says to all neighbours what is wanted now, where that changed."""
+    def _update_interest(self) -> list[Effect]:
+        """Recomputes the wanted prefixes, and tells the neighbours if they changed."""
         wanted = self._prefixes()
         if wanted == self._wanted:
             return []
         self._wanted = wanted
-        return self._tell_all()
+        return self._send_interest_to_all()
 
-    # The door.
+    # Events.
 
     def handle(self, event: Event, now: Now) -> Sequence[Effect]:
-        """Takes one event and gives its effects in order."""
+        """Handles one event and returns its effects in order."""
         effects: list[Effect] = []
         match event:
             case MemberKnown():
-                self._places[event.member] = event.place.layer
+                self._layers[event.member] = event.place.layer
                 effects += self._view(event.member).handle(event, now)
-                effects += self._retell()
+                effects += self._update_interest()
             case MemberLost():
                 effects += self._view(event.member).handle(event, now)
-                self._places.pop(event.member, None)
-                effects += self._retell()
+                self._layers.pop(event.member, None)
+                effects += self._update_interest()
             case LinkOpened():
                 effects += self._open(event, now)
             case LinkClosed():
                 effects += self._view(event.peer).handle(event, now)
                 self.tree.unlinked(event.peer)
-                effects += self._retell()
+                effects += self._update_interest()
             case LinkPinned():
                 effects += self._pin(event)
             case AccessChanged():
-                effects += self._tell_all()
+                effects += self._send_interest_to_all()
             case InterestHeard():
                 self.tree.interested(event.peer, event.prefixes)
-                effects += self._retell()
+                effects += self._update_interest()
             case InterestWidened():
                 self.interest = summed((*self.interest, *event.prefixes))
-                effects += self._retell()
+                effects += self._update_interest()
             case Pushed():
                 self.tree.pushed(event, now)
             case DeltasStored():
                 self.tree.stored(event, now)
             case Received():
-                effects += self._hear(event, now)
+                effects += self._on_message(event, now)
             case Ticked():
                 effects += self._tick(now)
             case _:
@@ -228,12 +228,12 @@ class Disseminator:
         return [*effects, *self.tree.take()]
 
     def _open(self, event: LinkOpened, now: Now) -> Sequence[Effect]:
-        self._places.setdefault(event.peer, event.place.layer)
+        self._layers.setdefault(event.peer, event.place.layer)
         self.tree.linked(event.peer, event.place, now)
         if event.peer in self.tree.links:
             self.tree.links[event.peer].told = None
         view, is_only_pinned = self._view(event.peer), self._is_only_pinned(event.peer)
-        effects = [*self._tell(event.peer), *view.handle(event, now)]
+        effects = [*self._send_interest(event.peer), *view.handle(event, now)]
         if is_only_pinned:
             view.unseat_guest(event.peer)
         return effects
@@ -248,7 +248,7 @@ class Disseminator:
     def _closes_pinned(self, effect: Effect) -> bool:
         return isinstance(effect, LinkUnwanted) and effect.peer in self.pinned
 
-    def _hear(self, event: Received, now: Now) -> Sequence[ViewEffect | Blamed]:
+    def _on_message(self, event: Received, now: Now) -> Sequence[ViewEffect | Blamed]:
         label = label_of_untrusted(event.untrusted_payload)
         if label in VIEW_MESSAGES:
             return self._view(event.sender).handle(event, now)
@@ -271,7 +271,7 @@ class Disseminator:
                 assert_never(message)
         return ()
 
-    # Time.
+    # Timers.
 
     def _tick(self, now: Now) -> list[Effect]:
         effects: list[Effect] = [*self.cell.handle(Ticked(), now), *self.ring.handle(Ticked(), now)]
@@ -283,10 +283,12 @@ class Disseminator:
         return effects
 
     def _withholding(self, now: Now) -> list[PeerId]:
-        """Neighbours to replace: while they were there, news came by reconciliation only."""
-        if self._judged_at is not None and now.monotonic_us < self._judged_at:
+        """Returns the cell neighbours to replace if most recent deltas came by reconciliation."""
+        if self._withholding_check_at is not None and now.monotonic_us < self._withholding_check_at:
             return []
-        self._judged_at = MonotonicUs(now.monotonic_us + self._config.cell.shuffle_interval_us)
+        self._withholding_check_at = MonotonicUs(
+            now.monotonic_us + self._config.cell.shuffle_interval_us
+        )
         late, fresh = self.tree.late_count, self.tree.fresh_count
         self.tree.late_count = self.tree.fresh_count = 0
         if late < self._config.tree.late_min or late <= fresh:
@@ -306,7 +308,7 @@ def within(prefixes: Sequence[str], bounds: Sequence[str]) -> tuple[str, ...]:
 
 
 def summed(prefixes: tuple[str, ...]) -> tuple[str, ...]:
-    """At most as many prefixes as a message holds, covering all that these cover."""
+    """Reduces the prefixes to at most `PREFIX_COUNT_MAX` that together cover all of them."""
     kept = tuple(
         prefix
         for prefix in prefixes

@@ -1,4 +1,4 @@
-"""Links and edges: to whom a stream is open, what each wants, and how each tree uses it."""
+"""Links (open streams to neighbours) and edges (a link's state in one namespace's tree)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Link:
     bytes_left: int
     refilled_at: MonotonicUs
     prefixes: tuple[str, ...] | None = None
-    """What it wants; None until it said so."""
+    """The prefixes that the neighbour wants, or None until it has sent them."""
     told: tuple[str, ...] | None = field(default=None, kw_only=True)
     """What it was last told that this node wants."""
     unanswered: int = 0
@@ -38,11 +38,13 @@ class Link:
     """For each organisation, when its reserved rate will have paid for what it sent."""
 
     def wants(self, namespace: str) -> bool:
-        """Whether one of the prefixes it announced covers the namespace."""
+        """Whether a prefix that the neighbour wants covers the namespace."""
         return any(covers_namespace(prefix, namespace) for prefix in self.prefixes or ())
 
-    def affords(self, size: int, config: TreeConfig, now_us: MonotonicUs, org: bytes = b"") -> bool:
-        """Takes bytes from what the link may carry; False, and nothing taken, where it lacks."""
+    def try_spend(
+        self, size: int, config: TreeConfig, now_us: MonotonicUs, org: bytes = b""
+    ) -> bool:
+        """Takes `size` bytes from the link's budget, or returns False and takes nothing."""
         refill = (now_us - self.refilled_at) * config.link_refill_bytes_per_s // SECOND_US
         self.bytes_left = min(config.link_burst_bytes, self.bytes_left + refill)
         self.refilled_at = now_us
@@ -63,17 +65,17 @@ class Link:
         return self.digest_count < config.digest_ids_max * (2 if is_light else 1)
 
 
-def shapes(id: bytes) -> bool:
-    """Whether the way of this delta makes the tree: one in 32, the same one for everybody."""
+def is_shaping(id: bytes) -> bool:
+    """Whether this is a *shaping* delta, whose route settles edges. One id in 32 is."""
     return id[-1] % 32 == 0
 
 
 @dataclass(slots=True)
 class Edge:
-    """How one tree uses one link, where it was said, and when the other side was told last.
+    """A link's state in one tree: eager or lazy, and when a prune was last sent.
 
-    `is_settled`: a delta that shapes the tree came or went this way; only another such cuts it, or
-    one that comes this way very late.
+    `is_settled` means that a shaping delta used this edge. Only another shaping delta, or a very
+    late duplicate, can prune it.
     """
 
     is_eager: bool
@@ -81,33 +83,33 @@ class Edge:
     is_settled: bool = False
 
     def set(self, is_eager: bool) -> None:
-        """Payloads go this way, or digests only."""
+        """Makes the edge eager (payloads) or lazy (digests only). A lazy edge is not settled."""
         self.is_eager = is_eager
         self.is_settled = self.is_settled and is_eager
 
 
 class Views(Protocol):
-    """What the trees ask of the partial views."""
+    """What the trees need to know from the partial views."""
 
     def is_in_mesh(self, peer: PeerId) -> bool:
-        """Whether a link is one of a mesh, in which one hop reaches all."""
+        """Whether the link to the peer is part of a full mesh."""
 
     def is_guest(self, peer: PeerId) -> bool:
-        """Whether a link is for digests only."""
+        """Whether the link to the peer carries only digests."""
 
     def carries(self, peer: PeerId, namespace: str) -> bool:
         """Whether a link is part of the namespace's tree."""
 
     @property
     def outlooks(self) -> tuple[PeerId, ...]:
-        """Peers of other orgs to whom own deltas go too."""
+        """Peers of other organisations that also get this node's own deltas."""
 
 
 class Trees:
-    """The edges of each namespace's tree; a new one begins like the one used last.
+    """The edges of each namespace's tree.
 
-    A namespace that nobody spoke in yet would begin as a flood; namespaces of the same members
-    have the same neighbours, so what one tree learnt is where the next begins.
+    A new tree starts as a copy of the most recently used one, instead of as a flood. Namespaces
+    share the same neighbours, so the edges pruned for one usually suit the next.
     """
 
     def __init__(self, config: TreeConfig, views: Views) -> None:
@@ -116,7 +118,9 @@ class Trees:
         self._trees: OrderedDict[str, dict[PeerId, Edge]] = OrderedDict()
 
     def of(self, namespace: str) -> dict[PeerId, Edge]:
-        """The edges said so far."""
+        """The namespace's edges, creating its tree if needed. Other links are in their default
+        state.
+        """
         tree = self._trees.get(namespace)
         if tree is None:
             tree = self._begin()
@@ -133,25 +137,25 @@ class Trees:
         return {peer: Edge(edge.is_eager) for peer, edge in newest.items()}
 
     def is_eager(self, namespace: str, link: Link) -> bool:
-        """Whether payloads go this way; where nothing was said, what the link begins with."""
+        """Whether payloads of the namespace are pushed on this link."""
         edge = self.of(namespace).get(link.peer)
         return self._begins_eager(link) if edge is None else edge.is_eager
 
     def is_settled(self, namespace: str, peer: PeerId) -> bool:
-        """Whether only a delta that shapes the tree may cut this edge."""
+        """Whether a shaping delta has used this edge."""
         edge = self.of(namespace).get(peer)
         return edge is not None and edge.is_settled
 
-    def keep(self, namespace: str, link: Link) -> None:
-        """Payloads come this way from now on; a mesh has no edges."""
+    def make_eager(self, namespace: str, link: Link) -> None:
+        """Makes the edge eager, unless the link is part of a mesh."""
         self._edge(namespace, link).set(not self._views.is_in_mesh(link.peer))
 
-    def cut(self, namespace: str, link: Link) -> None:
-        """The other side gets payloads from elsewhere."""
+    def make_lazy(self, namespace: str, link: Link) -> None:
+        """Makes the edge lazy, because the neighbour sent a prune."""
         self._edge(namespace, link).set(False)
 
     def prune(self, namespace: str, link: Link, now_us: MonotonicUs) -> bool:
-        """Cuts the edge; False where the other side was told so lately."""
+        """Makes the edge lazy and returns whether to send a prune. Repeats are rate limited."""
         edge = self._edge(namespace, link)
         last, is_lazy = edge.pruned_at, not edge.is_eager
         if is_lazy and last is not None and now_us < last + self._config.reply_interval_us:
@@ -160,9 +164,9 @@ class Trees:
         edge.pruned_at = now_us
         return True
 
-    def took(self, namespace: str, link: Link, ids: Iterable[bytes]) -> None:
-        """These deltas came or went this way: one that shapes the tree settles the edge."""
-        if any(map(shapes, ids)) and not link.is_far and self.is_eager(namespace, link):
+    def settle(self, namespace: str, link: Link, ids: Iterable[bytes]) -> None:
+        """Settles an eager edge within the region if one of the deltas it carried is shaping."""
+        if any(map(is_shaping, ids)) and not link.is_far and self.is_eager(namespace, link):
             self._edge(namespace, link).is_settled = True
 
     def _edge(self, namespace: str, link: Link) -> Edge:
@@ -173,6 +177,6 @@ class Trees:
         return not (link.is_far or is_apart)
 
     def forget(self, peer: PeerId) -> None:
-        """The link is gone from every tree."""
+        """Removes the peer's edge from every tree."""
         for tree in self._trees.values():
             tree.pop(peer, None)

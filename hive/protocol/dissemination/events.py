@@ -1,4 +1,4 @@
-"""What enters dissemination beside the shared events, and what leaves it."""
+"""The input events and output effects of dissemination."""
 
 from __future__ import annotations
 
@@ -9,12 +9,14 @@ from hive.protocol.machine import Received, Send, Ticked
 from hive.wire.ids import PeerId
 
 Admissible = Callable[[PeerId, str, tuple[str, ...]], bool]
-"""Whether a peer may hold a namespace whose deltas name these regions (empty: all)."""
+"""Whether a peer may hold deltas of a namespace that are restricted to these regions
+(empty: any).
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a peer stands: its org, its region, and the layer on which it may be a neighbour."""
+    """A peer's organisation and region, and the layer (cell or ring) in which it is a candidate."""
 
     org: bytes
     region: str
@@ -23,7 +25,7 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class MemberKnown:
-    """A live, attested contact that may become a neighbour."""
+    """A live, verified peer that may become a neighbour."""
 
     member: PeerId
     place: Place
@@ -31,7 +33,7 @@ class MemberKnown:
 
 @dataclass(frozen=True, slots=True)
 class MemberLost:
-    """It died, left or was retired."""
+    """The member died, left or was retired."""
 
     member: PeerId
 
@@ -46,7 +48,7 @@ class LinkOpened:
 
 @dataclass(frozen=True, slots=True)
 class LinkClosed:
-    """The stream to a peer is gone, or could not be made."""
+    """The stream to a peer closed, or could not be opened."""
 
     peer: PeerId
 
@@ -61,12 +63,12 @@ class LinkPinned:
 
 @dataclass(frozen=True, slots=True)
 class AccessChanged:
-    """What neighbours may hold or hear may have changed."""
+    """The namespaces that neighbours may hold or learn of may have changed."""
 
 
 @dataclass(frozen=True, slots=True)
 class InterestHeard:
-    """A neighbour announced the prefixes it wants; they replace what it said before."""
+    """A neighbour sent the prefixes that it wants, replacing its earlier list."""
 
     peer: PeerId
     prefixes: tuple[str, ...]
@@ -81,7 +83,7 @@ class InterestWidened:
 
 @dataclass(frozen=True, slots=True)
 class Pushed:
-    """A neighbour's push arrived; its envelopes are on their way through ingress."""
+    """A neighbour's push arrived, and its envelopes have been submitted to ingress."""
 
     sender: PeerId
     hops: int
@@ -92,7 +94,7 @@ class Pushed:
 
 @dataclass(frozen=True, slots=True)
 class StoredDelta:
-    """A verified, durable delta; `made_at_us` is the wall time of its stamp."""
+    """A verified, stored delta. `made_at_us` is the wall-clock time of its timestamp."""
 
     id: bytes
     namespace: str
@@ -107,7 +109,7 @@ class StoredDelta:
 
 @dataclass(frozen=True, slots=True)
 class DeltasStored:
-    """Deltas in chain order; `source` is the peer they came from, None where this node admitted."""
+    """Newly stored deltas in log order. `source` sent them, or is None for local writes."""
 
     deltas: tuple[StoredDelta, ...]
     source: PeerId | None
@@ -115,7 +117,7 @@ class DeltasStored:
 
 @dataclass(frozen=True, slots=True)
 class Say:
-    """A message to a contact without stream, best effort, in a sealed datagram."""
+    """Sends a best-effort encrypted datagram, which needs no stream."""
 
     receiver: PeerId
     payload: bytes
@@ -123,21 +125,21 @@ class Say:
 
 @dataclass(frozen=True, slots=True)
 class LinkWanted:
-    """The peer is a neighbour now: a stream to it is wanted."""
+    """The peer became a neighbour, so a stream to it should be opened."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class LinkUnwanted:
-    """The peer is no neighbour any more: the stream to it may close."""
+    """The peer is no longer a neighbour, so its stream may be closed."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class Locate:
-    """A peer was named that nobody introduced here."""
+    """Asks discovery to locate an unknown peer that `told_by` named."""
 
     peer: PeerId
     told_by: PeerId
@@ -145,7 +147,7 @@ class Locate:
 
 @dataclass(frozen=True, slots=True)
 class Blamed:
-    """The peer broke a rule that honest peers keep."""
+    """The peer violated a protocol rule."""
 
     peer: PeerId
     rule: str

@@ -1,6 +1,6 @@
-"""What the machines of dissemination say: trees on streams, views in sealed datagrams.
+"""Dissemination messages. Tree messages use streams, and view messages use encrypted datagrams.
 
-Ids are the first 16 bytes of delta ids. A namespace is named only to peers that may hold it.
+An id is the first 16 bytes of a delta id. A namespace is named only to peers that may hold it.
 """
 
 from __future__ import annotations
@@ -37,10 +37,11 @@ _Walk = Annotated[int, Integer(0, WALK_HOPS_MAX)]
 @record("push", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Push(Record):
-    """Delta envelopes along the edges of a tree, oldest of a chain first; untrusted one by one.
+    """Delta envelopes pushed along a tree edge, in log order. Each must pass ingress.
 
-    `hops` they have come with this one; `is_aside` says that the author sends them past the
-    tree, to an outlook; `gateway` is who took them into this region (empty: born here).
+    `hops` includes this hop. `is_aside` marks an off-tree push from the author to an outlook.
+    `gateway` identifies the node that brought them into this region, or is empty if they began
+    here.
     """
 
     hops: Annotated[int, Integer(1, HOPS_MAX)]
@@ -52,7 +53,7 @@ class Push(Record):
 @record("ihave", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class IHave(Record):
-    """A digest: ids of one namespace that the sender verified, with the hops each had come."""
+    """A digest: ids of one namespace that the sender has verified, each with its hop count."""
 
     namespace: _Namespace
     ids: _Ids
@@ -62,7 +63,7 @@ class IHave(Record):
 @record("graft", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Graft(Record):
-    """Makes the edge eager for a namespace, and asks for what was announced and did not come."""
+    """Makes the edge eager for a namespace, and requests announced payloads that are missing."""
 
     namespace: _Namespace
     ids: _Ids
@@ -71,7 +72,7 @@ class Graft(Record):
 @record("prune", 1, bytes_max=512)
 @dataclass(frozen=True, slots=True)
 class Prune(Record):
-    """Makes the edge lazy for a namespace: another brings it first."""
+    """Makes the edge lazy for a namespace, because the sender gets it sooner on another edge."""
 
     namespace: _Namespace
 
@@ -79,7 +80,7 @@ class Prune(Record):
 @record("view-join", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Join(Record):
-    """A newcomer without neighbours asks to be taken, and to be walked to others."""
+    """A newcomer asks to become a neighbour, and to be announced to others by random walks."""
 
     layer: _Layer
 
@@ -97,7 +98,7 @@ class ForwardJoin(Record):
 @record("view-neighbour", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Neighbour(Record):
-    """Asks to become neighbours. `urgency` 0: as an outlook, 1: as any, 2: the sender has none."""
+    """Asks to become neighbours. `urgency`: 0 as an outlook, 1 normal, 2 the sender has too few."""
 
     layer: _Layer
     urgency: Annotated[int, Integer(0, 2)]
@@ -106,7 +107,7 @@ class Neighbour(Record):
 @record("view-reply", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class NeighbourReply(Record):
-    """Whether the sender agrees."""
+    """Accepts or declines a `Join` or `Neighbour` request."""
 
     layer: _Layer
     is_accepted: Annotated[int, Integer(0, 1)]
@@ -115,7 +116,7 @@ class NeighbourReply(Record):
 @record("view-part", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Disconnect(Record):
-    """The sender gives the place to another; it lives on."""
+    """The sender removed the receiver from its view, but is still alive."""
 
     layer: _Layer
 
@@ -123,7 +124,9 @@ class Disconnect(Record):
 @record("view-shuffle", 1, bytes_max=1_024)
 @dataclass(frozen=True, slots=True)
 class Shuffle(Record):
-    """Peers the origin knows, walking; whoever it ends at answers with as many of its own."""
+    """A sample of the origin's views on a random walk. The last node replies with its
+    own sample.
+    """
 
     layer: _Layer
     origin: _Peer
@@ -149,5 +152,5 @@ VIEW_MESSAGES: Final[dict[str, type[ViewMessage]]] = {
 
 
 def ids_in(run: bytes) -> list[bytes]:
-    """The ids of a run; an incomplete last one is dropped."""
+    """Splits concatenated ids, dropping an incomplete last one."""
     return [run[at : at + ID_BYTES] for at in range(0, len(run) - ID_BYTES + 1, ID_BYTES)]

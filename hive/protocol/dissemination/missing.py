@@ -1,4 +1,4 @@
-"""What was announced and has not come: who announced it, and when the next is asked."""
+"""Ids that were announced but have not arrived, and the timers for grafting them."""
 
 from __future__ import annotations
 
@@ -13,9 +13,12 @@ from hive.wire.ids import PeerId
 
 
 @dataclass(slots=True)
-class Lack:
-    """One announced id; `told_by` whom first; `announcers` in the order in which they will be
-    asked, and those that were asked, the last one last, both with hops."""
+class MissingId:
+    """One missing id.
+
+    `told_by` announced it first. `announcers` are the peers still to ask and `asked` those already
+    asked, both in order and with their hop counts.
+    """
 
     namespace: str
     told_by: PeerId
@@ -26,8 +29,8 @@ class Lack:
 
 
 @dataclass(frozen=True, slots=True)
-class Ask:
-    """One id to be grafted from one announcer; `failed` was asked before and did not bring it."""
+class GraftRequest:
+    """An id to graft from `announcer`. `failed` was asked before and did not deliver."""
 
     id: bytes
     namespace: str
@@ -36,16 +39,18 @@ class Ask:
 
 
 class Missing:
-    """Timers of grafts; a heap of due times beside the ids, so that nothing is cancelled."""
+    """The graft timers. Cancelled entries stay in the heap and are skipped when they surface."""
 
     def __init__(self, config: TreeConfig) -> None:
         self._config = config
-        self._lacks: dict[bytes, Lack] = {}
+        self._lacks: dict[bytes, MissingId] = {}
         self._told_by: dict[PeerId, OrderedDict[bytes, None]] = {}
         self._due: list[tuple[MonotonicUs, bytes]] = []
         self.dropped_count = 0
         self.patience_us = 0
-        """What the first graft waits at least: payloads come this late of themselves."""
+        """The adaptive lower bound on the first wait, from how late pushed payloads
+        have arrived.
+        """
 
     def __len__(self) -> int:
         return len(self._lacks)
@@ -55,7 +60,7 @@ class Missing:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the next announcer is asked."""
+        """When the next graft is due."""
         while self._due:
             due, id = self._due[0]
             lack = self._lacks.get(id)
@@ -73,13 +78,13 @@ class Missing:
         now_us: MonotonicUs,
         wait_us: int,
     ) -> None:
-        """Somebody has the id; an earlier due time than the one known counts."""
+        """Records an announcement. Before the first graft, an earlier due time takes precedence."""
         due_at = MonotonicUs(now_us + wait_us)
         lack = self._lacks.get(id)
         if lack is None:
             if len(self._lacks) >= self._config.missing_max and not self._make_room(peer):
                 return
-            lack = self._lacks[id] = Lack(namespace, peer, {}, due_at, now_us)
+            lack = self._lacks[id] = MissingId(namespace, peer, {}, due_at, now_us)
             self._told_by.setdefault(peer, OrderedDict())[id] = None
             heapq.heappush(self._due, (due_at, id))
         elif not lack.asked and due_at < lack.due_at:
@@ -90,17 +95,19 @@ class Missing:
             lack.announcers.setdefault(peer, hops)
 
     def _make_room(self, peer: PeerId) -> bool:
-        """Whoever announced most gives way to the others: nobody keeps their news from being asked
-        for by ids that it made up."""
+        """Evicts an id from the peer that announced the most, unless that is about `peer`'s count.
+
+        A peer that invents ids therefore cannot displace the announcements of others.
+        """
         self.dropped_count += 1
         most = max(self._told_by.values(), key=len)
         if len(self._told_by.get(peer, ())) + 1 >= len(most):
             return False
-        self.came(next(iter(most)))
+        self.remove(next(iter(most)))
         return True
 
-    def came(self, id: bytes) -> Lack | None:
-        """The payload is here, or nobody waits for it any more."""
+    def remove(self, id: bytes) -> MissingId | None:
+        """Stops waiting for an id, and returns its entry if there was one."""
         lack = self._lacks.pop(id, None)
         if lack is not None:
             told = self._told_by[lack.told_by]
@@ -110,14 +117,16 @@ class Missing:
         return lack
 
     def forget(self, peer: PeerId) -> None:
-        """The peer is no neighbour any more."""
+        """Removes the peer from the announcers of every id."""
         for lack in self._lacks.values():
             lack.announcers.pop(peer, None)
 
-    def due(self, now_us: MonotonicUs, patience_us: Callable[[PeerId], int]) -> list[Ask]:
-        """Whom to ask for what now, and how long each then has to bring it; ids that nobody is left
-        for are given up."""
-        asks: list[Ask] = []
+    def due(self, now_us: MonotonicUs, patience_us: Callable[[PeerId], int]) -> list[GraftRequest]:
+        """Returns the grafts to send now, and gives up on ids with no announcer left.
+
+        `patience_us` gives the time that each announcer has to deliver.
+        """
+        asks: list[GraftRequest] = []
         while self._due and self._due[0][0] <= now_us:
             due, id = heapq.heappop(self._due)
             lack = self._lacks.get(id)
@@ -125,18 +134,20 @@ class Missing:
                 continue
             failed = next(reversed(lack.asked), None)
             asked = next(iter(lack.announcers), None)
-            asks.append(Ask(id, lack.namespace, asked, failed))
+            asks.append(GraftRequest(id, lack.namespace, asked, failed))
             if asked is None:
-                self.came(id)
+                self.remove(id)
                 continue
             lack.asked[asked] = lack.announcers.pop(asked)
             lack.due_at = MonotonicUs(now_us + patience_us(asked))
             heapq.heappush(self._due, (lack.due_at, id))
         return asks
 
-    def came_late(self, late_us: int, has_crossed: bool) -> None:
-        """A payload came of itself behind its digest: the next grafts wait for the like of it. What
-        crossed regions waited for grafts itself: counted in full, each wait would raise the next.
+    def adapt_wait(self, late_us: int, has_crossed: bool) -> None:
+        """Adapts the first wait to a payload that arrived, ungrafted, after its announcement.
+
+        A payload from another region was delayed by grafts itself. Its lateness is capped, or each
+        wait would increase the next.
         """
         if has_crossed:
             late_us = min(late_us, self._config.crossing_wait_us // 4)

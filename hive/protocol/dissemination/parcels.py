@@ -1,4 +1,4 @@
-"""Parcels: payloads packed into messages within their bounds, and the count of what was sent."""
+"""Packs payloads into `Push` messages, and holds the counters of the trees."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hive.protocol.messages import DELTA_COUNT_MAX
 
 @dataclass(slots=True)
 class Counts:
-    """What happened so far."""
+    """Counters for metrics."""
 
     pushed: int = 0
     duplicates: int = 0
@@ -21,7 +21,7 @@ class Counts:
     grafts: int = 0
     prunes: int = 0
     deferred: int = 0
-    """Payloads that a spent link got as a digest instead."""
+    """Payloads announced instead of pushed because the link's budget was used up."""
     digests_dropped: int = 0
     withheld: int = 0
     """Payloads and ids that were not sent because of residency."""
@@ -31,7 +31,7 @@ class Counts:
 def parcels(
     payloads: Iterable[Payload], is_aside: bool, config: TreeConfig
 ) -> list[tuple[int, int, bytes]]:
-    """Messages with the count and bytes of their envelopes; all came equally far."""
+    """Packs payloads with equal hop counts. Returns (count, envelope bytes, body) per message."""
     groups: list[list[bytes]] = [[]]
     size, hops, gateway = 0, 0, b""
     for payload in payloads:

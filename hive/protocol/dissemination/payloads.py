@@ -1,4 +1,4 @@
-"""What was verified lately: ids to tell duplicates by, and payloads to answer grafts with."""
+"""Recently verified deltas: ids to detect duplicates, and payloads to answer grafts."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ from hive.wire.ids import PeerId
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """How a payload came: hops at arrival (0: born here), past the tree or not, its gateway, from
-    whom."""
+    """How a payload arrived: hop count (0 if local), whether off-tree, its gateway and
+    its sender.
+    """
 
     hops: int
     is_aside: bool
@@ -23,7 +24,7 @@ class Origin:
 
 @dataclass(frozen=True, slots=True)
 class Payload:
-    """A verified delta as it is passed on."""
+    """A verified delta, ready to forward."""
 
     id: bytes
     namespace: str
@@ -39,18 +40,18 @@ class Payload:
 
 @dataclass(slots=True)
 class Arriving:
-    """Who pushed an id that ingress has not decided yet, or did not take from one of them."""
+    """The peers that pushed an id still in ingress. `is_in_vain` is set if a copy was refused."""
 
     ways: dict[PeerId, Origin] = field(default_factory=dict)
     is_in_vain: bool = False
 
 
 ANNOUNCED = Origin(0, True, b"", None)
-"""How an announcer came by what it holds: not our concern."""
+"""A placeholder origin for a peer that only announced the id."""
 
 
 class Payloads:
-    """Bounded by time and bytes for payloads, by count for ids."""
+    """A cache of payloads, bounded by age and bytes, and of ids, bounded by count."""
 
     def __init__(self, config: TreeConfig) -> None:
         self._config = config
@@ -64,21 +65,23 @@ class Payloads:
         return id in self._seen
 
     def seen(self, id: bytes) -> tuple[str, Origin] | None:
-        """The namespace of a verified id and how it came."""
+        """The namespace and origin of a verified id, or None if it is unknown."""
         return self._seen.get(id)
 
     def get(self, id: bytes) -> Payload | None:
-        """The payload, where it is still kept."""
+        """The payload, if it is still cached."""
         return self._kept.get(id)
 
     def put(self, payload: Payload) -> None:
-        """Keeps a payload, if necessary at the cost of the organisation that has the most."""
+        """Caches a payload. If the cache is full, evicts from the organisation that
+        uses the most.
+        """
         if payload.id in self._seen:
             return
         if len(self._seen) >= self._config.seen_max:
             self._seen.popitem(last=False)
         self._seen[payload.id] = (payload.namespace, payload.origin)
-        if payload.id in self._kept:  # ids may be forgotten before payloads are
+        if payload.id in self._kept:  # an id can be evicted before its payload
             self._drop(payload.id)
         self._kept[payload.id] = payload
         self._ids_of.setdefault(payload.org, OrderedDict())[payload.id] = None
@@ -87,8 +90,8 @@ class Payloads:
             largest = max(self._bytes_of, key=self._bytes_of.__getitem__)
             self._drop(next(iter(self._ids_of[largest])))
 
-    def came_from(self, id: bytes, origin: Origin) -> None:
-        """Another way to the same payload turned out the better one."""
+    def set_origin(self, id: bytes, origin: Origin) -> None:
+        """Replaces a payload's origin with a better route."""
         known = self._seen.get(id)
         if known is not None:
             self._seen[id] = (known[0], origin)
@@ -97,7 +100,9 @@ class Payloads:
             self._kept[id] = replace(kept, origin=origin)
 
     def forget(self, id: bytes, rest: bytes) -> None:
-        """A memory of this payload was forgotten: grafts get the rest, or nothing."""
+        """Replaces a payload that held a forgotten memory with `rest`, or drops it if that is
+        empty.
+        """
         kept = self._kept.get(id)
         if kept is None:
             return
@@ -108,7 +113,7 @@ class Payloads:
             self._drop(id)
 
     def expire(self, now_us: MonotonicUs) -> None:
-        """Forgets payloads whose time is over."""
+        """Drops the payloads older than `cache_us`."""
         horizon = now_us - self._config.cache_us
         while self._kept and next(iter(self._kept.values())).kept_at < horizon:
             self._drop(next(iter(self._kept)))

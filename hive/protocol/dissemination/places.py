@@ -1,5 +1,4 @@
-"""Places of a view: who is a neighbour, since when, by whose choice; and how many an org and other
-regions may take."""
+"""The slots of a partial view, and their limits per organisation and for other regions."""
 
 from __future__ import annotations
 
@@ -15,12 +14,14 @@ from hive.wire.ids import PeerId
 Members = Mapping[PeerId, Place]
 
 ORGS_COUNTED_MAX = 3
-"""With so many orgs or more, one holds at most its share of so many."""
+"""An organisation's share of the slots is computed as if at most this many existed."""
 
 
 @dataclass(slots=True)
 class Seat:
-    """One neighbour: since when, whether we asked, whether its stream is open."""
+    """An occupied slot: since when, whether this node chose the peer, and whether it
+    is connected.
+    """
 
     since: MonotonicUs
     is_own_choice: bool
@@ -28,10 +29,11 @@ class Seat:
 
 
 class Places:
-    """Active neighbours, outlooks (chosen here for digests), and guests (who chose us so).
+    """Active neighbours, outlooks (digest links chosen here) and guests (who chose this node as
+    one).
 
-    No org holds more than its share of the active places, and other regions together at most half
-    of them while there are members here for the rest: what has come to a region spreads in it.
+    No organisation may exceed its share of the active slots. Other regions together get at most
+    half while local members can fill the rest, so that a delta that reaches a region spreads in it.
     """
 
     def __init__(self, config: ViewConfig, region: str) -> None:
@@ -42,37 +44,40 @@ class Places:
         self.guests: dict[PeerId, Seat] = {}
 
     def groups(self) -> tuple[dict[PeerId, Seat], ...]:
-        """All three."""
+        """The active, outlook and guest slots."""
         return self.active, self.outlooks, self.guests
 
     def find(self, peer: PeerId) -> Seat | None:
-        """The place of a peer."""
+        """The peer's slot in any group, or None."""
         for group in self.groups():
             if peer in group:
                 return group[peer]
         return None
 
     def pop(self, peer: PeerId) -> Seat | None:
-        """Takes a peer out of its place."""
+        """Removes and returns the peer's slot."""
         for group in self.groups():
             if peer in group:
                 return group.pop(peer)
         return None
 
-    def welcome(self, peer: PeerId, now_us: MonotonicUs, *, is_linked: bool) -> Seat | None:
-        """The place of a peer: a guest's, where it has none and there is room."""
+    def admit_guest(self, peer: PeerId, now_us: MonotonicUs, *, is_linked: bool) -> Seat | None:
+        """Returns the peer's slot, after giving it a guest slot if it has none and one is free."""
         if self.find(peer) is None and len(self.guests) < self._config.guest_max:
             self.guests[peer] = Seat(now_us, False, is_linked)
         return self.find(peer)
 
     def inherit(self, linked: Iterable[PeerId], own: PeerId, now_us: MonotonicUs) -> None:
-        """Who was linked in a mesh is a neighbour, by choice of one of the two: were it that of
-        both, a cell of such neighbours had no place to give up for who is in need."""
+        """Turns the links of a mesh into active slots.
+
+        Only the end with the smaller id counts a link as its own choice. If both did, no node would
+        have a slot that it could give up for a peer that has too few neighbours.
+        """
         for peer in linked:
             self.active[peer] = Seat(now_us, own < peer, True)
 
     def has_room(self, peer: PeerId, members: Members, *, is_asked: bool) -> bool:
-        """A free place for who stands there, and none of those kept for own choices."""
+        """Whether a slot is free for the peer. Reserved slots count only if this node asked it."""
         if len(self.active) >= self._config.active_max or self.rivals(members)(peer):
             return False
         others = sum(1 for seat in self.active.values() if not seat.is_own_choice)
@@ -81,8 +86,11 @@ class Places:
     def rivals(
         self, members: Members, asked: Sequence[PeerId] = ()
     ) -> Callable[[PeerId], list[PeerId]]:
-        """For a member the other neighbours, and those asked to be, that take up all that its org,
-        or other regions, may have; none where it may have a place."""
+        """Returns a function that lists the peers whose slots keep a given member out.
+
+        These are the neighbours and `asked` peers that use up the share of its organisation, or of
+        other regions. The list is empty if the member is within both limits.
+        """
         org_max = self._org_max(members)
         far_max = self._far_max(members, org_max)
 
@@ -98,13 +106,12 @@ class Places:
         return of
 
     def _org_max(self, members: Members) -> int:
-        """Active places that one org may hold: all of one, half of two, a third of three."""
+        """Active slots per organisation: all if one is known, half if two, otherwise a third."""
         known = min(ORGS_COUNTED_MAX, len({place.org for place in members.values()}))
         return -(-self._config.active_max // max(1, known))
 
     def _far_max(self, members: Members, org_max: int) -> int:
-        """Active places for other regions: half, and those that this region has nobody for, as no
-        org of it takes more than its share."""
+        """Active slots for other regions: half, or more if local members cannot fill the rest."""
         near = Counter(place.org for place in members.values() if place.region == self._region)
         taken = sum(min(count, org_max) for count in near.values())
         return max(self._config.active_max // 2, self._config.active_max - taken)
@@ -112,7 +119,7 @@ class Places:
     def fitting(
         self, peers: Sequence[PeerId], asked: Sequence[PeerId], members: Members
     ) -> list[PeerId]:
-        """Those who may all have places, together and with who was asked already."""
+        """The `peers` that fit the diversity limits together with each other and with `asked`."""
         chosen = [*asked]
         rivals = self.rivals(members, chosen)
         for peer in peers:
@@ -121,8 +128,11 @@ class Places:
         return chosen[len(asked) :]
 
     def surplus(self, members: Members) -> list[PeerId]:
-        """Where neighbours are too many, who may go: strangers, who is beyond the share of other
-        regions, or else somebody from here; of them rather who is beyond that of its org."""
+        """The candidates for eviction if the active view is too large.
+
+        Non-members go first. Then come remote peers if other regions exceed their share, or else
+        local ones, and among these the peers of organisations above their share.
+        """
         if len(self.active) <= self._config.active_max:
             return []
         org_max, far = self._org_max(members), self._far(self.active, members)
@@ -137,12 +147,15 @@ class Places:
     def _far(self, peers: Iterable[PeerId], members: Members) -> list[PeerId]:
         return [peer for peer in peers if peer in members and self._region != members[peer].region]
 
-    def given_up_for(
+    def evictable_for(
         self, peer: PeerId, members: Members, *, is_asked: bool, is_in_need: bool = False
     ) -> list[PeerId]:
-        """Whose place a peer may have: a rival's, where it has such; and no own choice's, unless it
-        was asked here."""
-        pool = list(self.active) if is_in_need else self._doubles(peer, members)
+        """The neighbours that may be evicted for `peer`.
+
+        If it has rivals, only they qualify. Neighbours that this node chose qualify only if it
+        asked `peer` too and the request is not urgent.
+        """
+        pool = list(self.active) if is_in_need else self._redundant_by_region(peer, members)
         rivals = self.rivals(members)(peer)
         return [
             each
@@ -151,8 +164,8 @@ class Places:
             and (not self.active[each].is_own_choice or (is_asked and not is_in_need))
         ]
 
-    def _doubles(self, peer: PeerId, members: Members) -> list[PeerId]:
-        """Who gives way to the first neighbour from another region: one of several from theirs."""
+    def _redundant_by_region(self, peer: PeerId, members: Members) -> list[PeerId]:
+        """If `peer` is the first from its region, the neighbours from regions that have several."""
         known = [each for each in self.active if each in members]
         held = Counter(members[each].region for each in known)
         if held[members[peer].region] or members[peer].region == self._region:
@@ -160,7 +173,7 @@ class Places:
         return [each for each in known if held[members[each].region] > 1]
 
     def overdue(self, now_us: MonotonicUs) -> list[PeerId]:
-        """Whose streams should be open by now."""
+        """The peers whose streams did not open within `link_timeout_us`."""
         until_us = now_us - self._config.link_timeout_us
         return [
             peer

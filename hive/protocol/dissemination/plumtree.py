@@ -1,33 +1,33 @@
-"""Trees: each delta reaches every interested, admissible peer about once, and soon.
+"""Broadcast trees (Plumtree: Leitao, Pereira and Rodrigues, Epidemic Broadcast Trees, 2007).
 
-Theory of operation (PlumTree: Leitao, Pereira and Rodrigues, Epidemic Broadcast Trees, 2007).
-For each namespace a link is *eager* or *lazy*. What was verified here goes on eager links as a
-payload and on lazy links as an id in a digest. A second payload of one id makes the link it came
-on lazy (`Prune`), so that a tree remains. An id announced and not brought within
-`graft_first_us` is asked of its announcers one by one (`Graft`), which makes that link eager: the
-tree heals where it broke. Digests go out always, gathered for `digest_interval_us`. The paper's
-optimisation is left out: authors share a tree, and what is nearer to one is farther from others.
+Each delta should reach every interested peer that may hold it quickly and about once. For each
+namespace, a link is *eager* or *lazy*. A verified delta is pushed in full on eager links, and
+announced by id on lazy links, batched into a *digest* (`IHave`). A duplicate payload makes its link
+lazy (`Prune`), which leaves a tree. If an announced id does not arrive within `graft_first_us`, its
+announcers are asked in turn (`Graft`), which makes that link eager and repairs the tree. The
+paper's hop-count optimisation is omitted: all authors share a tree, and a shorter path from one is
+a longer path from others.
 
-A graft closes a cycle, and deltas under way at once would each cut it elsewhere: what is then
-missing is grafted again, and the tree grows deeper each time. So one delta in 32, told by its id,
-*shapes* the tree: its way settles the edges. Of a settled edge and another a second payload cuts
-the other, unless it came very late; a cycle of settled ones stays until the next such delta.
+A graft can close a cycle. Concurrent deltas would each prune it at a different edge, causing more
+grafts and an ever deeper tree. So one delta in 32, selected by id, is a *shaping* delta, and the
+edges on its route become *settled*. An ordinary duplicate prunes the unsettled one of two edges,
+unless it is very late. A cycle of settled edges remains until the next shaping delta.
 
-In a mesh (a small cell) one hop reaches all: who wrote a delta, or took it in from the ring, gives
-it to everybody; the others only announce it. In views own deltas also go to the outlooks, peers of
-other orgs, aside from the tree: an outlook announces them, and passes the payload on only once the
-tree brings it too, so that neither the tree nor its cost changes; where the tree withholds, digests
-of outlooks heal.
+In a mesh (a small cell), the node that wrote a delta or received it from the ring pushes it to all
+members, and the others only announce it. With partial views, an author also pushes its deltas off
+the tree (*aside*) to its *outlooks*, a few peers of other organisations. An outlook announces such
+a delta but forwards it only when the tree delivers it too. The tree and its cost thus stay the
+same, but a delta that the tree withholds is recovered from the outlooks.
 
-Links to other regions begin lazy, and their digests wait longer, at each node always as long as it
-drew when it began: the same one asks first whatever is missing, so that one payload crosses and not
-many. Who took it across is its *gateway* there; of several gateways of one region the smallest
-keeps its link eager, the others prune theirs: their payloads come from within.
+Links to other regions start lazy, and their announcements wait an extra time that each node draws
+once. The same node therefore always grafts first, and only one copy crosses. That node is the
+region's *gateway*. If a region has several, the one with the smallest id keeps its link eager and
+the others prune theirs.
 
-Nothing inadmissible is sent, announced, or asked for (P7): every envelope and every id that
-leaves passes `_may`, and what comes in for a namespace that this node may not hold is blamed.
-A link that has spent its bytes gets digests instead, and grafts when it can. A message holds the
-deltas of one organisation, and each organisation has a reserve on every link.
+Nothing is sent, announced or requested for a peer that may not hold it (invariant P7): every
+outgoing envelope and id passes `_may`. A peer that names a namespace which this node may not hold
+is blamed. A link over its byte budget gets digests instead of payloads. A message holds the deltas
+of one organisation, and each organisation has a reserve on every link.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from hive.protocol.dissemination.config import TreeConfig
-from hive.protocol.dissemination.edges import Link, Trees, Views, shapes
+from hive.protocol.dissemination.edges import Link, Trees, Views, is_shaping
 from hive.protocol.dissemination.events import (
     Admissible,
     Blamed,
@@ -66,14 +66,15 @@ from hive.wire.randomness import Stream
 
 Out = Send | Blamed
 PENDING_MAX = 16_384
-"""Pushed ids on their way through ingress; the oldest is taken for one that never came."""
+"""Pushed ids awaiting the result of ingress. The oldest is evicted, as if it had never arrived."""
 LATE_WAITS = 4
-"""So many first waits for grafts behind another way, a settled one is cut by any delta: each would
-have to be asked for. Less cuts those that a lost frame made late, and grafts twice as much."""
+"""A duplicate this many times `graft_first_us` late prunes even a settled edge, because every delta
+on it would need a graft. Lower values prune edges after one lost frame, and double the grafts.
+"""
 
 
 class PlumTree:
-    """Every tree of one node."""
+    """One node's broadcast trees, for all namespaces."""
 
     def __init__(
         self,
@@ -107,18 +108,18 @@ class PlumTree:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """The next digest or graft."""
+        """When the next digest or graft is due."""
         return earliest(self._digests_at, self.missing.deadline)
 
     def take(self) -> Sequence[Out]:
-        """What is to be sent since the last call."""
+        """Returns and clears the effects produced since the last call."""
         out, self._out = self._out, []
         return out
 
     # Links.
 
     def linked(self, peer: PeerId, place: Place, now: Now) -> None:
-        """A stream is open."""
+        """Adds a link for a stream that has opened."""
         if peer in self.links or len(self.links) >= self._config.link_max:
             return
         is_far = place.region != self._region
@@ -126,25 +127,25 @@ class PlumTree:
         self.links[peer] = Link(peer, place, is_far, burst, now.monotonic_us)
 
     def unlinked(self, peer: PeerId) -> None:
-        """The stream is gone."""
+        """Removes a link whose stream has closed."""
         self.links.pop(peer, None)
         self.trees.forget(peer)
         self.missing.forget(peer)
 
     def interested(self, peer: PeerId, prefixes: tuple[str, ...]) -> None:
-        """What a neighbour wants."""
+        """Sets the prefixes that a neighbour wants."""
         link = self.links.get(peer)
         if link is not None:
             link.prefixes = prefixes[:PREFIX_COUNT_MAX]
 
-    def _keep_edge(self, peer: PeerId, namespace: str) -> None:
+    def _make_eager(self, peer: PeerId, namespace: str) -> None:
         if peer in self.links:
-            self.trees.keep(namespace, self.links[peer])
+            self.trees.make_eager(namespace, self.links[peer])
 
-    # Payloads that arrive.
+    # Incoming payloads.
 
     def pushed(self, event: Pushed, now: Now) -> None:
-        """Notes who brought what; ingress decides whether it is true."""
+        """Records which peer pushed which ids. Nothing is forwarded until ingress accepts it."""
         origin = Origin(event.hops, event.is_aside, event.gateway, event.sender)
         link = self.links.get(event.sender)
         if link is not None and link.is_far:
@@ -152,7 +153,7 @@ class PlumTree:
         for id in event.ids:
             known = self.payloads.seen(id)
             if known is not None:
-                self._twin(id, known, origin, now.monotonic_us)
+                self._on_second_copy(id, known, origin, now.monotonic_us)
                 continue
             arriving = self._arriving.get(id)
             if arriving is None:
@@ -161,62 +162,64 @@ class PlumTree:
             if len(arriving.ways) < PREFIX_COUNT_MAX:
                 arriving.ways.setdefault(event.sender, origin)
 
-    def _twin(
-        self, id: bytes, known: tuple[str, Origin], twin: Origin, now_us: MonotonicUs
+    def _on_second_copy(
+        self, id: bytes, known: tuple[str, Origin], second_copy: Origin, now_us: MonotonicUs
     ) -> None:
-        """A second payload: a duplicate, or the tree's after one that came aside from it."""
+        """Handles a second copy: a duplicate, or the tree's copy after an off-tree one."""
         self.counts.duplicates += 1
-        if twin.is_aside or twin.source is None or known[1].hops >= HOPS_MAX:
+        if second_copy.is_aside or second_copy.source is None or known[1].hops >= HOPS_MAX:
             return
         payload = self.payloads.get(id)
         if not known[1].is_aside:
-            self._duplicate(id, known, twin, now_us)
+            self._on_duplicate(id, known, second_copy, now_us)
         elif payload is not None:
-            self.payloads.came_from(id, twin)
-            late = replace(payload, origin=twin)
-            self._spread([(late, Arriving({twin.source: twin}))], now_us)
+            self.payloads.set_origin(id, second_copy)
+            late = replace(payload, origin=second_copy)
+            self._forward([(late, Arriving({second_copy.source: second_copy}))], now_us)
 
-    def _duplicate(
-        self, id: bytes, known: tuple[str, Origin], twin: Origin, now_us: MonotonicUs
+    def _on_duplicate(
+        self, id: bytes, known: tuple[str, Origin], second_copy: Origin, now_us: MonotonicUs
     ) -> None:
-        """A second payload along the tree: one of the two links becomes lazy."""
+        """Handles a duplicate on the tree by pruning one of the two edges."""
         namespace, first = known
-        if twin.source is None or twin.source == first.source:
+        if second_copy.source is None or second_copy.source == first.source:
             return
-        loser = twin.source
-        if first.source is not None and self._is_better(twin, first):
+        loser = second_copy.source
+        if first.source is not None and self._is_better(second_copy, first):
             loser = first.source
-            self.payloads.came_from(id, twin)
-            self._keep_edge(twin.source, namespace)
-        elif self._is_kept(id, namespace, first, twin.source, now_us):
+            self.payloads.set_origin(id, second_copy)
+            self._make_eager(second_copy.source, namespace)
+        elif self._is_protected(id, namespace, first, second_copy.source, now_us):
             if first.source is None or self.trees.is_settled(namespace, first.source):
-                return  # the next delta that shapes the tree cuts this cycle
+                return  # the next shaping delta breaks this cycle
             loser = first.source
-            self.payloads.came_from(id, replace(first, source=twin.source))
+            self.payloads.set_origin(id, replace(first, source=second_copy.source))
         self._prune(loser, namespace, now_us)
 
-    def _is_kept(
+    def _is_protected(
         self, id: bytes, namespace: str, first: Origin, second: PeerId, now_us: MonotonicUs
     ) -> bool:
-        """Whether the second way is a settled edge, which this delta does not cut."""
+        """Whether the duplicate came on a settled edge that this delta may not prune."""
         link = self.links.get(first.source) if first.source is not None else None
         payload = self.payloads.get(id)
         late_us = LATE_WAITS * self._config.graft_first_us
         is_late = payload is None or now_us > payload.kept_at + late_us
-        if is_late or shapes(id) or (link is not None and link.is_far):
+        if is_late or is_shaping(id) or (link is not None and link.is_far):
             return False
         return self.trees.is_settled(namespace, second)
 
-    def _is_better(self, twin: Origin, first: Origin) -> bool:
-        """Whether the second way is to be kept: from the author in a mesh, or from within."""
-        if twin.source not in self.links or first.source not in self.links:
+    def _is_better(self, second_copy: Origin, first: Origin) -> bool:
+        """Whether to keep the second route: it is direct in a mesh, or has a smaller gateway."""
+        if second_copy.source not in self.links or first.source not in self.links:
             return False
-        if self._views.is_in_mesh(twin.source):
+        if self._views.is_in_mesh(second_copy.source):
             is_twice_in = not self._views.is_in_mesh(first.source)
-            is_smaller = (twin.gateway, twin.source) < (first.gateway, self._own)
-            return first.hops > 1 if twin.hops == 1 else is_twice_in and is_smaller
-        is_from_within = not self.links[twin.source].is_far and self.links[first.source].is_far
-        return is_from_within and twin.gateway < first.gateway
+            is_smaller = (second_copy.gateway, second_copy.source) < (first.gateway, self._own)
+            return first.hops > 1 if second_copy.hops == 1 else is_twice_in and is_smaller
+        is_from_within = (
+            not self.links[second_copy.source].is_far and self.links[first.source].is_far
+        )
+        return is_from_within and second_copy.gateway < first.gateway
 
     def _prune(self, peer: PeerId, namespace: str, now_us: MonotonicUs) -> None:
         link = self.links.get(peer)
@@ -226,14 +229,16 @@ class PlumTree:
         self._send_allowed(link, namespace, Prune(namespace).to_body())
 
     def not_taken(self, id: bytes) -> None:
-        """What was pushed under this id does not keep it from being asked of who announces it."""
+        """Records that ingress refused a pushed copy, so the id may still be grafted
+        from others.
+        """
         if (arriving := self._arriving.get(id)) is not None:
             arriving.is_in_vain = True
 
     # Payloads that passed ingress.
 
     def stored(self, event: DeltasStored, now: Now) -> None:
-        """Verified and durable deltas go on: payloads to eager links, ids to lazy ones."""
+        """Forwards stored deltas: payloads on eager links, and ids on lazy ones."""
         groups: dict[tuple[str, int, bool, bytes, bytes], list[tuple[Payload, Arriving]]] = {}
         self.payloads.expire(now.monotonic_us)
         for delta in event.deltas:
@@ -252,11 +257,11 @@ class PlumTree:
                 delta.org,
             )
             self.payloads.put(payload)
-            self._settle(payload, arriving, now)
+            self._update_edges(payload, arriving, now)
             key = (delta.namespace, origin.hops, origin.is_aside, origin.gateway, delta.org)
             groups.setdefault(key, []).append((payload, arriving))
         for group in groups.values():
-            self._spread(group, now.monotonic_us)
+            self._forward(group, now.monotonic_us)
 
     def _origin(
         self, source: PeerId | None, arriving: Arriving, delta: StoredDelta, now: Now
@@ -272,9 +277,12 @@ class PlumTree:
         self.late_count += is_recent
         return Origin(HOPS_MAX if is_recent else HOPS_MAX + 1, False, b"", source)
 
-    def _settle(self, payload: Payload, arriving: Arriving, now: Now) -> None:
-        """Announcers are holders; the bringer's link is eager, other bringers' are not."""
-        lack = self.missing.came(payload.id)
+    def _update_edges(self, payload: Payload, arriving: Arriving, now: Now) -> None:
+        """Updates the edges for a new payload: the sender's becomes eager, duplicates are pruned.
+
+        Peers that announced the id are recorded as having it, so that it is not sent to them.
+        """
+        lack = self.missing.remove(payload.id)
         if lack is not None:
             for announcer, hops in (lack.announcers | lack.asked).items():
                 if hops < HOPS_MAX:
@@ -282,20 +290,22 @@ class PlumTree:
             if payload.origin.source not in lack.asked:
                 told = self.links.get(lack.told_by)
                 has_crossed = bool(payload.origin.gateway) or (told is not None and told.is_far)
-                self.missing.came_late(now.monotonic_us - lack.announced_at, has_crossed)
+                self.missing.adapt_wait(now.monotonic_us - lack.announced_at, has_crossed)
         origin = payload.origin
         if origin.source in arriving.ways and origin.source in self.links:
             self.links[origin.source].unanswered = 0
             if not origin.is_aside:
-                self._keep_edge(origin.source, payload.namespace)
-                self.trees.took(payload.namespace, self.links[origin.source], (payload.id,))
-            for twin in list(arriving.ways.values()):
+                self._make_eager(origin.source, payload.namespace)
+                self.trees.settle(payload.namespace, self.links[origin.source], (payload.id,))
+            for second_copy in list(arriving.ways.values()):
                 known = self.payloads.seen(payload.id)
-                if known is not None and twin.source not in (None, origin.source):
-                    self._twin(payload.id, known, twin, now.monotonic_us)
+                if known is not None and second_copy.source not in (None, origin.source):
+                    self._on_second_copy(payload.id, known, second_copy, now.monotonic_us)
 
-    def _spread(self, group: list[tuple[Payload, Arriving]], now_us: MonotonicUs) -> None:
-        """One set of messages for all links that lack the same of it."""
+    def _forward(self, group: list[tuple[Payload, Arriving]], now_us: MonotonicUs) -> None:
+        """Forwards a group of payloads. Links that lack the same ones share the
+        encoded messages.
+        """
         namespace, origin = group[0][0].namespace, group[0][0].origin
         if origin.hops > HOPS_MAX:
             return
@@ -312,16 +322,16 @@ class PlumTree:
             if not lacks or link.peer == origin.source:
                 continue
             is_aside = link.peer in outlooks and not self.trees.is_eager(namespace, link)
-            if not is_aside and not self._pays(link, namespace, origin):
+            if not is_aside and not self._gets_payload(link, namespace, origin):
                 self._announce(link, [group[at][0] for at in lacks], now_us)
                 continue
             key = (is_aside, lacks)
             if key not in bodies:
                 bodies[key] = parcels([group[at][0] for at in lacks], is_aside, self._config)
-            self._carry(link, bodies[key], [group[at][0] for at in lacks], now_us)
+            self._send_payloads(link, bodies[key], [group[at][0] for at in lacks], now_us)
 
-    def _pays(self, link: Link, namespace: str, origin: Origin) -> bool:
-        """Whether the link gets the payload now."""
+    def _gets_payload(self, link: Link, namespace: str, origin: Origin) -> bool:
+        """Whether the link gets the payload, rather than only its id."""
         if origin.hops >= HOPS_MAX or origin.is_aside:
             return False
         if self._views.is_in_mesh(link.peer):
@@ -339,18 +349,18 @@ class PlumTree:
         self.counts.withheld += len(lacks) - len(allowed)
         return allowed
 
-    def _carry(
+    def _send_payloads(
         self,
         link: Link,
         bodies: list[tuple[int, int, bytes]],
         payloads: list[Payload],
         now_us: MonotonicUs,
     ) -> None:
-        """The first messages that the link affords; ids of the others."""
-        self.trees.took(payloads[0].namespace, link, (payload.id for payload in payloads))
+        """Sends the messages that fit the link's budget, and announces the remaining payloads."""
+        self.trees.settle(payloads[0].namespace, link, (payload.id for payload in payloads))
         sent = 0
         for count, size, body in bodies:
-            if not link.affords(size, self._config, now_us, payloads[0].org):
+            if not link.try_spend(size, self._config, now_us, payloads[0].org):
                 self.counts.deferred += len(payloads) - sent
                 self._announce(link, payloads[sent:], now_us)
                 return
@@ -368,7 +378,7 @@ class PlumTree:
             ids = link.digests.setdefault(payload.namespace, {})
             if payload.id not in ids:
                 origin = payload.origin
-                # Who has it past the tree may hang below who hears this: no reason to move.
+                # An off-tree id is marked with HOPS_MAX: this node still needs the tree's copy.
                 ids[payload.id] = HOPS_MAX if origin.is_aside else min(origin.hops, HOPS_MAX)
                 link.digest_count += 1
                 link.digests_of[payload.org] = link.digests_of.get(payload.org, 0) + 1
@@ -376,7 +386,7 @@ class PlumTree:
         self._digests_at = earliest(self._digests_at, MonotonicUs(now_us + gather_us))
 
     def ticked(self, now: Now) -> None:
-        """Digests and grafts that are due."""
+        """Sends the digests and grafts that are due."""
         now_us = now.monotonic_us
         if self._digests_at is not None and now_us >= self._digests_at:
             self._digests_at = None
@@ -397,14 +407,14 @@ class PlumTree:
                 self._send_allowed(link, namespace, IHave(namespace, run, hops).to_body())
 
     def _send_allowed(self, link: Link, namespace: str, body: bytes) -> None:
-        """What names a namespace goes only to who may hold it, as of this moment."""
+        """Sends a message that names a namespace only if the peer may currently hold it."""
         if self._may(link.peer, namespace, ()):
             self._out.append(Send(link.peer, body))
         else:
             self.counts.withheld += 1
 
-    def _is_ours(self, sender: PeerId, namespace: str) -> bool:
-        """Whether a namespace said to us may be: else the sender named what it must not."""
+    def _may_hold_here(self, sender: PeerId, namespace: str) -> bool:
+        """Whether this node may hold the namespace. If not, blames the sender for naming it."""
         if self._may(self._own, namespace, ()):
             return True
         self.counts.blamed += 1
@@ -414,9 +424,9 @@ class PlumTree:
         return False
 
     def announced(self, sender: PeerId, digest: IHave, now: Now) -> None:
-        """A neighbour has these; what is not here in time is grafted."""
+        """Handles a digest by starting a graft timer for each unknown id."""
         link = self.links.get(sender)
-        if link is None or not self._is_ours(sender, digest.namespace):
+        if link is None or not self._may_hold_here(sender, digest.namespace):
             return
         if not self._wants(digest.namespace) or not self._may(sender, digest.namespace, ()):
             return
@@ -438,7 +448,7 @@ class PlumTree:
         for ask in self.missing.due(now_us, self._patience_us):
             arriving = self._arriving.get(ask.id)
             if ask.id in self.payloads or (arriving is not None and not arriving.is_in_vain):
-                continue  # somebody brought it: that ingress takes its time is nobody's failure
+                continue  # it has arrived, and slow ingress is not the peer's fault
             if ask.failed is not None:
                 silent[ask.failed] = None
             if ask.announcer is not None:
@@ -449,7 +459,7 @@ class PlumTree:
             link = self.links.get(peer)
             if link is None:
                 continue
-            self._keep_edge(peer, namespace)
+            self._make_eager(peer, namespace)
             for first in range(0, len(ids), DIGEST_COUNT_MAX):
                 page = ids[first : first + DIGEST_COUNT_MAX]
                 self.counts.grafts += len(page)
@@ -469,14 +479,14 @@ class PlumTree:
             self.failed.append(peer)
 
     def grafted(self, sender: PeerId, graft: Graft, now: Now) -> None:
-        """A neighbour wants the edge, and what it lacks of what was announced to it."""
+        """Handles a graft: makes the edge eager and sends the requested payloads."""
         link = self.links.get(sender)
-        if link is None or not self._is_ours(sender, graft.namespace):
+        if link is None or not self._may_hold_here(sender, graft.namespace):
             return
         if not self._may(sender, graft.namespace, ()):
             self.counts.withheld += 1
             return
-        self._keep_edge(sender, graft.namespace)
+        self._make_eager(sender, graft.namespace)
         self.payloads.expire(now.monotonic_us)
         groups: dict[tuple[int, bytes, bytes], list[Payload]] = {}
         for id in ids_in(graft.ids):
@@ -494,9 +504,9 @@ class PlumTree:
             groups.setdefault(key, []).append(payload)
         for payloads in groups.values():
             bodies = parcels(payloads, False, self._config)
-            self._carry(link, bodies, payloads, now.monotonic_us)
+            self._send_payloads(link, bodies, payloads, now.monotonic_us)
 
     def pruned(self, sender: PeerId, prune: Prune) -> None:
-        """A neighbour gets this namespace from elsewhere."""
-        if sender in self.links and self._is_ours(sender, prune.namespace):
-            self.trees.cut(prune.namespace, self.links[sender])
+        """Handles a prune by making the edge lazy."""
+        if sender in self.links and self._may_hold_here(sender, prune.namespace):
+            self.trees.make_lazy(prune.namespace, self.links[sender])

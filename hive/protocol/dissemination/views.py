@@ -1,18 +1,19 @@
-"""Partial views: with whom a node keeps streams, when its cell is too large for all.
+"""Partial views (HyParView: Leitao, Pereira and Rodrigues 2007, section 4).
 
-Theory of operation (HyParView, Leitao, Pereira and Rodrigues 2007, section 4). Neighbours are
-symmetric: both sides hold each other in their *active* view, and a stream connects them. The
-*passive* view names peers to take when a neighbour fails; shuffles renew it. A newcomer asks one
-contact to `Join`, which takes it and walks its name to others. While a place is free a random
-passive peer is asked; it declines where it has no place, except to who has hardly a neighbour.
-Up to `mesh_max` members nobody asks: everybody is everybody's neighbour.
+A view selects the peers to which a node keeps streams. Neighbours are symmetric: each is in the
+other's *active* view. The *passive* view holds replacements for failed neighbours, and shuffles
+refresh it. A newcomer sends `Join` to one contact, which accepts it and announces it by random
+walks. While an active slot is free, a random passive peer is asked. A full peer declines, unless
+the requester has almost no neighbours. Up to `mesh_max` members, the cell is a full mesh.
 
-Hive adds, against take-over by many identities (gossipsub's evaluation names the attacks):
-members are attested and come from membership, so the passive view cannot be filled with names
-from shuffles alone; no org has more than its share of active places, nor have other regions, of
-which the first neighbour from one takes the place of one of several from another;
-`own_choice_min` places are filled only by own requests and are never given up for others'; a few
-*outlooks* of other orgs, chosen here at random and changed each shuffle, hear and tell digests.
+hive adds defences against the Sybil and eclipse attacks in gossipsub's evaluation:
+
+- Candidates are verified members, so shuffles cannot fill the passive view with invented peers.
+- Each organisation, and other regions together, are limited to a share of the active slots. The
+  first neighbour from a region replaces one from a region that has several.
+- `own_choice_min` slots are reserved for peers that this node chose.
+- A few *outlooks*, random peers of other organisations that change with each shuffle, exchange
+  digests with this node, so that its neighbours cannot withhold deltas.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ AS_OUTLOOK, AS_ANY, IN_NEED = 0, 1, 2
 
 
 class PartialView:
-    """The neighbours of one node on one layer."""
+    """One node's neighbours in one layer (cell or ring)."""
 
     def __init__(
         self, config: ViewConfig, layer: int, own: PeerId, place: Place, stream: Stream
@@ -73,7 +74,7 @@ class PartialView:
         self._passive: BoundedMap[PeerId, None] = BoundedMap(config.passive_max)
         self._asked: dict[PeerId, tuple[int, MonotonicUs]] = {}
         self._linked: dict[PeerId, None] = {}
-        self._shunned: BoundedMap[PeerId, MonotonicUs] = BoundedMap(config.passive_max)
+        self._banned: BoundedMap[PeerId, MonotonicUs] = BoundedMap(config.passive_max)
         self._fill_at: MonotonicUs | None = None
         self._fill_wait_us = config.fill_interval_us
         self._shuffle_at: MonotonicUs | None = None
@@ -83,54 +84,54 @@ class PartialView:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """The next look at free places, or the next shuffle."""
+        """When the next fill attempt or shuffle is due."""
         if not self._members or self.is_mesh:
             return None
         return earliest(self._fill_at, self._shuffle_at)
 
     @property
     def active(self) -> tuple[PeerId, ...]:
-        """The neighbours that deltas are passed to."""
+        """The neighbours to which deltas are forwarded."""
         return tuple(self._linked) if self.is_mesh else tuple(self._places.active)
 
     @property
     def passive(self) -> tuple[PeerId, ...]:
-        """The peers kept in reserve."""
+        """The candidates for replacing a neighbour."""
         return tuple(peer for peer, _ in self._passive.items())
 
     @property
     def outlooks(self) -> tuple[PeerId, ...]:
-        """Peers of other orgs to whom own deltas go too, where a stream is open."""
+        """The connected outlooks, which also get this node's own deltas."""
         return tuple(peer for peer, place in self._places.outlooks.items() if place.is_linked)
 
     def is_wanted(self, peer: PeerId) -> bool:
-        """Whether a stream to the peer is wanted."""
+        """Whether the view wants a stream to the peer."""
         if self.is_mesh:
             return peer in self._members
         return self._places.find(peer) is not None
 
     def is_guest(self, peer: PeerId) -> bool:
-        """Whether the link is only one for digests: an outlook or a guest."""
+        """Whether the link carries only digests, because the peer is an outlook or a guest."""
         return not self.is_mesh and peer not in self._places.active
 
     def unseat_guest(self, peer: PeerId) -> None:
-        """Frees a guest's place without closing its stream."""
+        """Frees a guest's slot without closing its stream."""
         self._places.guests.pop(peer, None)
 
     def handle(self, event: ViewEvent, now: Now) -> Sequence[ViewEffect]:
-        """Takes one event and gives what to say and which streams to have, in order."""
+        """Handles one event and returns its effects in order."""
         now_us = now.monotonic_us
         match event:
             case MemberKnown():
-                self._know(event.member, event.place, now_us)
+                self._add_member(event.member, event.place, now_us)
             case MemberLost():
-                self._lose(event.member, now_us)
+                self._remove_member(event.member, now_us)
             case LinkOpened():
                 self._linked_with(event.peer, now_us)
             case LinkClosed():
                 self._unlinked(event.peer, now_us)
             case Received():
-                self._hear(event.sender, event.untrusted_payload, now_us)
+                self._on_datagram(event.sender, event.untrusted_payload, now_us)
             case Ticked():
                 self._tick(now_us)
             case _:
@@ -140,25 +141,25 @@ class PartialView:
 
     # Members.
 
-    def _know(self, peer: PeerId, place: Place, now_us: MonotonicUs) -> None:
+    def _add_member(self, peer: PeerId, place: Place, now_us: MonotonicUs) -> None:
         if peer == self._own or peer in self._members:
             return
         if len(self._members) >= self._config.member_max:
             return
         is_first = not self._members
         self._members[peer] = place
-        self._settle(now_us)
+        self._update_mode(now_us)
         if self.is_mesh:
             self._out.append(LinkWanted(peer))
             return
-        self._keep(peer)
+        self._add_passive(peer)
         if is_first:
             self._asked[peer] = (IN_NEED, self._after_request(now_us))
-            self._say(peer, Join(self._layer))
+            self._send(peer, Join(self._layer))
         self._arm(now_us)
 
-    def _settle(self, now_us: MonotonicUs) -> None:
-        """From mesh to views when the cell outgrows it, and back when it shrank clearly."""
+    def _update_mode(self, now_us: MonotonicUs) -> None:
+        """Switches between mesh and partial view as the cell grows or shrinks, with hysteresis."""
         config, count = self._config, len(self._members)
         if self.is_mesh and count > config.mesh_max:
             self.is_mesh = False
@@ -166,7 +167,7 @@ class PartialView:
             for peer in self._linked:
                 self._ask(peer, AS_ANY, now_us)
             for peer in self._members:
-                self._keep(peer)
+                self._add_passive(peer)
             self._arm(now_us)
         elif not self.is_mesh and 0 < count <= config.mesh_max - 2:
             self.is_mesh = True
@@ -174,23 +175,23 @@ class PartialView:
             self._asked.clear()
             self._out += [LinkWanted(peer) for peer in self._members]
 
-    def _keep(self, peer: PeerId) -> None:
-        if peer != self._own and peer not in self._places.active and peer not in self._shunned:
+    def _add_passive(self, peer: PeerId) -> None:
+        if peer != self._own and peer not in self._places.active and peer not in self._banned:
             self._passive.put(peer, None)
 
-    def _lose(self, peer: PeerId, now_us: MonotonicUs) -> None:
+    def _remove_member(self, peer: PeerId, now_us: MonotonicUs) -> None:
         self._members.pop(peer, None)
         self._passive.pop(peer)
         self._asked.pop(peer, None)
         if self._places.pop(peer) is not None:
-            self._hasten(now_us)
+            self._fill_soon(now_us)
         self._out += [LinkUnwanted(peer)] if peer in self._linked else []
-        self._settle(now_us)
+        self._update_mode(now_us)
 
     def failed(self, peer: PeerId, now: Now) -> Sequence[ViewEffect]:
-        """A neighbour does not do its part: it gives its place to another."""
+        """Evicts a neighbour that fails to deliver, and bans it for `shun_us`."""
         if not self.is_mesh and self._places.find(peer) is not None:
-            self._shunned.put(peer, MonotonicUs(now.monotonic_us + self._config.shun_us))
+            self._banned.put(peer, MonotonicUs(now.monotonic_us + self._config.shun_us))
             self._drop(peer, now.monotonic_us)
             self._passive.pop(peer)
         effects, self._out = self._out, []
@@ -201,13 +202,13 @@ class PartialView:
     def _linked_with(self, peer: PeerId, now_us: MonotonicUs) -> None:
         self._linked[peer] = None
         if self.is_mesh:
-            strangers = [each for each in self._linked if each not in self._members]
-            self._out += map(LinkUnwanted, strangers[self._config.guest_max :])
+            non_members = [each for each in self._linked if each not in self._members]
+            self._out += map(LinkUnwanted, non_members[self._config.guest_max :])
             return
         asked = self._asked.pop(peer, None)
         if asked is not None and self._places.find(peer) is None:
             self._take(peer, asked[0], now_us)
-        place = self._places.welcome(peer, now_us, is_linked=True)
+        place = self._places.admit_guest(peer, now_us, is_linked=True)
         if place is None:
             self._out.append(LinkUnwanted(peer))
             return
@@ -217,12 +218,12 @@ class PartialView:
     def _unlinked(self, peer: PeerId, now_us: MonotonicUs) -> None:
         self._linked.pop(peer, None)
         if self._places.pop(peer) is not None and peer in self._members:
-            self._keep(peer)
-        self._hasten(now_us)
+            self._add_passive(peer)
+        self._fill_soon(now_us)
 
     # Messages.
 
-    def _hear(self, sender: PeerId, untrusted: bytes, now_us: MonotonicUs) -> None:
+    def _on_datagram(self, sender: PeerId, untrusted: bytes, now_us: MonotonicUs) -> None:
         cls = VIEW_MESSAGES.get(label_of_untrusted(untrusted))
         try:
             message = cls.from_body_untrusted(untrusted) if cls is not None else None
@@ -236,33 +237,33 @@ class PartialView:
     def _message(self, sender: PeerId, message: ViewMessage, now_us: MonotonicUs) -> None:
         match message:
             case Join():
-                self._joined(sender, now_us)
+                self._on_join(sender, now_us)
             case ForwardJoin():
-                self._walked(sender, message, now_us)
+                self._on_forward_join(sender, message, now_us)
             case Neighbour():
-                self._requested(sender, message.urgency, now_us)
+                self._on_neighbour_request(sender, message.urgency, now_us)
             case NeighbourReply():
-                self._replied(sender, bool(message.is_accepted), now_us)
+                self._on_neighbour_reply(sender, bool(message.is_accepted), now_us)
             case Disconnect():
                 if self._places.pop(sender) is not None:
-                    self._keep(sender)
+                    self._add_passive(sender)
                     self._out.append(LinkUnwanted(sender))
-                    self._hasten(now_us)
+                    self._fill_soon(now_us)
             case Shuffle():
-                self._shuffled(sender, message)
+                self._on_shuffle(sender, message)
             case ShuffleReply():
                 self._learn(message.peers, sender)
             case _:
                 assert_never(message)
 
-    def _joined(self, newcomer: PeerId, now_us: MonotonicUs) -> None:
-        self._requested(newcomer, IN_NEED, now_us)
+    def _on_join(self, newcomer: PeerId, now_us: MonotonicUs) -> None:
+        self._on_neighbour_request(newcomer, IN_NEED, now_us)
         walk = ForwardJoin(self._layer, newcomer, self._config.join_walk_hops)
         for peer in self._places.active:
             if peer != newcomer:
-                self._say(peer, walk)
+                self._send(peer, walk)
 
-    def _walked(self, sender: PeerId, walk: ForwardJoin, now_us: MonotonicUs) -> None:
+    def _on_forward_join(self, sender: PeerId, walk: ForwardJoin, now_us: MonotonicUs) -> None:
         newcomer = PeerId(walk.newcomer)
         if newcomer == self._own or newcomer in self._places.active:
             return
@@ -278,11 +279,11 @@ class PartialView:
             self._learn((newcomer,), sender)
         hops_left = min(walk.hops_left, self._config.join_walk_hops) - 1
         next_step = onward[self._stream.below(len(onward))]
-        self._say(next_step, ForwardJoin(self._layer, newcomer, hops_left))
+        self._send(next_step, ForwardJoin(self._layer, newcomer, hops_left))
 
-    def _requested(self, sender: PeerId, urgency: int, now_us: MonotonicUs) -> None:
+    def _on_neighbour_request(self, sender: PeerId, urgency: int, now_us: MonotonicUs) -> None:
         is_accepted = self._accepts(sender, urgency, now_us)
-        self._say(sender, NeighbourReply(self._layer, int(is_accepted)))
+        self._send(sender, NeighbourReply(self._layer, int(is_accepted)))
         if is_accepted:
             self._out.append(LinkWanted(sender))
         else:
@@ -292,8 +293,8 @@ class PartialView:
         if self.is_mesh or sender in self._places.active:
             return True
         if urgency == AS_OUTLOOK:
-            return bool(self._places.welcome(sender, now_us, is_linked=sender in self._linked))
-        if self._shuns(sender, now_us):
+            return bool(self._places.admit_guest(sender, now_us, is_linked=sender in self._linked))
+        if self._is_banned(sender, now_us):
             return False
         asked = self._asked.pop(sender, None)
         is_asked = asked is not None and asked[0] != AS_OUTLOOK
@@ -305,11 +306,11 @@ class PartialView:
     def _makes_room(
         self, peer: PeerId, now_us: MonotonicUs, *, is_asked: bool, is_in_need: bool = False
     ) -> bool:
-        """Whether there is a place for the peer, if need be another's."""
+        """Whether the peer can have an active slot, evicting another neighbour if necessary."""
         places, members = self._places, self._members
         if peer in places.active or places.has_room(peer, members, is_asked=is_asked):
             return True
-        pool = places.given_up_for(peer, members, is_asked=is_asked, is_in_need=is_in_need)
+        pool = places.evictable_for(peer, members, is_asked=is_asked, is_in_need=is_in_need)
         for victim in self._stream.sample(pool, 1):
             self._drop(victim, now_us)
         return bool(pool)
@@ -321,31 +322,31 @@ class PartialView:
         group[peer] = place
         self._passive.pop(peer)
         self._arm(now_us)
-        self._look_in(self._config.link_timeout_us, now_us)
+        self._schedule_fill(self._config.link_timeout_us, now_us)
         return place
 
     def _drop(self, peer: PeerId, now_us: MonotonicUs) -> None:
         if self._places.pop(peer) is None:
             return
-        self._say(peer, Disconnect(self._layer))
+        self._send(peer, Disconnect(self._layer))
         self._out.append(LinkUnwanted(peer))
-        self._keep(peer)
-        self._hasten(now_us)
+        self._add_passive(peer)
+        self._fill_soon(now_us)
 
-    def _replied(self, sender: PeerId, is_accepted: bool, now_us: MonotonicUs) -> None:
+    def _on_neighbour_reply(self, sender: PeerId, is_accepted: bool, now_us: MonotonicUs) -> None:
         asked = self._asked.pop(sender, None)
         if not is_accepted and sender in self._places.active:
             self._drop(sender, now_us)
         if asked is None:
             if is_accepted and not self.is_wanted(sender):
-                self._say(sender, Disconnect(self._layer))
+                self._send(sender, Disconnect(self._layer))
             return
         if not is_accepted:
             if self._fill_wait_us < self._config.fill_rest_us:
-                self._look_in(self._fill_wait_us // 8, now_us)
+                self._schedule_fill(self._fill_wait_us // 8, now_us)
             return
         if asked[0] != AS_OUTLOOK and not self._makes_room(sender, now_us, is_asked=True):
-            self._say(sender, Disconnect(self._layer))
+            self._send(sender, Disconnect(self._layer))
             return
         if self._places.find(sender) is None or asked[0] != AS_OUTLOOK:
             self._take(sender, asked[0], now_us)
@@ -362,32 +363,32 @@ class PartialView:
         named += self._stream.sample(list(self.passive), config.shuffle_passive_count)
         receiver = active[self._stream.below(len(active))]
         peers = tuple(peer for peer in named if peer != receiver)
-        self._say(receiver, Shuffle(self._layer, self._own, config.join_walk_hops, peers))
+        self._send(receiver, Shuffle(self._layer, self._own, config.join_walk_hops, peers))
 
-    def _shuffled(self, sender: PeerId, shuffle: Shuffle) -> None:
+    def _on_shuffle(self, sender: PeerId, shuffle: Shuffle) -> None:
         origin = PeerId(shuffle.origin)
         onward = [peer for peer in self._places.active if peer not in (sender, origin)]
         if shuffle.hops_left > 0 and onward:
             hops_left = min(shuffle.hops_left, self._config.join_walk_hops) - 1
             receiver = onward[self._stream.below(len(onward))]
-            self._say(receiver, Shuffle(self._layer, origin, hops_left, shuffle.peers))
+            self._send(receiver, Shuffle(self._layer, origin, hops_left, shuffle.peers))
             return
         if origin == self._own:
             return
         back = self._stream.sample(list(self.passive), len(shuffle.peers))
         if origin in self._members:
-            self._say(origin, ShuffleReply(self._layer, tuple(back)))
+            self._send(origin, ShuffleReply(self._layer, tuple(back)))
         self._learn((origin, *shuffle.peers), sender)
 
     def _learn(self, peers: Sequence[bytes], told_by: PeerId) -> None:
-        """Names from others: those introduced here are kept, the others sought."""
+        """Adds known members to the passive view, and asks to locate unknown peers."""
         for peer in map(PeerId, peers):
             if peer in self._members:
-                self._keep(peer)
+                self._add_passive(peer)
             elif peer != self._own:
                 self._out.append(Locate(peer, told_by))
 
-    # Time.
+    # Timers.
 
     def _after_request(self, now_us: MonotonicUs) -> MonotonicUs:
         return MonotonicUs(now_us + self._config.request_timeout_us)
@@ -400,13 +401,13 @@ class PartialView:
             first_us = self._stream.below(config.shuffle_interval_us) + 1
             self._shuffle_at = MonotonicUs(now_us + first_us)
 
-    def _hasten(self, now_us: MonotonicUs) -> None:
-        """A place became free: it is filled soon, not at the next look."""
+    def _fill_soon(self, now_us: MonotonicUs) -> None:
+        """Resets the backoff and brings the next fill attempt forward, because a slot is free."""
         if not self.is_mesh:
             self._fill_wait_us = self._config.fill_interval_us
-            self._look_in(self._fill_wait_us // 8, now_us)
+            self._schedule_fill(self._fill_wait_us // 8, now_us)
 
-    def _look_in(self, wait_us: int, now_us: MonotonicUs) -> None:
+    def _schedule_fill(self, wait_us: int, now_us: MonotonicUs) -> None:
         self._fill_at = MonotonicUs(min(self._fill_at or now_us + wait_us, now_us + wait_us))
 
     def _tick(self, now_us: MonotonicUs) -> None:
@@ -415,17 +416,16 @@ class PartialView:
         if self._fill_at is not None and now_us >= self._fill_at:
             self._expire(now_us)
             self._fill(now_us)
-            self._rest()
+            self._back_off()
             self._fill_at = MonotonicUs(now_us + self._fill_wait_us)
         if self._shuffle_at is not None and now_us >= self._shuffle_at:
             self._shuffle_at = MonotonicUs(now_us + self._config.shuffle_interval_us)
             self._shuffle()
             self._change_outlooks(now_us)
-            self._look_abroad(now_us)
+            self._connect_missing_region(now_us)
 
-    def _rest(self) -> None:
-        """Whoever has neighbours enough to live on looks ever less for more; a place that
-        becomes free, or a neighbour that is slow to connect, brings the next look forward."""
+    def _back_off(self) -> None:
+        """Doubles the time between fill attempts if the node has `own_choice_min` neighbours."""
         config = self._config
         wait_us = 2 * self._fill_wait_us if len(self._places.active) >= config.own_choice_min else 0
         self._fill_wait_us = min(max(wait_us, config.fill_interval_us), config.fill_rest_us)
@@ -435,13 +435,13 @@ class PartialView:
             del self._asked[peer]
             self._drop(peer, now_us)
             self._passive.pop(peer)
-        for peer in [peer for peer, until in self._shunned.items() if now_us >= until]:
-            self._shunned.pop(peer)
+        for peer in [peer for peer, until in self._banned.items() if now_us >= until]:
+            self._banned.pop(peer)
         for peer in self._places.overdue(now_us):
             self._drop(peer, now_us)
 
-    def _shuns(self, peer: PeerId, now_us: MonotonicUs) -> bool:
-        return now_us < (self._shunned.get(peer) or 0)
+    def _is_banned(self, peer: PeerId, now_us: MonotonicUs) -> bool:
+        return now_us < (self._banned.get(peer) or 0)
 
     def _fill(self, now_us: MonotonicUs) -> None:
         config, active = self._config, self._places.active
@@ -451,17 +451,17 @@ class PartialView:
         wanted -= sum(1 for urgency, _ in self._asked.values() if urgency != AS_OUTLOOK)
         if wanted > 0:
             urgency = IN_NEED if len(active) < config.own_choice_min else AS_ANY
-            for peer in self._reserves(wanted, now_us):
+            for peer in self._pick_candidates(wanted, now_us):
                 self._ask(peer, urgency, now_us)
         self._fill_outlooks(now_us)
 
-    def _reserves(self, count: int, now_us: MonotonicUs) -> list[PeerId]:
-        """Random passive peers who may have a place; members where too few are left."""
+    def _pick_candidates(self, count: int, now_us: MonotonicUs) -> list[PeerId]:
+        """Up to `count` random passive peers that fit the limits. Refills a small passive view."""
         pool = [peer for peer in self.passive if peer in self._members]
         if len(pool) < self._config.active_max:
             for peer in self._stream.sample(list(self._members), self._config.passive_max):
-                if not self._shuns(peer, now_us):
-                    self._keep(peer)
+                if not self._is_banned(peer, now_us):
+                    self._add_passive(peer)
             pool = [peer for peer in self.passive if peer in self._members]
         asked = [peer for peer, (urgency, _) in self._asked.items() if urgency != AS_OUTLOOK]
         free = self._stream.sample([peer for peer in pool if peer not in self._asked], len(pool))
@@ -470,7 +470,7 @@ class PartialView:
     def _ask(self, peer: PeerId, urgency: int, now_us: MonotonicUs) -> None:
         if peer not in self._asked:
             self._asked[peer] = (urgency, self._after_request(now_us))
-            self._say(peer, Neighbour(self._layer, urgency))
+            self._send(peer, Neighbour(self._layer, urgency))
 
     def _change_outlooks(self, now_us: MonotonicUs) -> None:
         oldest = next(iter(self._places.outlooks), None)
@@ -479,7 +479,7 @@ class PartialView:
         self._fill_outlooks(now_us)
 
     def _fill_outlooks(self, now_us: MonotonicUs) -> None:
-        """Peers of orgs other than ours, each of another, drawn from all members."""
+        """Fills the outlook slots with random members, each of a different foreign organisation."""
         wanted = self._config.outlook_count - len(self._places.outlooks)
         wanted -= sum(1 for urgency, _ in self._asked.values() if urgency == AS_OUTLOOK)
         if wanted <= 0 or not self._places.active:
@@ -488,17 +488,20 @@ class PartialView:
         taken = [self._place.org, *(members[peer].org for peer in outlooks if peer in members)]
         for peer in self._stream.sample(list(members), 4 * wanted + self._config.active_max):
             is_free = wanted and self._places.find(peer) is None and peer not in self._asked
-            if is_free and members[peer].org not in taken and not self._shuns(peer, now_us):
+            if is_free and members[peer].org not in taken and not self._is_banned(peer, now_us):
                 taken.append(members[peer].org)
                 self._ask(peer, AS_OUTLOOK, now_us)
                 wanted -= 1
 
-    def _look_abroad(self, now_us: MonotonicUs) -> None:
-        """After a partition members of this region have all places: one gives way."""
+    def _connect_missing_region(self, now_us: MonotonicUs) -> None:
+        """Asks a random member to become a neighbour if its region has none in the view.
+
+        After a partition, members of this node's region hold every slot.
+        """
         for peer in self._stream.sample(list(self._members), 1):
-            has_place = self._places.given_up_for(peer, self._members, is_asked=True)
-            if has_place and not self._shuns(peer, now_us):
+            has_place = self._places.evictable_for(peer, self._members, is_asked=True)
+            if has_place and not self._is_banned(peer, now_us):
                 self._ask(peer, AS_ANY, now_us)
 
-    def _say(self, receiver: PeerId, message: ViewMessage) -> None:
+    def _send(self, receiver: PeerId, message: ViewMessage) -> None:
         self._out.append(Say(receiver, message.to_body()))

@@ -1,8 +1,7 @@
-"""Which bodies a peer is asked for, of those that did not come with their headers.
+"""Selects the missing bodies to request from a peer, for deltas that arrived as headers only.
 
-Whoever writes headers and gives nobody their bodies leaves gaps that nothing fills, and may have
-any number of them. So each look goes on where the last one ended, and in what it finds every
-organisation has its turn.
+An author can publish any number of headers and withhold their bodies forever. So each scan resumes
+where the last one ended, and within a scan the organisations take turns.
 """
 
 from __future__ import annotations
@@ -22,11 +21,11 @@ from hive.wire.ids import DeltaId, PeerId
 from hive.wire.randomness import Stream
 
 LOOKED_AT: Final = 16
-"""How many times as many as are asked for are looked at."""
+"""A scan reads this many times `missing_bodies_max` entries."""
 
 
 class Bodies:
-    """Goes through what is missing, again and again."""
+    """Cycles through the store's missing bodies."""
 
     def __init__(
         self, config: ReconciliationConfig, replica: Replica, fetcher: Fetcher, stream: Stream
@@ -37,17 +36,17 @@ class Bodies:
         self._stream = stream
         self._reached: DeltaId | None = None
         self.owner_of: Callable[[Header], bytes] = lambda header: header.author
-        """Whose a delta is, where the composer says it; else each author's own."""
+        """The party that a delta counts against for fairness. By default, its author."""
 
     def want(self, peer: PeerId, now_us: MonotonicUs) -> WantDeltas | None:
-        """Asks a peer for some that it was not asked for a short while ago."""
-        found = in_turn(self._look(peer), lambda delta: self.owner_of(delta.header))
+        """A request for missing bodies that this peer was not asked for recently, or None."""
+        found = in_turn(self._scan(peer), lambda delta: self.owner_of(delta.header))
         fresh = (one.id for one in found if self._fetcher.is_first_time(peer + one.id, now_us))
         ids = tuple(islice(fresh, self._config.missing_bodies_max))
         return WantDeltas(ids) if ids else None
 
-    def _look(self, peer: PeerId) -> list[Delta]:
-        """The next that are missing and that the peer may have, in random order."""
+    def _scan(self, peer: PeerId) -> list[Delta]:
+        """The next page of deltas without bodies that the peer may hold, in random order."""
         reader, count = self._replica.reader, LOOKED_AT * self._config.missing_bodies_max
         page = reader.missing_bodies(count, self._reached)
         if not page and self._reached is not None:

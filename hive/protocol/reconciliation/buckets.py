@@ -1,9 +1,9 @@
-"""The second step: time buckets, for what heads cannot show cheaply or at all.
+"""Step two: compares time buckets, for differences that heads show only at high cost or not at all.
 
-The initiator shows its top buckets. The answer holds, for those that differ, the buckets inside
-(where going down pays: few of them, and many deltas in each), else the same ones as the responder
-has them. So every message takes the comparison down by one level, and its end is a list of
-buckets that differ with what either side holds in each: work for the third step.
+The initiator sends its top-level buckets. For those that differ, the reply holds their child
+buckets if descending is worthwhile (few buckets with many deltas each), or else the responder's
+version of the same buckets. Each message thus descends one level. The result is a list of differing
+buckets with both sides' counts, which step three (`windows`) compares by id.
 """
 
 from __future__ import annotations
@@ -39,14 +39,14 @@ class BucketsStep:
         self._replica = replica
 
     def opening(self, session: Session, namespace: str) -> Work[BucketsMessage]:
-        """The initiator's top buckets."""
+        """The initiator's first message, with its top-level buckets."""
         tree = yield from self._replica.digests.refresh(namespace)
         return self._message(session, namespace, TOP, (), tree.level(TOP))
 
     def answer(
         self, session: Session, message: BucketsMessage, toll: Toll
     ) -> Work[BucketsMessage | None]:
-        """One level down where that pays, else what differs on this one; None: too dear."""
+        """The responder's reply: child buckets or the differing ones. None if over budget."""
         parents = numbers_of_untrusted(message.parents, max(0, message.level - 1))
         own = yield from self._own(message.namespace, message.level, parents, toll)
         if own is None:
@@ -61,7 +61,7 @@ class BucketsStep:
     def compare(
         self, session: Session, message: BucketsMessage, toll: Toll
     ) -> Work[BucketsMessage | list[Dirty]]:
-        """What to show next, or the buckets that are left to compare by ids."""
+        """The initiator's next message, or the differing buckets that remain for step three."""
         parents = numbers_of_untrusted(message.parents, max(0, message.level - 1))
         numbers = numbers_of_untrusted(message.numbers, message.level)
         if message.parents:
@@ -83,7 +83,7 @@ class BucketsStep:
     def open(
         self, session: Session, namespace: str, level: int, parents: Sequence[int], toll: Toll
     ) -> Work[BucketsMessage | None]:
-        """The buckets inside these ones."""
+        """A message with the children of `parents`, or None if over budget."""
         own = yield from self._own(namespace, level, parents, toll)
         if own is None:
             return None
@@ -111,7 +111,7 @@ class BucketsStep:
         return own
 
     def _worth_opening(self, level: int, dirty: Sequence[Dirty]) -> list[int] | None:
-        """Whose insides to show; None where ids are cheaper than 32 more digests a bucket."""
+        """The buckets to descend into, or None if their ids are cheaper than 32 digests each."""
         if level >= FINE or not dirty:
             return None
         chosen = dirty[: self._config.descend_max]
@@ -125,7 +125,7 @@ class BucketsStep:
     def _differing(
         self, session: Session, own: Buckets, message: BucketsMessage, scope: Iterable[int]
     ) -> list[Dirty]:
-        """Buckets that differ or that only one side has, ascending."""
+        """The buckets that differ or exist on only one side, in ascending order."""
         numbers = numbers_of_untrusted(message.numbers, message.level)
         digests = cut(message.digests, BUCKET_DIGEST_BYTES)
         theirs = {

@@ -1,4 +1,4 @@
-"""Every interval and bound of reconciliation."""
+"""Intervals and limits of reconciliation."""
 
 from __future__ import annotations
 
@@ -20,106 +20,119 @@ _MAY_BE_ZERO = ("round_jitter_us", "ask_rest_permille", "slice_pause_us")
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ReconciliationConfig:
-    """The settings of one reconciler; peers need not use the same."""
+    """The settings of one reconciler. Peers need not use the same values."""
 
     round_interval_us: int = 15 * SECOND_US
-    """Between rounds; less finds a lost push sooner at < 100 B each. 1–300 s."""
+    """Time between rounds. Lower values find a lost push sooner, at under 100 B per
+    probe. 1–300 s.
+    """
     round_rest_us: int = 60 * SECOND_US
-    """The longest wait between rounds where nothing changes and everybody asked holds the same:
-    each such round doubles it. Less finds sooner who was passed by in a quiet hive. 15–300 s."""
+    """Upper bound of the time between rounds, which doubles after each round in which nothing
+    changed and every probed peer agreed. 15–300 s.
+    """
     round_jitter_us: int = 5 * SECOND_US
-    """Added at random to each interval, so that peers do not fall into step."""
+    """Random addition to each interval, so that peers do not synchronise."""
     round_peers: int = 3
-    """Random connected peers probed in a round; more heals faster. 1–8."""
+    """Random connected peers probed per round. Higher values repair faster. 1–8."""
     greeting_us: int = 500 * MILLISECOND_US
-    """From a peer's connection to its first probe at most (at random below it)."""
+    """Upper bound of the random delay between a peer's connection and its first probe."""
     follow_up_us: int = 500 * MILLISECOND_US
-    """From the end of a fetch to the probe that checks it."""
+    """Time from the end of a fetch to the probe that checks the result."""
     session_timeout_us: int = 30 * SECOND_US
-    """A session in which nothing is said for so long is dropped."""
+    """Idle time after which a session is dropped."""
     session_longest_us: int = 600 * SECOND_US
-    """The longest session, however much is said in it."""
+    """The longest duration of a session, even an active one."""
     session_messages_max: int = 256
-    """Messages one session may receive; caps rounds and what a hostile peer can cause."""
+    """Messages that one session may receive, which bounds the work that a peer can cause."""
     session_namespaces_max: int = 64
-    """Namespaces compared in one session; the rest waits for the next."""
+    """Namespaces compared in one session. The others wait for the next."""
     sessions_max: int = 256
-    """Sessions alive at once, own and others'; further ones are refused and counted."""
+    """Concurrent sessions in both roles. Further ones are refused."""
     peers_max: int = 1_024
-    """Connected peers kept; beyond it the newcomer is not reconciled with."""
+    """Connected peers tracked. Further peers are not reconciled with."""
 
     slots_from_heads: int = 32
-    """Below this many chains the heads themselves are sent, not 256 slot digests (1 KiB)."""
+    """With fewer logs than this, the heads are sent instead of 256 slot digests (1 KiB)."""
     heads_page: int = 2_048
     """Heads in one message (about 73 B each)."""
     heads_listed_max: int = 64
-    """Heads in slots that differ beyond which buckets are compared instead. 16–1,024."""
+    """If the differing slots hold more heads than this, buckets are compared instead. 16–1,024."""
     descend_max: int = 120
-    """Differing time buckets up to which those inside are compared; at most 32 each.
-    More digests (7 B each), fewer ids to code (1 µs each). 8–120."""
+    """The most differing buckets whose children (up to 32 each) are compared. Higher values send
+    more digests (7 B each) and encode fewer ids (1 µs each). 8–120.
+    """
     descend_from: int = 512
-    """Deltas a differing bucket must hold on average for that; less saves ids, costs digests."""
+    """Average deltas per differing bucket from which its children are compared."""
     window_elements: int = 1 << 18
-    """Deltas whose ids are compared at once (about 60 B of memory each). 2^12–2^20."""
+    """Deltas whose ids are compared in one window (about 60 B of memory each). 2^12–2^20."""
     windows_max: int = 4
-    """Such comparisons at once, own and others'; further ones wait for a later session."""
+    """Concurrent windows in both roles. Further ones wait for a later session."""
     symbols_growth: int = 4
-    """Coded symbols sent next, as a share of those before; more is finer and takes more rounds."""
+    """Each further batch of coded symbols is the number already sent divided by this. Higher values
+    waste fewer symbols and need more round trips.
+    """
     symbols_max: int = 1 << 15
-    """Coded symbols of one comparison (12 B each); beyond them ids are listed."""
+    """Coded symbols per window (12 B each). Beyond this, the ids are listed instead."""
     shelf_ids_max: int = 1 << 16
-    """Deltas laid out for one peer in one session and namespace (32 B each)."""
+    """Ids offered to one peer per session and namespace (32 B each)."""
     shelves_max: int = 64
-    """Such shelves; the longest untouched goes first."""
+    """Offers kept for all peers together."""
     slice_lines: int = 16_384
-    """Lines of the time index read or hashed in one call (about 1 µs each)."""
+    """Lines of the time index read or hashed in one slice (about 1 µs each)."""
     slice_pause_us: int = 10 * MILLISECOND_US
-    """Between two such slices; more leaves more of the processor to everything else."""
+    """Pause between slices. Higher values leave more CPU for other work."""
     lines_per_check: int = 256
-    """Lines of work a peer causes for the price of one verification; 64 would be its time. At 256
-    one comparison of 10^6 deltas fits into a peer's burst. 64–1,024."""
+    """Lines of work that cost a peer as much budget as one signature check. 64 would match the CPU
+    time; at 256, a comparison of 10^6 deltas fits in a peer's burst. 64–1,024.
+    """
     namespaces_cached_max: int = 4_096
-    """Namespaces whose time buckets are kept; a dropped one is scanned again when it changes."""
+    """Namespaces whose time buckets are cached. An evicted one is rescanned when it changes."""
     leaves_cached_max: int = 1 << 18
-    """Leaf buckets (17.5 minutes) whose digests are kept over all (about 250 B each)."""
+    """Leaf buckets (17.5 minutes each) cached over all namespaces, about 250 B each."""
 
     ask_deltas_max: int = 512
-    """Deltas asked for at once of one peer; at most what the intake can buffer."""
+    """Deltas in one request to a peer. At most what ingress can buffer."""
     ask_deltas_first: int = 64
-    """The first ask of a peer; doubled while answers are quick, halved while they are slow."""
+    """Deltas in the first request to a peer. It doubles after fast replies and halves after slow
+    ones.
+    """
     ask_span_us: int = 250 * MILLISECOND_US
-    """From an ask to its last delta in the log: slower ones are made smaller. 50 ms–2 s."""
+    """Target time from a request until its last delta is stored. 50 ms–2 s."""
     ask_rest_permille: int = 1_000
-    """Pause behind an ask, in permille of what it took: live deltas have the link then."""
+    """Pause after a request, in thousandths of its duration. It leaves the link to
+    pushed deltas.
+    """
     fetch_deltas_per_s: int = 8_000
-    """Deltas asked for in a second, of all peers together: half of what one core verifies."""
+    """Deltas requested per second from all peers together: half of what one core can verify."""
     ask_timeout_us: int = 20 * SECOND_US
-    """A peer that has not answered an ask by then loses it."""
+    """Time after which an unanswered request is abandoned."""
     settle_us: int = 3 * SECOND_US
-    """How long answered deltas may take through ingress before they count as not taken."""
+    """How long fetched deltas may spend in ingress before they count as refused."""
     asks_waiting_max: int = 16_384
-    """Chain ranges waiting to be asked of one peer."""
+    """Log ranges queued for one peer."""
     fruitless_us: int = 60 * SECOND_US
-    """How long what was asked in vain is not asked of the same peer again; doubles each time."""
+    """Initial backoff before a request that yielded nothing is repeated to the same peer."""
     fruitless_longest_us: int = 3_600 * SECOND_US
-    """The end of that doubling; more saves bytes where peers judge differently for good."""
+    """Upper bound of that backoff. Higher values save traffic when peers disagree permanently."""
     fruitless_max: int = 65_536
-    """Asks in vain remembered; the oldest go first."""
+    """Backoff entries kept. The oldest is evicted."""
     missing_bodies_max: int = 64
-    """Missing bodies asked of a peer in one round."""
+    """Missing bodies requested from a peer in one round."""
     settled_us: int = 300 * SECOND_US
-    """How long two roots known to differ for good (other interests, quarantine) are left alone."""
+    """How long two roots are not compared again after a comparison found nothing to exchange, for
+    example because of different interests or a quarantine.
+    """
 
     serve_message_bytes: int = MEBIBYTE
-    """Deltas in one message, in bytes; one larger delta still goes alone."""
+    """Bytes of deltas in one message. A larger delta is sent alone."""
     serve_ask_bytes: int = 4 * MEBIBYTE
-    """Deltas sent for one ask; the rest is asked for again."""
+    """Bytes of deltas sent for one request. The peer requests the rest again."""
     serve_burst_bytes: int = 32 * MEBIBYTE
-    """Deltas one peer may draw at once before the refill limits it."""
+    """Burst size of the bytes served to one peer."""
     serve_refill_bytes_per_s: int = 16 * MEBIBYTE
-    """Refill of that budget; about the rate at which a core verifies."""
+    """Refill rate of that budget. About the rate at which one core verifies deltas."""
     fork_window: int = 64
-    """Positions before a fork sent with it, so that its first position is found. 1–256."""
+    """Log positions sent from before a suspected fork, to find where it starts. 1–256."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -148,12 +161,12 @@ class ReconciliationConfig:
 
     @property
     def elements_max(self) -> int:
-        """Deltas read for one comparison: one bucket may alone exceed a window."""
+        """The most deltas read for one window. A single bucket may exceed `window_elements`."""
         return 4 * self.window_elements
 
     @classmethod
     def for_lan(cls) -> ReconciliationConfig:
-        """One site: a lost push is found within seconds."""
+        """For one site. A lost push is found within seconds."""
         return cls(
             round_interval_us=5 * SECOND_US,
             round_rest_us=40 * SECOND_US,
@@ -162,7 +175,7 @@ class ReconciliationConfig:
 
     @classmethod
     def for_internet(cls) -> ReconciliationConfig:
-        """Many orgs, slow links: fewer rounds, more time for an answer."""
+        """For many organisations on slow links: fewer rounds and longer timeouts."""
         return cls(
             round_interval_us=30 * SECOND_US,
             round_rest_us=120 * SECOND_US,
@@ -173,5 +186,5 @@ class ReconciliationConfig:
 
     @classmethod
     def for_simulation(cls) -> ReconciliationConfig:
-        """As on a LAN."""
+        """The LAN settings."""
         return cls.for_lan()

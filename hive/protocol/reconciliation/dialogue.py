@@ -1,9 +1,9 @@
-"""Who says what in a session: roots, then heads, then buckets, then ids, then done.
+"""The message flow of a session: roots, then heads, then buckets, then ids, then `Done`.
 
-The initiator compares and asks, the responder only answers, so each request has one answer and
-the initiator knows when all is compared. Buckets of a namespace are compared where its heads led
-to no transfer (most differences in state vanish with the deltas that caused them), or where its
-heads are too many for a list. The ids of what differs are compared one namespace after another.
+The initiator sends requests and the responder only replies, so the initiator knows when everything
+has been compared. A namespace's buckets are compared if its heads are too many to list or led to no
+transfer; a transfer usually removes the differences in state as well. Ids are compared one
+namespace at a time.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ Said = SessionMessage | Probe | WantDeltas | Forks
 
 
 class Dialogue:
-    """Takes a message of a session and gives those that answer it."""
+    """Computes the replies to each message of a session."""
 
     def __init__(
         self,
@@ -67,13 +67,13 @@ class Dialogue:
         self._turns: dict[PeerId, Turn] = {}
 
     def forget(self, peer: PeerId) -> None:
-        """The peer is gone."""
+        """Drops the resume position of a peer that disconnected."""
         self._turns.pop(peer, None)
 
     def answer(
         self, session: Session, message: SessionMessage, toll: Toll, now_us: MonotonicUs
     ) -> Work[list[Said]]:
-        """The answers; a message that does not fit role or moment has none."""
+        """Returns the replies. A message that does not fit the role or the state gets none."""
         if not session.is_own:
             return (yield from self._answer_as_responder(session, message, toll, now_us))
         if session.awaiting == 0:
@@ -84,7 +84,7 @@ class Dialogue:
         return said
 
     def roots(self, session: Session, after: str) -> Roots:
-        """The responder's namespaces behind a name."""
+        """The responder's page of namespaces that sort after `after`."""
         page, is_last = self._replica.page_of_roots(session.peer, session.key, after)
         return Roots(session.id, session.salt, after, is_last, page)
 
@@ -107,7 +107,7 @@ class Dialogue:
                 answer = yield from self._buckets.answer(session, message, toll)
                 return [answer if answer is not None else Done(session.id)]
             case _:
-                return (yield from self._hear_of_ids(session, message, toll, now_us))
+                return (yield from self._on_ids_message(session, message, toll, now_us))
 
     def _answer_heads(
         self,
@@ -124,34 +124,34 @@ class Dialogue:
         state.has_heads = True
         return [*self._heads.answer_slots(session, message, toll)]
 
-    def _hear_of_ids(
+    def _on_ids_message(
         self,
         session: Session,
         message: Ids | WantIds | CodedSymbols | WantSymbols | Found | LaidOut,
         toll: Toll,
         now_us: MonotonicUs,
     ) -> Work[list[Said]]:
-        """The third step; which of its messages fit a role is clear to `WindowsStep`."""
+        """Routes a message of step three to `WindowsStep`, if it fits this side's role."""
         windows = self.windows
         match message:
             case Ids():
-                return [*(yield from windows.hear_ids(session, message, toll, now_us))]
+                return [*(yield from windows.on_ids(session, message, toll, now_us))]
             case Found():
-                return [*(yield from windows.hear_found(session, message, toll, now_us))]
+                return [*(yield from windows.on_found(session, message, toll, now_us))]
             case LaidOut():
-                return [*(yield from windows.hear_laid_out(session, message, toll, now_us))]
+                return [*(yield from windows.on_laid_out(session, message, toll, now_us))]
             case WantSymbols():
                 if not session.is_own:
                     return []
-                return [*(yield from windows.hear_want_symbols(session, message, toll))]
+                return [*(yield from windows.on_want_symbols(session, message, toll))]
             case WantIds():
                 if session.is_own:
                     return []
-                return [*(yield from windows.hear_want_ids(session, message, toll))]
+                return [*(yield from windows.on_want_ids(session, message, toll))]
             case CodedSymbols():
                 if session.is_own:
                     return []
-                return [*(yield from windows.hear_symbols(session, message, toll, now_us))]
+                return [*(yield from windows.on_symbols(session, message, toll, now_us))]
             case _:
                 assert_never(message)
 
@@ -173,7 +173,7 @@ class Dialogue:
             case Buckets():
                 return (yield from self._compare_buckets(session, message, toll))
             case _:
-                return (yield from self._hear_of_ids(session, message, toll, now_us))
+                return (yield from self._on_ids_message(session, message, toll, now_us))
 
     def _compare_heads(
         self,
@@ -265,7 +265,7 @@ class Dialogue:
         return said
 
     def _begin(self, session: Session, namespace: str) -> Comparison | None:
-        """The comparison of an admissible namespace; None where it is not or there are too many."""
+        """The namespace's comparison state, or None if it is not allowed or the session is full."""
         state = session.namespaces.get(namespace)
         if state is None and self._replica.admissible(session.peer, namespace):
             if len(session.namespaces) >= self._config.session_namespaces_max:

@@ -1,11 +1,13 @@
-"""Replica digests: SHA-256 over what is held, in fixed time buckets of three levels.
+"""Replica digests: SHA-256 over a namespace's deltas, in a fixed tree of time buckets.
 
-A top bucket spans 2^30 ms of hybrid time (12.4 days), a middle one 2^25 (9.3 hours), a leaf 2^20
-(17.5 minutes). A leaf's digest covers its (id, state) pairs in the order of (hlc, id), which
-every replica shares because the stamp is part of what the id hashes; body presence is no part of
-it. Upper digests cover the lower ones. Digests and counts are kept, and computed again only for
-buckets in which something changed: a clean bucket costs no hashing. Where a leaf is crowded, it
-is split once more, into spans of 2^15 ms (33 s) that are hashed when asked for and not kept.
+A top bucket spans 2^30 ms of hybrid time (12.4 days), a middle one 2^25 ms (9.3 hours) and a leaf
+2^20 ms (17.5 minutes). A leaf's digest covers its (id, state) pairs in (hlc, id) order, and each
+upper digest covers its children. All replicas share that order, because the id hashes the
+timestamp. Whether a body is present does not affect the digest. Digests and counts are cached and
+recomputed only for buckets that changed. A large leaf is split further into *fine* buckets of 2^15
+ms (33 s), which are hashed on demand and not cached.
+
+A *line* is one entry of the store's time index (timestamp, id, state), and the unit of work.
 """
 
 from __future__ import annotations
@@ -25,21 +27,23 @@ from hive.wire.ids import DIGEST_BYTES, Digest, digest
 
 COUNTER_BITS: Final = 16
 SHIFTS: Final = tuple(COUNTER_BITS + bits for bits in (30, 25, 20, 15))
-"""How far a stamp is shifted to get the number of its bucket, by level."""
+"""By level, the right shift that turns a timestamp into a bucket number."""
 TOP, MIDDLE, LEAF, FINE = range(4)
 CHILD_BITS: Final = 5
 STAMP_BYTES: Final = 8
 PAGE: Final = 4_096
 HEADS_COMPARED_MAX: Final = 4_096
-"""Chains of a namespace beyond which heads are not read at all: buckets find the rest cheaper."""
+"""Above this many logs in a namespace, heads are not compared, because buckets are cheaper."""
 _SCAN_COST: Final = 64
-"""What a namespace costs beside its lines: thousands that hold next to nothing are work too."""
+"""The fixed cost of scanning a namespace, in lines, so that thousands of tiny ones are
+sliced too.
+"""
 MANY_HEADS: Final = Digest(b"\xff" * DIGEST_BYTES)
 
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
-    """What a time bucket holds: how many deltas, and a digest over them."""
+    """The number of deltas in a time bucket, and their digest."""
 
     count: int
     digest: Digest
@@ -50,32 +54,32 @@ Buckets = dict[int, Bucket]
 
 
 def bucket_of(stamp: int, level: int) -> int:
-    """The number of the bucket of a level that a stamp lies in."""
+    """The number of the bucket at `level` that contains the timestamp."""
     return stamp >> SHIFTS[level]
 
 
 def leaf_of(stamp: int) -> int:
-    """The number of the leaf bucket a stamp lies in."""
+    """The number of the leaf bucket that contains the timestamp."""
     return stamp >> SHIFTS[LEAF]
 
 
 def span_of(number: int, level: int) -> tuple[Hlc, Hlc]:
-    """First and last stamp of a bucket."""
+    """The first and last timestamps of a bucket."""
     return Hlc(number << SHIFTS[level]), Hlc(((number + 1) << SHIFTS[level]) - 1)
 
 
 def number_last(level: int) -> int:
-    """The highest number a bucket of this level can have."""
+    """The highest bucket number at `level`."""
     return HLC_MAX >> SHIFTS[level]
 
 
 def short(key: bytes, content: bytes, size: int = SHORT_BYTES) -> bytes:
-    """The bytes that stand for some content inside one session."""
+    """A short hash of `content` under the session key."""
     return hashlib.blake2b(content, key=key, digest_size=size).digest()
 
 
 def lines_between(reader: StoreReader, namespace: str, first: Hlc, last: Hlc) -> Iterator[bytes]:
-    """The packed time index between two stamps in pages; equal stamps are never torn apart."""
+    """Pages of the time index from `first` to `last`. Equal timestamps stay on one page."""
     count = PAGE
     while True:
         page = reader.lines(namespace, first, last, count)
@@ -93,12 +97,12 @@ def lines_between(reader: StoreReader, namespace: str, first: Hlc, last: Hlc) ->
 
 
 def pairs_of(lines: bytes) -> bytes:
-    """What digests cover of some lines: id and state of each."""
+    """The (id, state) pairs of the lines, which is what a digest covers."""
     return rows_of(lines)[:, STAMP_BYTES:].tobytes()
 
 
 def runs_of(lines: bytes, level: int) -> Iterator[tuple[int, bytes]]:
-    """Some lines cut by the buckets of a level."""
+    """Splits sorted lines by their bucket at `level`, yielding (bucket number, lines)."""
     start, total = 0, len(lines)
     while start < total:
         number = bucket_of(_stamp_at(lines, start), level)
@@ -120,7 +124,7 @@ def _stamp_at(lines: bytes, start: int) -> int:
 def scan(
     reader: StoreReader, namespace: str, first: Hlc, last: Hlc, level: int, slice: Slice
 ) -> Work[Buckets]:
-    """The buckets of a level between two stamps, hashed from the index."""
+    """Hashes the buckets at `level` between two timestamps from the time index."""
     found: Buckets = {}
     current, count, hasher = -1, 0, hashlib.sha256()
     for lines in lines_between(reader, namespace, first, last):
@@ -140,7 +144,7 @@ def scan(
 
 
 def heads_digest(heads: Iterable[Head]) -> Digest:
-    """Over chain, sequence and id of every head, by chain."""
+    """The digest of each head's log, sequence number and id. `heads` must be sorted by log."""
     return digest(
         "hive/heads",
         b"".join(head.chain + head.sequence.to_bytes(8, "big") + head.delta for head in heads),
@@ -148,7 +152,7 @@ def heads_digest(heads: Iterable[Head]) -> Digest:
 
 
 def slot_digests(heads: Iterable[Head]) -> tuple[Digest, ...]:
-    """The heads' digests, 256-way by the first byte of the chain."""
+    """The digests of the heads in 256 slots, by the first byte of the log's digest."""
     slots: list[list[Head]] = [[] for _ in range(SLOT_COUNT)]
     for head in heads:
         slots[head.chain[0]].append(head)
@@ -157,7 +161,7 @@ def slot_digests(heads: Iterable[Head]) -> tuple[Digest, ...]:
 
 
 class TimeTree:
-    """The time buckets of one namespace; `root` and `level` say what the last refresh found."""
+    """The time buckets of one namespace. `root` and `level` are as of the last refresh."""
 
     def __init__(self, namespace: str) -> None:
         self._namespace = namespace
@@ -167,8 +171,8 @@ class TimeTree:
         self._levels: tuple[Buckets, Buckets, Buckets] = ({}, {}, {})
         self._children: tuple[dict[int, dict[int, None]], ...] = ({}, {})
         self.counted = 0
-        """Leaf buckets for which whoever keeps it has counted it."""
-        self.root = self._sealed()
+        """The leaf count that `Digests` last added to its total for this tree."""
+        self.root = self._compute_root()
 
     @property
     def is_clean(self) -> bool:
@@ -177,39 +181,39 @@ class TimeTree:
 
     @property
     def leaf_count(self) -> int:
-        """Leaf buckets kept."""
+        """The number of non-empty leaf buckets."""
         return len(self._levels[LEAF])
 
     def touch(self, stamp: Hlc | None) -> None:
-        """Notes that something at this stamp changed; None: everything may have."""
+        """Marks the leaf that contains `stamp` as changed, or with None the whole tree."""
         if stamp is None:
             self._is_scanned = False
         elif self._is_scanned:
             self._dirty[leaf_of(stamp)] = None
 
     def level(self, level: int) -> Buckets:
-        """All buckets of a kept level."""
+        """All non-empty buckets of a cached level."""
         return self._levels[level]
 
     def inside(self, level: int, parent: int) -> Buckets:
-        """The buckets of a kept level inside one of the level above, by number."""
+        """The children, at `level`, of the bucket `parent`, in ascending order."""
         numbers = self._children[level - 1].get(parent, {})
         return {number: self._levels[level][number] for number in sorted(numbers)}
 
     def refresh(self, reader: StoreReader, slice: Slice) -> Work[None]:
-        """Brings every digest up to date as of the beginning; what changes meanwhile waits."""
+        """Recomputes the changed digests. Changes made meanwhile wait for the next refresh."""
         while self._is_busy:
             yield
         self._is_busy, is_whole = True, False
         try:
             if not self._is_scanned:
                 yield from self._scan(reader, slice)
-                self.root = self._sealed()
+                self.root = self._compute_root()
             elif self._dirty:
                 yield from self._rehash(reader, slice)
-                self.root = self._sealed()
+                self.root = self._compute_root()
             is_whole = True
-        finally:  # whoever waits for a read that the disk refused would do so for ever
+        finally:  # after a failed read, other refreshes must not wait forever
             self._is_busy = False
             self._is_scanned = self._is_scanned and is_whole
 
@@ -219,7 +223,7 @@ class TimeTree:
             found = yield from scan(reader, self._namespace, *span_of(leaf, LEAF), LEAF, slice)
             self._put(LEAF, leaf, found.get(leaf, NOTHING))
             slice.spend(8)
-        self._close(leaves)
+        self._update_parents(leaves)
 
     def _scan(self, reader: StoreReader, slice: Slice) -> Work[None]:
         self._is_scanned, self._dirty = True, {}
@@ -228,7 +232,7 @@ class TimeTree:
         self._levels, self._children = ({}, {}, {}), ({}, {})
         for leaf, bucket in found.items():
             self._put(LEAF, leaf, bucket)
-        self._close(list(found))
+        self._update_parents(list(found))
 
     def _put(self, level: int, number: int, bucket: Bucket) -> None:
         parent = number >> CHILD_BITS
@@ -241,31 +245,31 @@ class TimeTree:
         if level > TOP:
             self._children[level - 1].get(parent, {}).pop(number, None)
 
-    def _close(self, leaves: Iterable[int]) -> None:
+    def _update_parents(self, leaves: Iterable[int]) -> None:
         numbers = leaves
         for level in (MIDDLE, TOP):
             numbers = dict.fromkeys(number >> CHILD_BITS for number in numbers)
             for number in numbers:
-                self._put(level, number, sealed(self.inside(level + 1, number)))
+                self._put(level, number, parent_of(self.inside(level + 1, number)))
 
-    def _sealed(self) -> Digest:
+    def _compute_root(self) -> Digest:
         tops = self._levels[TOP]
         body = b"".join(number.to_bytes(8, "big") + tops[number].digest for number in sorted(tops))
         return digest("hive/time-tree", self._namespace.encode() + b"\0" + body)
 
 
-def sealed(buckets: Buckets) -> Bucket:
-    """The bucket that holds these, which are in ascending order."""
+def parent_of(buckets: Buckets) -> Bucket:
+    """The parent bucket of these children, which must be in ascending order."""
     body = b"".join(number.to_bytes(8, "big") + each.digest for number, each in buckets.items())
     count = sum(each.count for each in buckets.values())
     return Bucket(count, digest("hive/time-parent", body)) if count else NOTHING
 
 
 class Digests:
-    """Cached digests of every namespace, told what changed.
+    """The cached digests of all namespaces, invalidated by `changed`.
 
-    Time buckets are kept of some namespaces, the digests over them of all in which nothing changed:
-    else one organisation with more names than are kept would have everything read at every probe.
+    Only some namespaces keep their time buckets, but every unchanged one keeps its root. Otherwise
+    an organisation with more namespaces than the cache holds would force a full scan on each probe.
     """
 
     def __init__(self, reader: StoreReader, namespaces_max: int, leaves_max: int = 1 << 20) -> None:
@@ -279,14 +283,14 @@ class Digests:
         self.slice = Slice()
 
     def changed(self, namespace: str, stamp: Hlc | None) -> None:
-        """Something at this stamp of a namespace was written; None: anywhere in it."""
+        """Invalidates a namespace's digests at `stamp`, or with None everywhere."""
         self._heads.pop(namespace, None)
         self._roots.pop(namespace, None)
         if (tree := self._trees.get(namespace)) is not None:
             tree.touch(stamp)
 
     def heads(self, namespace: str) -> Digest:
-        """The digest of a namespace's heads; `MANY_HEADS` where they are too many to compare."""
+        """The digest of a namespace's heads, or `MANY_HEADS` if there are too many to compare."""
         found = self._heads.get(namespace)
         if found is None:
             heads = self._reader.heads(namespace, HEADS_COMPARED_MAX + 1)
@@ -297,12 +301,12 @@ class Digests:
         return found
 
     def refresh_root(self, namespace: str) -> Work[None]:
-        """Brings `root` up to date; reads nothing where nothing changed."""
+        """Brings `root` up to date. Reads nothing if the namespace is unchanged."""
         if namespace not in self._roots:
             yield from self.refresh(namespace)
 
     def refresh(self, namespace: str) -> Work[TimeTree]:
-        """The time buckets of a namespace, up to date; kept only where something is held."""
+        """Returns the namespace's refreshed tree. Empty namespaces are not cached."""
         found = self._trees.pop(namespace, None)
         if found is None:
             found = TimeTree(namespace)
@@ -326,11 +330,11 @@ class Digests:
         return found.root if found is not None else TimeTree(namespace).root
 
     def states(self, namespace: str) -> Digest:
-        """The same, brought up to date at once: its replica digest. For tools and tests."""
+        """Like `root`, but refreshes first without yielding. For tools and tests."""
         return finish(self.refresh(namespace), self.slice).root
 
     def _drop_leaves(self, refreshed: TimeTree) -> None:
-        """The longest unused trees go until the rest is within its bound; the newest stays."""
+        """Evicts the least recently used trees until the leaves fit, but keeps the newest tree."""
         self._leaf_count += refreshed.leaf_count - refreshed.counted
         refreshed.counted = refreshed.leaf_count
         while self._leaf_count > self._leaves_max and len(self._trees) > 1:
@@ -341,9 +345,9 @@ class Digests:
 
 
 def replica_digest(reader: StoreReader, namespaces: Iterable[str]) -> Digest:
-    """One digest over the (id, state) pairs of some namespaces: equal iff the replicas are (P9).
+    """One digest over the namespaces' (id, state) pairs, equal exactly if the replicas are (P9).
 
-    A namespace of which nothing is held counts as absent. Scans; meant for status and tests.
+    An empty namespace counts as absent. This scans the store, so use it only for status and tests.
     """
     body, slice = b"", Slice()
     for namespace in sorted(set(namespaces)):

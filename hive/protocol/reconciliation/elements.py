@@ -1,4 +1,4 @@
-"""What a replica holds in some time buckets, as session ids beside full ids."""
+"""Reads and encodes the deltas in a window of time buckets, as session ids and full ids."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from hive.wire.clock import Hlc
 from hive.wire.ids import DIGEST_BYTES
 
 Toll = Callable[[int], bool]
-"""Charges lines of work to the peer that caused it; False where it may cause no more."""
+"""Charges lines of work to the peer that caused them. Returns False if its budget is used up."""
 
 WALK_ITEMS: Final = 16_384
-"""Items coded in one step: fewer cost calls, more a longer slice."""
+"""Items encoded in one step. Fewer mean more calls, and more mean longer slices."""
 
 _HASHED_COST: Final = 2
-"""What hashing a line to a session id costs, in lines read."""
+"""The cost of hashing one line to a session id, in lines."""
 _NO_NUMBERS: Final = np.zeros(0, np.uint64)
 
 
@@ -45,14 +45,14 @@ class Elements:
         return len(self.shorts)
 
     def ids_at(self, mask: NDArray[np.bool_]) -> bytes:
-        """The full ids where a mask is set, in order."""
+        """The concatenated full ids at the positions where `mask` is set."""
         rows = np.frombuffer(self.ids, np.uint8).reshape(-1, DIGEST_BYTES)
         return rows[mask].tobytes()
 
 
 @dataclass(slots=True)
 class Window:
-    """Some dirty buckets whose ids are compared; the counts are what both sides claimed."""
+    """A group of differing buckets whose ids are compared. The counts come from step two."""
 
     namespace: str
     level: int
@@ -68,17 +68,17 @@ class Window:
 
     @property
     def listed(self) -> Numbers:
-        """The session ids listed so far by the other side."""
+        """The session ids that the peer has listed so far."""
         return np.concatenate(self.pages) if self.pages else _NO_NUMBERS
 
 
 def steps_of(numbers: Sequence[int]) -> tuple[int, ...]:
-    """Ascending numbers as distances, which travel in a byte each."""
+    """Delta-encodes ascending numbers, so that most take one byte on the wire."""
     return tuple(number - before for before, number in zip((0, *numbers), numbers, strict=False))
 
 
 def numbers_of_untrusted(untrusted_steps: Sequence[int], level: int) -> tuple[int, ...]:
-    """The ascending numbers behind distances, as far as they name a time and do not repeat."""
+    """Decodes `steps_of`, stopping at the first number that repeats or is out of range."""
     found, number, last = list[int](), 0, number_last(level)
     for place, step in enumerate(untrusted_steps):
         number += step
@@ -91,7 +91,7 @@ def numbers_of_untrusted(untrusted_steps: Sequence[int], level: int) -> tuple[in
 def read(
     reader: StoreReader, window: Window, key: bytes, slice: Slice, toll: Toll, count_max: int
 ) -> Work[Elements | None]:
-    """What is held in the buckets of a window; None where that is too much, or too dear."""
+    """Reads a window's deltas. Returns None above `count_max` or if the peer's budget ends."""
     shorts, ids, count = [_NO_NUMBERS], list[bytes](), 0
     for lines in _batches(reader, window):
         rows = rows_of(lines)
@@ -107,7 +107,7 @@ def read(
 
 
 def _batches(reader: StoreReader, window: Window) -> Iterator[bytes]:
-    """The lines of all buckets, small ones joined: hashing pays by the page."""
+    """The lines of the window's buckets, joined into batches that are efficient to hash."""
     waiting, size = list[bytes](), 0
     for first, last in _spans(window.numbers, window.level):
         for lines in lines_between(reader, window.namespace, first, last):
@@ -121,7 +121,7 @@ def _batches(reader: StoreReader, window: Window) -> Iterator[bytes]:
 
 
 def _spans(numbers: Sequence[int], level: int) -> Iterator[tuple[Hlc, Hlc]]:
-    """Buckets that touch are read in one."""
+    """The timestamp ranges of the buckets, with adjacent buckets merged."""
     start = 0
     for place, number in enumerate(numbers):
         if place + 1 == len(numbers) or numbers[place + 1] != number + 1:
@@ -130,7 +130,7 @@ def _spans(numbers: Sequence[int], level: int) -> Iterator[tuple[Hlc, Hlc]]:
 
 
 def code(window: Window, count: int, slice: Slice, toll: Toll) -> Work[bool]:
-    """Brings the window's own symbols to this number; False where that is too dear."""
+    """Extends the window's own symbols to `count`. Returns False if the peer's budget ends."""
     assert window.elements is not None
     shorts = window.elements.shorts
     if not window.walks:

@@ -1,4 +1,4 @@
-"""What goes in and out of the reconciler."""
+"""The input events and output effects of the reconciler."""
 
 from __future__ import annotations
 
@@ -11,21 +11,21 @@ from hive.wire.ids import PeerId
 
 @dataclass(frozen=True, slots=True)
 class PeerConnected:
-    """A stream to an attested peer is open."""
+    """A stream to a verified peer is open."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class PeerGone:
-    """The last stream to a peer closed; what was asked of it is forgotten."""
+    """The last stream to a peer closed. Its sessions and requests are dropped."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class Changed:
-    """Something at this stamp was stored, forgotten or taken out; None: anywhere in it."""
+    """A delta at `hlc` was stored, forgotten or removed. None means anywhere in the namespace."""
 
     namespace: str
     hlc: Hlc | None
@@ -33,9 +33,9 @@ class Changed:
 
 @dataclass(frozen=True, slots=True)
 class Taken:
-    """Ingress took so many deltas that a peer sent: the pace of what is asked of it.
+    """Ingress accepted `count` deltas from a peer. This paces the requests to it.
 
-    `has_bodies`: they had come without their bodies before.
+    `has_bodies` means that they supplied bodies for headers that were already stored.
     """
 
     peer: PeerId
@@ -45,23 +45,23 @@ class Taken:
 
 @dataclass(frozen=True, slots=True)
 class ReconcileRequested:
-    """Compare now with one peer, or (a partition healed) with a few: None."""
+    """Starts a session with one peer now, or with None with a few, as after a partition."""
 
     peer: PeerId | None
 
 
 @dataclass(frozen=True, slots=True)
 class Agreed:
-    """A peer's replica equals ours in everything both may hold."""
+    """A peer's replica equals this one in every namespace that both may hold."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class Reconciled:
-    """What went over in one namespace since the last such news about this peer.
+    """The deltas exchanged with a peer in one namespace since the last such report.
 
-    `ids_received` counts deltas asked for that have since become part of the log.
+    `ids_received` counts the requested deltas that have since been stored.
     """
 
     peer: PeerId

@@ -1,17 +1,17 @@
-"""Asks peers for what they have and we lack: pieces of chains, and what they laid out for us.
+"""Requests missing deltas from peers: ranges of logs, and the contents of their offers.
 
-One ask at a time a peer. When it was answered the fetcher waits until ingress has taken the deltas
-(or `settle_us` passed) before it asks on: the slower of network and ingress sets the pace. An ask
-that took longer than `ask_span_us` shrinks the next (see `Pace`), and after each the fetcher rests
-as long as it took: so a heal, however long, has at most half of link and ingress, and live deltas
-wait for one ask at most. All peers together are asked `fetch_deltas_per_s`.
+Each peer has one request outstanding. The next follows only when ingress has accepted the deltas or
+`settle_us` has passed, so the slower of network and ingress sets the pace. A request that takes
+longer than `ask_span_us` shrinks the next (see `Pace`), and each is followed by a pause of equal
+length. A long repair thus uses at most half of the link and of ingress, and a pushed delta waits
+for at most one request. All requests together are limited to `fetch_deltas_per_s`.
 
-A chain is asked of one peer at a time, and left to it for `ask_timeout_us`: then whoever offers the
-chain is asked instead. Who brought nothing lately has no such time, else it would claim what others
-bring. What was asked and not taken (refused, quarantined,
-withheld) is not asked of the same peer again for `fruitless_us`, then twice as long each time,
-unless the peer's head has changed. Meanwhile its organisation's other names wait behind those of
-others: one that is beyond its quota here may have any number of them.
+A log is requested from one peer at a time, which has an exclusive *claim* on it for
+`ask_timeout_us`. A peer that recently delivered nothing gets no exclusive time, or it could block
+logs that others would deliver. A range that was requested but not accepted (refused, quarantined or
+withheld) is not requested from that peer again for `fruitless_us`, doubling each time, unless the
+peer's head changes. Meanwhile the other namespaces of its organisation go to the back of the queue,
+because an organisation over its quota may have any number of them.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from hive.wire.ids import Digest, PeerId
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """Positions of a chain that a peer holds and we lack, or must see because they fork."""
+    """A range of a log that a peer holds and this node lacks, or needs to prove a fork."""
 
     namespace: str
     chain: Digest
@@ -49,19 +49,19 @@ class Gap:
 
 @dataclass(frozen=True, slots=True)
 class Parcel:
-    """Places on a shelf that a peer filled for us, from `first` up to before `end`."""
+    """The positions from `first` up to but excluding `end` in a peer's offer."""
 
     namespace: str
     session: bytes
     first: int
     end: int
     in_vain: int = 0
-    """Asks, one after another, of which nothing was taken."""
+    """Consecutive requests of which ingress accepted nothing."""
 
 
 @dataclass(frozen=True, slots=True)
 class Taken:
-    """How many deltas of a namespace that were asked of a peer are now in the log."""
+    """The number of deltas of a namespace that were requested from a peer and are now stored."""
 
     peer: PeerId
     namespace: str
@@ -69,8 +69,8 @@ class Taken:
 
 
 _UNSET = MonotonicUs(0)
-IN_VAIN_MAX = 4
-"""Asks in vain for what a peer laid out of one namespace, until the rest of it is left."""
+FRUITLESS_PULLS_MAX = 4
+"""Consecutive fruitless requests after which the rest of an offer is abandoned."""
 
 
 class _Stage(Enum):
@@ -93,12 +93,12 @@ class _Fetch:
     deadline: MonotonicUs = _UNSET
     has_progress: bool = False
     prefers_parcels: bool = False
-    was_in_vain: bool = False
-    """Whether nothing of the last ask was taken: the next one is for one delta of each log."""
+    was_fruitless: bool = False
+    """Whether the last request yielded nothing. The next then asks for only one delta per log."""
 
     @property
     def is_over(self) -> bool:
-        """Whether nothing is asked and nothing waits."""
+        """Whether no request is outstanding or queued."""
         return self.stage is _Stage.IDLE and not self.waiting and not self.parcels
 
     def give_way(self, tops: dict[str, None]) -> None:
@@ -116,7 +116,7 @@ class _Fetch:
 
 
 @dataclass(frozen=True, slots=True)
-class _InVain:
+class _Backoff:
     their_head: bytes
     span_us: int
     until: MonotonicUs
@@ -124,7 +124,7 @@ class _InVain:
 
 @dataclass(frozen=True, slots=True)
 class _Claim:
-    """Of whom a chain is asked, and until when of nobody else."""
+    """The peer from which a log is being fetched, and the end of its exclusive time."""
 
     peer: PeerId
     until: int
@@ -132,7 +132,7 @@ class _Claim:
 
 @dataclass(slots=True)
 class Advance:
-    """What became of fetches: asks to send, deltas taken, and peers of whom all was asked."""
+    """The result of `Fetcher.advance`: requests to send, deltas stored, and finished peers."""
 
     asks: list[tuple[PeerId, WantChains | Pull]] = field(default_factory=list)
     taken: list[Taken] = field(default_factory=list)
@@ -140,15 +140,15 @@ class Advance:
 
 
 class Fetcher:
-    """The asks of every peer, bounded."""
+    """The bounded request queues of all peers."""
 
     def __init__(self, config: ReconciliationConfig, reader: StoreReader) -> None:
         self._config = config
         self._reader = reader
         self._fetches: dict[PeerId, _Fetch] = {}
         self._claims: dict[Digest, _Claim] = {}
-        self._fruitless: dict[bytes, _InVain] = {}
-        self._reached_of: dict[tuple[PeerId, str], tuple[bytes, int]] = {}
+        self._fruitless: dict[bytes, _Backoff] = {}
+        self._offer_positions: dict[tuple[PeerId, str], tuple[bytes, int]] = {}
         self._allowance = Allowance(config)
         self._asks = 0
         self.timed_out_count = 0
@@ -156,7 +156,7 @@ class Fetcher:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the next ask or settling runs out, or a rest ends."""
+        """When the next request or wait for ingress times out, or a pause ends."""
         pending = [
             max(fetch.pace.rests_until, self._allowance.ready_at)
             if fetch.stage is _Stage.IDLE
@@ -166,10 +166,10 @@ class Fetcher:
         return min(pending, default=None)
 
     def add(self, peer: PeerId, gap: Gap, now_us: MonotonicUs) -> bool:
-        """Queues a gap to be asked of a peer; False where that would be in vain.
+        """Queues a gap for a peer. Returns False if it is backed off or the queue is full.
 
-        A chain that is being asked of any peer already is under way: True, and not asked twice
-        before that peer had its time.
+        A log that is already claimed counts as being fetched: the result is True, and it is not
+        requested again until that claim expires.
         """
         if self._is_fruitless(peer + gap.chain, gap.their_head, now_us):
             return False
@@ -181,22 +181,22 @@ class Fetcher:
             self.dropped_count += 1
             return False
         if claim is not None:
-            self._doubt(claim.peer, now_us)
+            self._suspend_claims(claim.peer, now_us)
         alone_us = 0 if self._is_fruitless(peer, b"", now_us) else self._config.ask_timeout_us
         self._claims[gap.chain] = _Claim(peer, now_us + alone_us)
         fetch.waiting.append(gap)
         return True
 
     def is_fetching(self, chain: Digest) -> bool:
-        """Whether a peer has shown more of this chain, and it is being asked for."""
+        """Whether this log is claimed, because a peer has shown that it holds more of it."""
         return chain in self._claims
 
     def reconsider(self, chain: Digest) -> None:
-        """Deltas of this chain that were refused may be accepted now."""
+        """Clears the log's backoff, because deltas that were refused may be accepted now."""
         self._fruitless = {k: v for k, v in self._fruitless.items() if not k.endswith(chain)}
 
-    def _doubt(self, peer: PeerId, now_us: MonotonicUs) -> None:
-        """What it offers may come to nothing: others are asked for it too."""
+    def _suspend_claims(self, peer: PeerId, now_us: MonotonicUs) -> None:
+        """Withholds exclusive claims from a peer for a while, because it did not deliver."""
         self._note_fruitless(peer, b"", now_us)
 
     def _is_asked_of(self, peer: PeerId, gap: Gap) -> bool:
@@ -204,9 +204,9 @@ class Fetcher:
         return claim is not None and claim.peer == peer
 
     def add_parcel(self, peer: PeerId, session: bytes, namespace: str, end: int) -> bool:
-        """Notes how much a peer laid out; a newer session's shelf takes an older one's place."""
+        """Queues a peer's offer up to `end`, replacing any queued offer for the namespace."""
         fetch = self._fetch_of(peer)
-        known = self._reached_of.get((peer, namespace))
+        known = self._offer_positions.get((peer, namespace))
         first = known[1] if known is not None and known[0] == session else 0
         if end <= first or len(fetch.parcels) >= self._config.session_namespaces_max:
             return False
@@ -215,7 +215,7 @@ class Fetcher:
         return True
 
     def note_taken(self, peer: PeerId, count: int) -> None:
-        """Ingress took so many deltas that this peer sent."""
+        """Records that ingress accepted `count` deltas from this peer."""
         if (fetch := self._fetches.get(peer)) is not None:
             fetch.taken += count
 
@@ -226,31 +226,31 @@ class Fetcher:
         return fetch
 
     def served(self, peer: PeerId, answer: Served, now_us: MonotonicUs) -> None:
-        """Takes the end of an answer; what was not reached goes back to the front of the queue."""
+        """Handles the end of a reply. The part that was not served returns to the queue's front."""
         fetch = self._fetches.get(peer)
         if fetch is None or fetch.stage is not _Stage.ASKED or answer.ask != fetch.ask:
             return
         if fetch.pulled is not None:
-            self._pulled(peer, fetch, fetch.pulled, answer)
+            self._on_pull_served(peer, fetch, fetch.pulled, answer)
         else:
-            self._reached(fetch, answer)
+            self._on_ranges_served(fetch, answer)
         fetch.stage = _Stage.SETTLING
         fetch.deadline = MonotonicUs(now_us + self._config.settle_us)
 
-    def _pulled(self, peer: PeerId, fetch: _Fetch, parcel: Parcel, answer: Served) -> None:
+    def _on_pull_served(self, peer: PeerId, fetch: _Fetch, parcel: Parcel, answer: Served) -> None:
         reached = min(max(answer.index, parcel.first), parcel.end)
         fetch.given = min(answer.sequence, reached - parcel.first)
         fetch.pulled = replace(parcel, end=reached)
         if reached == parcel.end:
             return
-        self._reached_of[peer, parcel.namespace] = (parcel.session, reached)
+        self._offer_positions[peer, parcel.namespace] = (parcel.session, reached)
         rest = replace(parcel, first=reached)
         behind = fetch.parcels[0] if fetch.parcels else None
         if behind and (behind.namespace, behind.first) == (parcel.namespace, parcel.end):
             rest = replace(rest, end=fetch.parcels.popleft().end)
         fetch.parcels.appendleft(rest)
 
-    def _reached(self, fetch: _Fetch, answer: Served) -> None:
+    def _on_ranges_served(self, fetch: _Fetch, answer: Served) -> None:
         index = min(answer.index, len(fetch.gaps))
         done, rest = list(fetch.gaps[:index]), list(fetch.gaps[index:])
         if rest and rest[0].first < answer.sequence <= rest[0].last:
@@ -260,13 +260,13 @@ class Fetcher:
         fetch.gaps = tuple(done)
 
     def advance(self, now_us: MonotonicUs) -> Advance:
-        """Moves every fetch on as far as store and time allow."""
+        """Advances every fetch: handles timeouts and finished requests, and starts new ones."""
         result = Advance()
         for peer, fetch in self._fetches.items():
             if fetch.stage is _Stage.ASKED and now_us >= fetch.deadline:
                 self.timed_out_count += 1
                 self._release(peer, fetch)
-                self._doubt(peer, now_us)
+                self._suspend_claims(peer, now_us)
             if fetch.stage is _Stage.SETTLING and self._is_settled(fetch, now_us):
                 self._settle(peer, fetch, now_us, result)
             if fetch.stage is _Stage.IDLE and now_us >= fetch.pace.rests_until:
@@ -283,21 +283,21 @@ class Fetcher:
         return result
 
     def is_first_time(self, key: bytes, now_us: MonotonicUs) -> bool:
-        """Whether something was not said under this key for `fruitless_us`; notes that it is."""
+        """Returns True and starts a backoff for `key`, or False if it is still backed off."""
         if self._is_fruitless(key, b"", now_us):
             return False
         self._note_fruitless(key, b"", now_us)
         return True
 
     def forget(self, peer: PeerId) -> None:
-        """Drops what was asked of a peer that is gone."""
+        """Drops the requests and claims of a peer that disconnected."""
         if (fetch := self._fetches.pop(peer, None)) is not None:
             self._release(peer, fetch)
-        for key in [key for key in self._reached_of if key[0] == peer]:
-            del self._reached_of[key]
+        for key in [key for key in self._offer_positions if key[0] == peer]:
+            del self._offer_positions[key]
 
     def want(self, gap: Gap) -> ChainRange:
-        """A gap as it is asked for, with the beginning of the id held before it."""
+        """The wire form of a gap, with a prefix of the id stored just before it."""
         held = self._reader.at(gap.chain, gap.first - 1) if gap.first > 1 else None
         previous = held[:PREVIOUS_BYTES] if held is not None and not gap.is_fork else b""
         return ChainRange(gap.chain, gap.first, gap.last, previous)
@@ -320,7 +320,7 @@ class Fetcher:
             gap = fetch.waiting.popleft()
             if not self._is_asked_of(peer, gap):
                 continue
-            count = 1 if fetch.was_in_vain and not gap.is_fork else left
+            count = 1 if fetch.was_fruitless and not gap.is_fork else left
             if gap.last - gap.first >= count:
                 rests.append(replace(gap, first=gap.first + count))
                 gap = replace(gap, last=gap.first + count - 1)
@@ -336,10 +336,10 @@ class Fetcher:
         if end < parcel.end:
             fetch.parcels.appendleft(replace(parcel, first=end))
         fetch.pulled = replace(parcel, end=end)
-        self._reached_of.pop((peer, parcel.namespace), None)
-        if len(self._reached_of) >= self._config.fruitless_max:
-            del self._reached_of[next(iter(self._reached_of))]
-        self._reached_of[peer, parcel.namespace] = (parcel.session, end)
+        self._offer_positions.pop((peer, parcel.namespace), None)
+        if len(self._offer_positions) >= self._config.fruitless_max:
+            del self._offer_positions[next(iter(self._offer_positions))]
+        self._offer_positions[peer, parcel.namespace] = (parcel.session, end)
         return Pull(fetch.ask, parcel.session, parcel.namespace, parcel.first, end - parcel.first)
 
     def _is_settled(self, fetch: _Fetch, now_us: MonotonicUs) -> bool:
@@ -347,9 +347,9 @@ class Fetcher:
             return True
         if fetch.pulled is not None:
             return fetch.taken >= fetch.given
-        return bool(fetch.gaps) and self._lacks(fetch.gaps[-1]) == 0
+        return bool(fetch.gaps) and self._missing_count(fetch.gaps[-1]) == 0
 
-    def _lacks(self, gap: Gap) -> int:
+    def _missing_count(self, gap: Gap) -> int:
         head = self._reader.head(gap.chain)
         return max(0, gap.last - max(head.sequence if head else 0, gap.first - 1))
 
@@ -362,18 +362,21 @@ class Fetcher:
             self._settle_gaps(peer, fetch, now_us, result)
         else:
             self._release(peer, fetch)
-        is_in_vain = fetch.was_in_vain = len(result.taken) == taken_before
+        is_in_vain = fetch.was_fruitless = len(result.taken) == taken_before
         fetch.pace.end(now_us, is_in_vain=is_in_vain)
         tops = {_top(each.namespace): None for each in asked}
         if is_in_vain:
-            self._doubt(peer, now_us)
+            self._suspend_claims(peer, now_us)
             fetch.give_way(tops)
         else:
             fetch.rotate(tops, {each.chain: None for each in asked if isinstance(each, Gap)})
 
     def _settle_parcel(self, peer: PeerId, fetch: _Fetch, parcel: Parcel, result: Advance) -> None:
-        """What a peer laid out and ingress will not take is left after some asks in vain. It may
-        also pass over some, as nothing of those logs was taken before."""
+        """Finishes a pull, and abandons the offer after `FRUITLESS_PULLS_MAX` fruitless ones.
+
+        A pull in which the peer skipped every id, because their logs were refused earlier, does not
+        count as fruitless.
+        """
         taken = min(fetch.taken, fetch.given)
         if taken:
             fetch.has_progress = True
@@ -383,7 +386,7 @@ class Fetcher:
         fetch.parcels = deque(
             replace(each, in_vain=in_vain) if each.namespace == parcel.namespace else each
             for each in fetch.parcels
-            if each.namespace != parcel.namespace or in_vain < IN_VAIN_MAX
+            if each.namespace != parcel.namespace or in_vain < FRUITLESS_PULLS_MAX
         )
         fetch.stage, fetch.pulled = _Stage.IDLE, None
 
@@ -392,7 +395,7 @@ class Fetcher:
     ) -> None:
         refused: dict[Digest, None] = {}
         for gap in fetch.gaps:
-            lacking = self._lacks(gap)
+            lacking = self._missing_count(gap)
             taken = 0 if gap.is_fork else gap.last - gap.first + 1 - lacking
             if taken:
                 fetch.has_progress = True
@@ -428,9 +431,9 @@ class Fetcher:
             span_us = min(2 * known.span_us, self._config.fruitless_longest_us)
         elif len(self._fruitless) >= self._config.fruitless_max:
             del self._fruitless[next(iter(self._fruitless))]
-        self._fruitless[key] = _InVain(their_head, span_us, MonotonicUs(now_us + span_us))
+        self._fruitless[key] = _Backoff(their_head, span_us, MonotonicUs(now_us + span_us))
 
 
 def _top(namespace: str) -> str:
-    """The first segment, which one organisation owns."""
+    """The namespace's first segment, which belongs to one organisation."""
     return namespace.split("/", 1)[0]

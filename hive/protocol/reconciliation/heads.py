@@ -1,8 +1,8 @@
-"""The first step: heads, compared by root, then 256-way; exact, cheapest, finds forks.
+"""Step one: compares log heads. It is the cheapest step, is exact, and finds forks.
 
-Chains are held without gaps from position 1, so heads decide which ids are held. What a peer is
-ahead in becomes a gap to fetch; a different id at a position we hold is a fork, and the piece
-of the peer's chain before it is fetched so that ingress makes the proof.
+Logs have no gaps, so the heads determine which ids a replica holds. Where a peer is ahead, the
+difference is queued for fetching. A different id at a position that this node holds is a fork; the
+peer's deltas up to it are then fetched, so that ingress can build the fork proof.
 """
 
 from __future__ import annotations
@@ -33,7 +33,9 @@ from hive.wire.ids import Digest, PeerId
 
 FORK_COUNT_MAX = 16
 HEAD_COST = 16
-"""What reading a head costs, in lines of the time index: a few bytes may ask for thousands."""
+"""The cost of reading one head, in lines. It is charged because a tiny request can
+read thousands.
+"""
 HeadsAnswer = list[Heads | Forks]
 
 
@@ -46,9 +48,9 @@ class HeadsStep:
         self._fetcher = fetcher
 
     def opening(self, session: Session, namespace: str) -> Heads | Slots | None:
-        """The initiator's first word: its heads where they are few, else 256 digests.
+        """The initiator's first message: its heads if they are few, or else 256 slot digests.
 
-        None where it has too many to compare.
+        Returns None if there are too many heads to compare.
         """
         heads = self._replica.few_heads(namespace)
         if heads is None:
@@ -59,7 +61,7 @@ class HeadsStep:
         return Slots(session.id, namespace, self._replica.slots(session.key, heads))
 
     def answer_slots(self, session: Session, message: Slots, toll: Toll) -> HeadsAnswer:
-        """The heads of all slots that differ, unless those are too many to list, or too dear."""
+        """Replies with the heads in the differing slots. Declines if too many or over budget."""
         namespace = message.namespace
         heads = self._replica.few_heads(namespace)
         if heads is None or not toll(HEAD_COST * len(heads)):
@@ -81,7 +83,7 @@ class HeadsStep:
         toll: Toll,
         now_us: MonotonicUs,
     ) -> HeadsAnswer:
-        """Notes what to fetch; a list that is no reply is answered by what the peer lacks."""
+        """Queues the gaps that the peer's heads show, and answers a request with what it lacks."""
         heads = () if message.is_reply else self._replica.few_heads(message.namespace)
         if heads is None or not toll(HEAD_COST * (len(heads) + len(message.heads))):
             return [] if session.is_own else [self._declined(session, message.namespace)]
@@ -144,19 +146,19 @@ class HeadsStep:
     def proofs(
         self, peer: PeerId, entries: Sequence[HeadEntry], toll: Toll, now_us: MonotonicUs
     ) -> Iterator[Forks]:
-        """Proofs of forks that we know and whose chain the peer still holds beyond them."""
+        """The known fork proofs for logs that the peer holds at or beyond the fork."""
         forks = self._replica.reader.forks() if entries else ()
         if not forks or not toll(HEAD_COST * len(forks)):
             return
         reach = {entry.chain: entry.sequence for entry in entries}
         of_use = (fork for fork in forks if reach.get(fork.chain, 0) >= fork.sequence)
-        yield from self._tell(peer, of_use, now_us)
+        yield from self._unsent_proofs(peer, of_use, now_us)
 
     def all_proofs(self, peer: PeerId, now_us: MonotonicUs) -> Iterator[Forks]:
-        """Proofs of forks for a peer whose heads were not listed; each once in a while."""
-        yield from self._tell(peer, self._replica.reader.forks(), now_us)
+        """All fork proofs, for a peer whose heads were not listed. Repeats are rate limited."""
+        yield from self._unsent_proofs(peer, self._replica.reader.forks(), now_us)
 
-    def _tell(
+    def _unsent_proofs(
         self, peer: PeerId, forks: Iterable[KeptFork], now_us: MonotonicUs
     ) -> Iterator[Forks]:
         fresh = (
@@ -169,6 +171,6 @@ class HeadsStep:
             yield Forks(proofs)
 
     def _may_know(self, peer: PeerId, fork: KeptFork) -> bool:
-        """A proof carries two headers, so it is bound as their namespace is (P7)."""
+        """Whether the proof is valid and the peer may hold the namespace of its headers (P7)."""
         namespace = parse_fork_untrusted(fork.proof).first.header.namespace
         return self._replica.is_standing(fork.id) and self._replica.admissible(peer, namespace)

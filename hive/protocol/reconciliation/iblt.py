@@ -1,25 +1,20 @@
-"""A rateless invertible Bloom lookup table over session ids.
+"""A rateless invertible Bloom lookup table (IBLT) over session ids.
 
-Theory of operation
--------------------
-Yang, Gilad and Alizadeh, "Practical Rateless Set Reconciliation" (SIGCOMM 2024). Both sides map
-their set to the same endless run of coded symbols; symbol i holds the XOR of a pseudorandom part
-of the set, thinner as i grows: an item that lies in symbol i lies in the one `step` behind it
-next, so that the density at i is 1 / (1 + i/2). The XOR of both sides' symbols codes the
-symmetric difference only. A symbol that holds one single item shows it: the check, a hash of the
-item that XOR does not respect, fits. The item is then taken out of every symbol it lies in, which
-lays others bare (peeling). With d differences about 1.35 d symbols are enough for large d and
-2 d for d = 10, whatever the size of the sets, so nothing is estimated before: the sender goes on
-until the receiver has peeled everything.
+It follows Yang, Gilad and Alizadeh, "Practical Rateless Set Reconciliation" (SIGCOMM 2024). Both
+sides map their sets to an endless sequence of coded symbols. Symbol i is the XOR of a pseudorandom
+subset with density 1 / (1 + i/2). The XOR of both sides' symbols encodes only the symmetric
+difference. A symbol with exactly one item is recognised by its checksum, a non-linear hash of the
+item. That item is then removed from all its symbols, which exposes others (*peeling*). For d
+differences, about 1.35 d symbols suffice for large d and 2 d for d = 10, whatever the set sizes. No
+estimate of d is needed: the sender continues until the receiver has peeled everything.
 
-A symbol is 12 bytes: 8 of XOR, 4 of check. There is no count. Whose item it is follows from
-looking it up in one's own set, and a false fit (2^-32 a look) yields an id that nobody knows:
-a hint without effect. Items are session ids under a key of both sides, so XOR (linear, hence
-forgeable by chosen items) is safe against whoever writes deltas. A peer can still lie about its
-own set: then it gets wrong hints for itself, within the caps. At most `symbols_max` symbols are
-taken, each item is peeled once, and peeling stops after `PEEL_ROUNDS_MAX` rounds (honest tables
-need some tens). All arithmetic is on 64-bit integers or correctly rounded by IEEE 754, so every
-machine makes the same symbols.
+A symbol is 12 bytes: 8 of XOR and 4 of checksum, with no count. The receiver finds out which side
+holds an item by looking it up in its own set. A false checksum match (2^-32 per test) yields an
+unknown id, which is harmless. XOR could be forged with chosen items, but session ids are keyed by
+both sides, so authors of deltas cannot choose them. A peer that lies about its set only gets wrong
+results itself. At most `symbols_max` symbols are accepted, each item is peeled once, and peeling
+stops after `PEEL_ROUNDS_MAX` rounds (honest tables need a few dozen). All arithmetic is on 64-bit
+integers or correctly rounded by IEEE 754, so every platform produces the same symbols.
 """
 
 from __future__ import annotations
@@ -28,7 +23,7 @@ from dataclasses import dataclass
 from typing import Final
 
 import numpy as np
-import numpy.ma  # `np.unique` would import it at its first call: 70 ms in the middle of a frame
+import numpy.ma  # `np.unique` would import it lazily, for 70 ms while handling a frame
 from numpy.typing import NDArray
 
 from hive.protocol.reconciliation.short_ids import Numbers, is_among
@@ -55,7 +50,7 @@ def _mixed(items: Numbers) -> Numbers:
 
 @dataclass(slots=True)
 class Symbols:
-    """A run of coded symbols from number 0 on: XORs of items and of their checks."""
+    """The first coded symbols of a set: the XORs of items and of their checksums."""
 
     items: Numbers
     checks: Numbers
@@ -69,7 +64,7 @@ class Symbols:
         return len(self.items)
 
     def pack(self, first: int) -> bytes:
-        """The symbols from a number on as they travel."""
+        """The wire form of the symbols from number `first` on."""
         packed = np.zeros(len(self) - first, _LAYOUT)
         packed["items"], packed["checks"] = self.items[first:], self.checks[first:]
         return packed.tobytes()
@@ -80,7 +75,7 @@ class Symbols:
         self.checks = np.concatenate([self.checks, more.checks])
 
     def without(self, other: Symbols) -> Symbols:
-        """The symbols of the symmetric difference, as far as both reach."""
+        """The symbols of the symmetric difference, up to the shorter length."""
         count = min(len(self), len(other))
         return Symbols(
             self.items[:count] ^ other.items[:count], self.checks[:count] ^ other.checks[:count]
@@ -88,7 +83,7 @@ class Symbols:
 
 
 def unpack_untrusted(untrusted_run: bytes) -> Symbols:
-    """Symbols as they came; an incomplete last one is dropped."""
+    """Decodes packed symbols, dropping an incomplete last one."""
     whole = untrusted_run[: len(untrusted_run) // SYMBOL_BYTES * SYMBOL_BYTES]
     packed = np.frombuffer(whole, _LAYOUT)
     return Symbols(packed["items"].astype(np.uint64), packed["checks"].astype(np.uint64))
@@ -96,7 +91,7 @@ def unpack_untrusted(untrusted_run: bytes) -> Symbols:
 
 @dataclass(slots=True)
 class Walk:
-    """Items on their way along the symbols: where each lies next, and what decides the step."""
+    """The encoder's state: each item's next symbol, and the generator state for its next step."""
 
     items: Numbers
     checks: Numbers
@@ -105,12 +100,12 @@ class Walk:
 
     @classmethod
     def begin(cls, items: Numbers) -> Walk:
-        """Every item lies in symbol 0."""
+        """Starts every item at symbol 0."""
         mixed = _mixed(items)
         return cls(items, mixed >> _S32, mixed, np.zeros(len(items), np.int64))
 
     def fold(self, symbols: Symbols) -> None:
-        """Lays the items into all symbols that lie before them, up to the end of the run."""
+        """XORs the items into each of their remaining symbols within `symbols`."""
         alive = np.flatnonzero(self.places < len(symbols))
         items, checks = self.items[alive], self.checks[alive]
         states, places = self.states[alive], self.places[alive]
@@ -134,9 +129,9 @@ def _steps(states: Numbers, places: Places) -> Places:
 
 
 def peel(difference: Symbols) -> tuple[Numbers, bool]:
-    """The items that show, and whether those are all; `difference` is used up.
+    """Returns the decoded items and whether they are complete. Modifies `difference`.
 
-    Bounded whatever the symbols say: each item once, at most as many as symbols.
+    The work is bounded for any input: each item is peeled once, and at most one per symbol.
     """
     found: list[Numbers] = []
     known, count = np.zeros(0, np.uint64), 0

@@ -1,8 +1,8 @@
-"""What two reconcilers say to each other.
+"""Reconciliation messages.
 
-Every message of an exchange carries the session (the initiator's 8-byte salt). Digests and ids
-of 8 bytes are keyed by the salts of both sides, so nobody can choose deltas against them; they
-are hints, full ids decide. Lists of fixed-size items travel as one run of octets.
+Every message of a session carries its id, which is the initiator's 8-byte salt. Short digests and
+ids are keyed by both sides' salts, so nobody can craft deltas that collide in them. They are only
+hints; full ids decide. A list of fixed-size items is sent as one byte string.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _Steps = Annotated[tuple[int, ...], Array(Integer(), BUCKET_COUNT_MAX)]
 @record("rc-probe", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Probe(Record):
-    """Opens a session: the digest of everything the sender holds that the receiver may."""
+    """Opens a session with the digest of all the sender's data that the receiver may hold."""
 
     session: _Session
     root: _Digest
@@ -57,7 +57,7 @@ class Probe(Record):
 @record("rc-same", 1, bytes_max=32)
 @dataclass(frozen=True, slots=True)
 class Same(Record):
-    """The answer where there is nothing to exchange; ends the session."""
+    """Ends the session because there is nothing to exchange. `is_equal`: the roots matched."""
 
     session: _Session
     is_equal: _Flag
@@ -66,7 +66,7 @@ class Same(Record):
 @part
 @dataclass(frozen=True, slots=True)
 class Root(Part):
-    """One namespace: its heads and its (id, state) pairs, as session digests."""
+    """The session digests of one namespace's heads and of its (id, state) pairs."""
 
     namespace: _Name
     heads: _Short
@@ -76,7 +76,7 @@ class Root(Part):
 @record("rc-roots", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Roots(Record):
-    """The responder's salt, and its namespaces behind `after`, sorted, in pages."""
+    """The responder's salt, and a sorted page of its namespaces after `after`."""
 
     session: _Session
     salt: _Session
@@ -88,7 +88,7 @@ class Roots(Record):
 @record("rc-want-roots", 1, bytes_max=512)
 @dataclass(frozen=True, slots=True)
 class WantRoots(Record):
-    """Asks for the next page."""
+    """Requests the page of `Roots` after `after`."""
 
     session: _Session
     after: _Name
@@ -97,7 +97,9 @@ class WantRoots(Record):
 @record("rc-slots", 1, bytes_max=2_048)
 @dataclass(frozen=True, slots=True)
 class Slots(Record):
-    """The heads of a namespace, 256-way by the first byte of the chain, as session digests."""
+    """Session digests of a namespace's heads, in 256 slots by the first byte of the
+    log's digest.
+    """
 
     session: _Session
     namespace: _Name
@@ -107,7 +109,7 @@ class Slots(Record):
 @part
 @dataclass(frozen=True, slots=True)
 class HeadEntry(Part):
-    """The end of one chain."""
+    """The last position and id of one log."""
 
     chain: _Digest
     sequence: _Position
@@ -117,10 +119,10 @@ class HeadEntry(Part):
 @record("rc-heads", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Heads(Record):
-    """All heads in the slots of a bitmap, or (a reply) those the receiver seems to lack.
+    """All of the sender's heads in `slots` (a bitmap) or, in a reply, those the receiver lacks.
 
-    `is_fetching`: the sender found in the receiver's heads what it will ask for. `is_declined`: too
-    many heads differ for a list, time buckets are cheaper.
+    `is_fetching` means that the sender will fetch deltas that the receiver's heads showed.
+    `is_declined` means that too many heads differ to list, so time buckets should be compared.
     """
 
     session: _Session
@@ -136,10 +138,10 @@ class Heads(Record):
 @record("rc-buckets", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Buckets(Record):
-    """The sender's time buckets of one level: all at the top, below it those inside `parents`.
+    """The sender's time buckets at one level: all at the top, or else the children of `parents`.
 
-    In an answer also: those of the level asked about that differ, `parents` then empty. Numbers
-    ascend, each given by its distance from the one before it; a digest is 4 bytes, keyed.
+    A reply with empty `parents` lists the differing buckets of the level requested. Numbers are
+    ascending and delta-encoded. Each digest is 4 keyed bytes.
     """
 
     session: _Session
@@ -154,9 +156,9 @@ class Buckets(Record):
 @record("rc-ids", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Ids(Record):
-    """The session ids of everything the sender holds in some buckets, in pages.
+    """A page of the session ids of all the sender's deltas in some buckets.
 
-    The first page names the buckets; places in the list count over all pages.
+    Only the first page names the buckets. Positions in the list count across all pages.
     """
 
     session: _Session
@@ -170,7 +172,7 @@ class Ids(Record):
 @record("rc-want-ids", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class WantIds(Record):
-    """Asks for such a list, because the receiver holds fewer there."""
+    """Requests `Ids` for these buckets, because the receiver has the shorter list."""
 
     session: _Session
     namespace: _Name
@@ -181,9 +183,9 @@ class WantIds(Record):
 @record("rc-symbols", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class CodedSymbols(Record):
-    """Coded symbols over what the sender holds in some buckets, from number `first` on.
+    """Coded symbols for the sender's deltas in some buckets, from symbol `first` on.
 
-    `numbers` is empty but in the first message.
+    Only the first message names the buckets in `numbers`.
     """
 
     session: _Session
@@ -197,7 +199,7 @@ class CodedSymbols(Record):
 @record("rc-want-symbols", 1, bytes_max=512)
 @dataclass(frozen=True, slots=True)
 class WantSymbols(Record):
-    """Asks for the symbols that follow: those so far do not show every difference."""
+    """Requests more symbols, because those received cannot be decoded completely."""
 
     session: _Session
     namespace: _Name
@@ -207,9 +209,9 @@ class WantSymbols(Record):
 @record("rc-found", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Found(Record):
-    """Ends a comparison of ids: what the sender lacks, and how much it laid out for the receiver.
+    """Ends a window: the deltas that the sender lacks, and the size of its offer (`laid_out`).
 
-    What it lacks is named by session id, or by the places in the list it was sent (a bitmap).
+    The missing deltas are given by session id, or as a bitmap over the list that it received.
     """
 
     session: _Session
@@ -222,7 +224,7 @@ class Found(Record):
 @record("rc-laid-out", 1, bytes_max=512)
 @dataclass(frozen=True, slots=True)
 class LaidOut(Record):
-    """Answers `Found`: how much is laid out here for the receiver by now."""
+    """The reply to `Found`: the current size of the sender's offer to the receiver."""
 
     session: _Session
     namespace: _Name
@@ -240,7 +242,7 @@ class Done(Record):
 @part
 @dataclass(frozen=True, slots=True)
 class ChainRange(Part):
-    """Positions of one chain; `previous` begins the id held before `first` (empty: unsaid)."""
+    """A range of one log. `previous` is a prefix of the id stored before `first`, or empty."""
 
     chain: _Digest
     first: _Position
@@ -251,7 +253,7 @@ class ChainRange(Part):
 @record("rc-want-chains", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class WantChains(Record):
-    """Asks for pieces of chains; answered by `Deltas`, then `Served` unless `ask` is 0."""
+    """Requests ranges of logs. Answered by `Deltas`, then by `Served` unless `ask` is 0."""
 
     ask: _Number
     ranges: Annotated[tuple[ChainRange, ...], Many(RANGE_COUNT_MAX)]
@@ -260,7 +262,7 @@ class WantChains(Record):
 @record("rc-pull", 1, bytes_max=512)
 @dataclass(frozen=True, slots=True)
 class Pull(Record):
-    """Asks for what was laid out in a session, from a place on; answered like `WantChains`."""
+    """Requests `count` deltas of an offer from position `first`. Answered like `WantChains`."""
 
     ask: _Number
     session: _Session
@@ -272,10 +274,10 @@ class Pull(Record):
 @record("rc-served", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Served(Record):
-    """How far an ask was answered.
+    """How much of a request was served.
 
-    Of chains: all before range `index`, and in it up to before `sequence`. Of what was laid out:
-    everything before place `index`, in `sequence` deltas.
+    For `WantChains`: all ranges before `index`, and that range up to but excluding `sequence`. For
+    `Pull`: all positions before `index`, which yielded `sequence` deltas.
     """
 
     ask: _Number
@@ -324,7 +326,7 @@ _BY_LABEL: Final[dict[str, type[Message]]] = {
     )
 }
 LABELS: Final = tuple(_BY_LABEL)
-"""What the composer routes here; `want-deltas` is answered here too."""
+"""The labels of the frames that the reconciler handles, including `want-deltas`."""
 
 
 def parse_untrusted(untrusted: bytes) -> Message:

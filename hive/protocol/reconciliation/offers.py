@@ -20,76 +20,76 @@ _Key = tuple[PeerId, bytes, str]
 
 
 @dataclass(slots=True)
-class _Shelf:
+class _Offer:
     ids: bytearray = field(default_factory=bytearray)
     refused: dict[Digest, None] = field(default_factory=dict)
-    """Logs of which the peer did not take what it was given."""
+    """Logs whose deltas the peer was sent earlier and did not accept."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Given:
+class _Sent:
     chain: Digest
     span_us: int
     until: MonotonicUs
 
 
 class Offers:
-    """The shelves of all peers, bounded."""
+    """The bounded offers to all peers."""
 
     def __init__(self, config: ReconciliationConfig, org_of: Callable[[PeerId], bytes]) -> None:
         self._config = config
         self._org_of = org_of
-        self._shelves: SharedMap[_Key, _Shelf] = SharedMap(config.shelves_max, 1)
-        self._given: dict[PeerId, dict[bytes, _Given]] = {}
+        self._offers: SharedMap[_Key, _Offer] = SharedMap(config.shelves_max, 1)
+        self._sent: dict[PeerId, dict[bytes, _Sent]] = {}
         self.dropped_count = 0
 
-    def lay_out(
+    def add(
         self, peer: PeerId, session: bytes, namespace: str, ids: bytes, now_us: MonotonicUs
     ) -> int:
-        """Adds packed ids to a shelf and gives how many lie on it now."""
+        """Appends concatenated ids to an offer, and returns the offer's size."""
         key = (peer, session, namespace)
-        shelf = self._shelves.get(key) or _Shelf()
-        self._shelves.put(self._org_of(peer), key, shelf)
-        room = self._config.shelf_ids_max * DIGEST_BYTES - len(shelf.ids)
-        if given := self._given.get(peer):
-            ids = _without_refused(ids, given, shelf, now_us)
+        offer = self._offers.get(key) or _Offer()
+        self._offers.put(self._org_of(peer), key, offer)
+        room = self._config.shelf_ids_max * DIGEST_BYTES - len(offer.ids)
+        if given := self._sent.get(peer):
+            ids = _without_refused(ids, given, offer, now_us)
         self.dropped_count += max(0, len(ids) - room) // DIGEST_BYTES
-        shelf.ids += ids[:room]
-        return len(shelf.ids) // DIGEST_BYTES
+        offer.ids += ids[:room]
+        return len(offer.ids) // DIGEST_BYTES
 
     def is_refused(self, peer: PeerId, session: bytes, namespace: str, chain: Digest) -> bool:
-        """Whether the peer, in this session, still lacked what it was given of a log."""
-        shelf = self._shelves.get((peer, session, namespace))
-        return shelf is not None and chain in shelf.refused
+        """Whether this session showed that the peer did not accept deltas of this log."""
+        offer = self._offers.get((peer, session, namespace))
+        return offer is not None and chain in offer.refused
 
     def page(
         self, peer: PeerId, session: bytes, namespace: str, first: int, count: int
     ) -> list[DeltaId]:
-        """Ids from a place on; none where the shelf is gone."""
-        shelf = self._shelves.get((peer, session, namespace)) or _Shelf()
-        run = bytes(shelf.ids[first * DIGEST_BYTES : (first + count) * DIGEST_BYTES])
+        """Up to `count` ids from position `first`. Empty if the offer was evicted."""
+        offer = self._offers.get((peer, session, namespace)) or _Offer()
+        run = bytes(offer.ids[first * DIGEST_BYTES : (first + count) * DIGEST_BYTES])
         return [DeltaId(id) for id in _each(run)]
 
-    def note_given(self, peer: PeerId, id: DeltaId, chain: Digest, now_us: MonotonicUs) -> None:
-        """The peer gets this delta: if it lacks it again, it does not want it."""
-        given = self._given.setdefault(peer, {})
+    def note_sent(self, peer: PeerId, id: DeltaId, chain: Digest, now_us: MonotonicUs) -> None:
+        """Records that the peer was sent this delta. If it still lacks it later, it refused it."""
+        given = self._sent.setdefault(peer, {})
         known = given.pop(id, None)
         span_us = self._config.fruitless_us
         if known is not None:
             span_us = min(2 * known.span_us, self._config.fruitless_longest_us)
         elif len(given) >= self._config.shelf_ids_max:
             del given[next(iter(given))]
-        given[id] = _Given(chain, span_us, MonotonicUs(now_us + span_us))
+        given[id] = _Sent(chain, span_us, MonotonicUs(now_us + span_us))
 
     def forget(self, peer: PeerId) -> None:
-        """Drops what belongs to a peer that is gone."""
-        self._given.pop(peer, None)
-        for key in [key for key, _ in self._shelves.items() if key[0] == peer]:
-            self._shelves.pop(key)
+        """Drops the offers and records of a peer that disconnected."""
+        self._sent.pop(peer, None)
+        for key in [key for key, _ in self._offers.items() if key[0] == peer]:
+            self._offers.pop(key)
 
 
 def _without_refused(
-    ids: bytes, given: dict[bytes, _Given], shelf: _Shelf, now_us: MonotonicUs
+    ids: bytes, given: dict[bytes, _Sent], offer: _Offer, now_us: MonotonicUs
 ) -> bytes:
     kept = list[bytes]()
     for id in _each(ids):
@@ -97,7 +97,7 @@ def _without_refused(
         if known is None or now_us >= known.until:
             kept.append(id)
         else:
-            shelf.refused[known.chain] = None
+            offer.refused[known.chain] = None
     return b"".join(kept)
 
 

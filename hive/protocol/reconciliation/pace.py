@@ -1,4 +1,4 @@
-"""How fast a heal goes: the size of asks and the rest between them, a peer and all together."""
+"""Paces fetching: the size of requests and the pauses between them, per peer and in total."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ _THOUSAND = 1_000
 
 
 class Pace:
-    """Asks of one peer: doubled while quick, halved while slow, with a rest behind each.
+    """The request size for one peer, which doubles after fast replies and halves after slow ones.
 
-    An ask that took as long as the one before is bound by latency, and counts as quick. Between
+    A request that took as long as the one before is bound by latency, and counts as fast. Between
     regions, the round trips for deltas and for their authors' records alone exceed `ask_span_us`.
     """
 
@@ -24,11 +24,11 @@ class Pace:
         self.rests_until = MonotonicUs(0)
 
     def begin(self, now_us: MonotonicUs) -> None:
-        """An ask goes out."""
+        """Records that a request was sent."""
         self._began_at = now_us
 
     def end(self, now_us: MonotonicUs, *, is_in_vain: bool) -> None:
-        """What was asked is in the log, or will not come: then nothing tells how quick it is."""
+        """Adapts the size and starts the pause. A request that yielded nothing never shrinks it."""
         took_us = min(now_us - self._began_at, self._config.settle_us)
         is_steady = 4 * abs(took_us - self._took_us) <= min(took_us, self._took_us)
         is_latency = is_steady and not is_in_vain and took_us < self._config.settle_us

@@ -1,10 +1,9 @@
-"""Parcels: what is given to a peer, joined where it was signed and admitted as one.
+"""Packs the deltas served to a peer into messages, joining those that share a receipt into runs.
 
-Deltas come chain by chain or in the order of time, so each chain gathers apart what one receipt
-covers. What travels alone leaves at once, behind what its chain has gathered. A body that our own
-disk changed is left out: the header is as good as ever, and the log goes on behind it; with that
-body everybody would refuse the delta, and us for it. Where the header went with the body, others
-have to give the delta.
+Deltas are added by log or in time order, so each log collects its current run separately. A delta
+that must be sent alone follows whatever its log has collected. If the local disk corrupted a body,
+only the header is sent: the log can continue from it, whereas the peer would refuse the corrupt
+body and blame this node. If the header is corrupt too, the delta is skipped.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from hive.wire.ids import Digest
 
 
 class Parcel:
-    """Runs cut into messages as they come, up to an allowance in bytes."""
+    """Builds the `Deltas` messages of one reply, up to a limit in bytes."""
 
     def __init__(self, config: ReconciliationConfig, allowance: int) -> None:
         self._message_bytes = config.serve_message_bytes
@@ -36,25 +35,25 @@ class Parcel:
 
     @property
     def is_full(self) -> bool:
-        """Whether the allowance is used up: whatever else is read would be read in vain."""
+        """Whether the byte limit is reached, so that reading further deltas is pointless."""
         return self.bytes_used >= self._allowance
 
     def add(self, held: Held) -> bool:
-        """Takes one more delta; False where the allowance is used up."""
+        """Adds a delta, or returns False if the byte limit is reached."""
         if self.is_full:
             return False
         if not held.delta.is_its_own:
             return True
-        delta, chain = _without_changed(held.delta), held.delta.header.chain
+        delta, chain = _without_corrupt_body(held.delta), held.delta.header.chain
         count = _covered_count(delta)
         gathered = self._gathered.get(chain, [])
         if gathered and not (count > 1 and _is_next(gathered, delta)):
-            self._leave(chain)
+            self._flush_log(chain)
         if count > 1:
             gathered = self._gathered.setdefault(chain, [])
             gathered.append(delta)
             if len(gathered) == count:
-                self._leave(chain)
+                self._flush_log(chain)
         else:
             self._pack(delta.to_bytes())
         if held.state is State.FORGOTTEN:
@@ -63,8 +62,8 @@ class Parcel:
         self.counts[namespace] = self.counts.get(namespace, 0) + 1
         return True
 
-    def _leave(self, chain: Digest) -> None:
-        """What a chain has gathered goes, joined where it is whole."""
+    def _flush_log(self, chain: Digest) -> None:
+        """Packs the deltas collected for a log, as one run if they are complete."""
         gathered = self._gathered.pop(chain)
         run = joined(gathered)
         for envelope in (run.envelope,) if run else map(Delta.to_bytes, gathered):
@@ -80,26 +79,26 @@ class Parcel:
         self.bytes_used += len(envelope)
 
     def close(self) -> Iterable[Deltas]:
-        """The messages, in order."""
+        """Packs the remaining deltas and returns the messages in order."""
         for chain in list(self._gathered):
-            self._leave(chain)
+            self._flush_log(chain)
         return (Deltas(tuple(group)) for group in self._groups)
 
 
-def _without_changed(delta: Delta) -> Delta:
+def _without_corrupt_body(delta: Delta) -> Delta:
     is_changed = delta.body and commitment_of(delta.body) != delta.header.commitment
     return replace(delta, body=b"") if is_changed else delta
 
 
 def _covered_count(delta: Delta) -> int:
-    """How many deltas share its receipt; 1 where it must travel alone."""
+    """The number of deltas that share this one's receipt, or 1 if it must be sent alone."""
     if not delta.receipt or not delta.body or delta.header.kind == Kind.FORGET:
         return 1
     return parse_receipt_untrusted(delta.receipt).receipt.count
 
 
 def _is_next(gathered: Sequence[Delta], delta: Delta) -> bool:
-    """Whether it follows on what was gathered, under the same receipt."""
+    """Whether the delta directly follows the collected ones and shares their receipt."""
     last = gathered[-1]
     bodies = [parse_receipt_untrusted(each.receipt).body for each in (last, delta)]
     return delta.header.previous == last.id and bodies[0] == bodies[1]

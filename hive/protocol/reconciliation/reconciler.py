@@ -1,31 +1,28 @@
-"""Reconciliation: finds and heals what push missed, pairwise, exactly, within bounds.
+"""Pairwise anti-entropy: finds and fetches exactly the deltas that push missed.
 
-Theory of operation
--------------------
-Every round, at each greeting and after each heal a session opens with a few peers. `Probe`
-carries one SHA-256 digest over all namespaces both sides may hold; equal digests end it (< 100
-bytes both ways). Else the responder lists its namespaces with two digests each, and the initiator
-compares:
+A session starts with a few peers each round, with each new peer, and after each fetch. `Probe`
+carries one SHA-256 digest over all namespaces that both sides may hold. Equal digests end the
+session, for under 100 bytes in total. Otherwise the responder lists its namespaces with two digests
+each, and the initiator compares those that differ in up to three steps:
 
-heads    The last position and id of every author log. Logs have no gaps, so heads decide which
-         ids are held; they are also where forks show. Digests first 256-way, then lists.
-buckets  Fixed buckets of hybrid time in three levels, SHA-256 over (id, state), where heads
-         are too many or show nothing. Range-based reconciliation (Meyer, arXiv 2212.13567) with
-         a fixed tree, because a collision-resistant digest over a list can be cached by bucket,
-         while additive fingerprints can be forged by whoever chooses ids.
-ids      In buckets that differ: the shorter list of session ids, or a rateless IBLT (`iblt`).
+- `heads`: the last position and id of every log. Logs have no gaps, so heads determine which ids
+  are held, and they reveal forks.
+- `buckets`: SHA-256 over (id, state) in a tree of time buckets, if heads are too many or show no
+  difference. This is range-based reconciliation (Meyer, arXiv 2212.13567) with a fixed tree, which
+  makes collision-resistant digests cacheable; additive fingerprints could be forged.
+- `windows`: the ids in the differing buckets, as a list or as a rateless IBLT (`iblt`).
 
-Digests and ids on the wire are 8 bytes keyed by salts of both sides, new in each session: nobody
-can choose deltas against them, and an accidental clash heals in the next session.
+Short digests and ids on the wire are keyed by both sides' salts, which are new in each session.
+Nobody can craft collisions, and an accidental one disappears in the next session.
 
-Deltas are then asked for: by chains after heads, from a shelf laid out by the other side after ids.
-The fetcher asks one bounded piece at a time and waits for ingress, the server answers within a
-budget. Nothing survives a cut stream but what arrived; the next session finds the rest. Scans,
-hashing and coding are cut into slices (`slices`), and whoever causes them pays from its budget.
+Missing deltas are then requested: by log range after step one, or from the peer's *offer* after
+step three. `fetcher` sends one bounded request at a time, and `server` replies within a budget. If
+a stream breaks, the next session finds the rest. Scanning, hashing and encoding run in time slices
+(`slices`) and are charged to the budget of the peer that caused them.
 
-Arriving `Deltas` go to ingress like any other; the composer says `Changed` for what was stored.
-After a fetch the peer is probed again, until both roots are equal. Roots that differ with nothing
-to exchange (other interests, a quarantine) are left alone for `settled_us` unless one changes.
+Fetched `Deltas` pass ingress like any others, and the caller reports stored ones with `Changed`.
+After a fetch the peer is probed again, until the roots match. Roots that differ with nothing to
+exchange (different interests, a quarantine) are skipped for `settled_us` unless one changes.
 """
 
 from __future__ import annotations
@@ -78,16 +75,16 @@ from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.randomness import Stream
 
 Charge = Callable[[PeerId, int, MonotonicUs], bool]
-"""Takes so many verifications from a peer's budget; False where it is used up."""
+"""Charges a number of signature checks to a peer's budget. Returns False if it is used up."""
 
 _NO_ROOT = Digest(b"")
 PROBE_BURST = 8
 INBOX_MAX = 24
-"""Messages of one session that wait for an answer in the making: the pages of a list, no more."""
+"""Messages queued per session while a reply is being computed. Enough for the pages of one list."""
 
 
 class Reconciler:
-    """The machine; its messages travel on streams, one labelled record each."""
+    """The reconciliation state machine. Each of its messages is one labelled record on a stream."""
 
     def __init__(
         self,
@@ -101,7 +98,7 @@ class Reconciler:
         self._config = config
         self._charge = charge
         self.org_of: Callable[[PeerId], bytes] = bytes
-        """Whose peer one is, where the composer says it; else each stands for itself."""
+        """A peer's organisation, for fairness. By default, each peer counts as its own."""
         self.notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: []
         """Further frames to send along with forgotten deltas."""
         self._stream = stream
@@ -111,8 +108,8 @@ class Reconciler:
         self._fetcher = Fetcher(config, reader)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream)
         self._server = Server(config, self._replica)
-        self._shelves = Offers(config, self._org_of)
-        self._dialogue = Dialogue(config, self._replica, self._fetcher, self._shelves, self._org_of)
+        self._offers = Offers(config, self._org_of)
+        self._dialogue = Dialogue(config, self._replica, self._fetcher, self._offers, self._org_of)
         self._peers: dict[PeerId, int] = {}
         self._due: dict[PeerId, MonotonicUs] = {}
         self._sessions: dict[tuple[PeerId, bool], Session] = {}
@@ -120,12 +117,12 @@ class Reconciler:
         self._tallies: dict[PeerId, dict[str, list[int]]] = {}
         self._opening: dict[PeerId, None] = {}
         self._probes: dict[PeerId, Probe] = {}
-        self._caused: dict[PeerId, int] = {}
+        self._uncharged_lines: dict[PeerId, int] = {}
         self._round_at: MonotonicUs | None = None
         self._round_wait_us = config.round_interval_us
-        self._is_calm = False
+        self._is_idle = False
         self.deadline: MonotonicUs | None = None
-        """The next round, probe, or timeout."""
+        """When the next round, probe, slice or timeout is due."""
         self._now_us = MonotonicUs(0)
         self._out: list[Effect] = []
         self.first_met_us: MonotonicUs | None = None
@@ -147,7 +144,7 @@ class Reconciler:
 
     @property
     def counters(self) -> dict[str, int]:
-        """What was refused, dropped or timed out so far."""
+        """Counters for metrics."""
         return {
             "malformed": self.malformed_count,
             "ignored": self.ignored_count,
@@ -160,21 +157,21 @@ class Reconciler:
         }
 
     def handle(self, event: Event, now: Now) -> Sequence[Effect]:
-        """Takes one event and gives its effects in order."""
+        """Handles one event and returns its effects in order."""
         now_us = self._now_us = now.monotonic_us
         match event:
             case PeerConnected():
-                self._meet(event.peer, now_us)
+                self._on_connected(event.peer, now_us)
             case PeerGone():
-                self._part(event.peer)
+                self._on_disconnected(event.peer)
             case Received():
-                self._hear(event.sender, event.untrusted_payload, now_us)
+                self._on_frame(event.sender, event.untrusted_payload, now_us)
             case Changed():
                 self._digests.changed(event.namespace, event.hlc)
-                self._stir(now_us)
+                self._reset_interval(now_us)
             case Taken():
                 self._fetcher.note_taken(event.peer, event.count)
-                if event.has_bodies and event.peer in self._peers:  # it may have more of them
+                if event.has_bodies and event.peer in self._peers:  # it may have more bodies
                     soon = MonotonicUs(now_us + self._config.follow_up_us)
                     self._due.setdefault(event.peer, soon)
             case ReconcileRequested():
@@ -192,17 +189,17 @@ class Reconciler:
     def want_chain(
         self, author: Inception, writer: Inception, namespace: str, first: int, last: int
     ) -> bytes:
-        """A message that asks any peer for positions of one chain; answered by `Deltas`."""
+        """Encodes a request for a range of one log, which any peer answers with `Deltas`."""
         chain = chain_digest(author, writer, namespace)
         gap = Gap(namespace, chain, first, last, b"")
         return WantChains(0, (self._fetcher.want(gap),)).to_body()
 
     @property
     def is_at_rest(self) -> bool:
-        """Whether nothing moved for a round and everybody asked held the same."""
+        """Whether rounds have slowed down, because nothing changed and all probed peers agreed."""
         return self._round_wait_us > self._config.round_interval_us
 
-    def _meet(self, peer: PeerId, now_us: MonotonicUs) -> None:
+    def _on_connected(self, peer: PeerId, now_us: MonotonicUs) -> None:
         if peer in self._peers or len(self._peers) >= self._config.peers_max:
             return
         self._peers[peer], self.uncompared[peer] = now_us, None
@@ -211,9 +208,9 @@ class Reconciler:
         self._due[peer] = MonotonicUs(now_us + self._stream.below(self._config.greeting_us))
         if self._round_at is None:
             self._plan_round(now_us)
-        self._stir(now_us)
+        self._reset_interval(now_us)
 
-    def _part(self, peer: PeerId) -> None:
+    def _on_disconnected(self, peer: PeerId) -> None:
         self._peers.pop(peer, None)
         self.uncompared.pop(peer, None)
         self._due.pop(peer, None)
@@ -221,9 +218,9 @@ class Reconciler:
         self._dialogue.forget(peer)
         self._fetcher.forget(peer)
         self._server.forget(peer)
-        self._shelves.forget(peer)
+        self._offers.forget(peer)
         self._probes.pop(peer, None)
-        self._caused.pop(peer, None)
+        self._uncharged_lines.pop(peer, None)
         for is_own in (True, False):
             self._drop((peer, is_own))
         self._flush(peer)
@@ -232,24 +229,24 @@ class Reconciler:
 
     def _plan_round(self, now_us: MonotonicUs) -> None:
         longer_us = min(2 * self._round_wait_us, self._config.round_rest_us)
-        is_calm = self._is_calm and not self._sessions  # nobody asked is still to answer
+        is_calm = self._is_idle and not self._sessions  # no reply is outstanding
         self._round_wait_us = longer_us if is_calm else self._config.round_interval_us
-        self._is_calm = True
+        self._is_idle = True
         jitter_us = self._stream.below(self._config.round_jitter_us + 1)
         self._round_at = MonotonicUs(now_us + self._round_wait_us + jitter_us)
 
-    def _stir(self, now_us: MonotonicUs) -> None:
-        """Something moved here or elsewhere: rounds follow each other closely again."""
-        self._is_calm = False
+    def _reset_interval(self, now_us: MonotonicUs) -> None:
+        """Returns to the shortest round interval, because something changed or differs."""
+        self._is_idle = False
         if self._round_at is not None and self.is_at_rest:
             planned_at = self._round_at
             self._plan_round(now_us)
             self._round_at = min(self._round_at, planned_at)
-            self._is_calm = False
+            self._is_idle = False
 
     def _request(self, peer: PeerId | None, now_us: MonotonicUs) -> None:
         for each in self._sample() if peer is None else [peer]:
-            self._settled.doubt(each)
+            self._settled.invalidate(each)
             self._open(each, now_us)
 
     def _sample(self) -> list[PeerId]:
@@ -274,7 +271,7 @@ class Reconciler:
             self._jobs.add(self._probe(peer))
 
     def _is_under_way(self, peer: PeerId) -> bool:
-        """One session with a peer at a time: whoever answers learns as much as who asked."""
+        """Whether a session with the peer exists in either role. One informs both sides."""
         is_open = (peer, True) in self._sessions or (peer, False) in self._sessions
         return is_open or peer in self._opening or peer in self._probes
 
@@ -287,7 +284,7 @@ class Reconciler:
         session = self._new_session(peer, self._salt(), root, self._now_us)
         session.is_own, session.awaiting = True, 1
         self._sessions[key] = session
-        self._say(peer, Probe(session.id, session.own_root))
+        self._send(peer, Probe(session.id, session.own_root))
         self._want_bodies(peer, self._now_us)
 
     def _drop(self, key: tuple[PeerId, bool]) -> None:
@@ -318,9 +315,9 @@ class Reconciler:
 
     def _want_bodies(self, peer: PeerId, now_us: MonotonicUs) -> None:
         if (want := self.bodies.want(peer, now_us)) is not None:
-            self._say(peer, want)
+            self._send(peer, want)
 
-    def _hear(self, sender: PeerId, untrusted_payload: bytes, now_us: MonotonicUs) -> None:
+    def _on_frame(self, sender: PeerId, untrusted_payload: bytes, now_us: MonotonicUs) -> None:
         try:
             message = parse_untrusted(untrusted_payload)
         except MalformedFrame:
@@ -331,25 +328,27 @@ class Reconciler:
             return
         match message:
             case Probe():
-                self._hear_probe(sender, message, now_us)
+                self._on_probe(sender, message, now_us)
             case WantChains():
-                self._give(sender, self._server.answer_chains(sender, message, now_us))
+                self._send_answer(sender, self._server.answer_chains(sender, message, now_us))
             case Pull():
-                answer = self._server.answer_pull(sender, message, self._shelves, now_us)
-                self._give(sender, answer)
+                answer = self._server.answer_pull(sender, message, self._offers, now_us)
+                self._send_answer(sender, answer)
             case WantDeltas():
-                self._give(sender, self._server.answer_ids(sender, message, now_us))
+                self._send_answer(sender, self._server.answer_ids(sender, message, now_us))
             case Served():
                 self._fetcher.served(sender, message, now_us)
             case _:
-                self._hear_in_session(sender, message, now_us)
+                self._on_session_message(sender, message, now_us)
 
-    def _hear_probe(self, sender: PeerId, probe: Probe, now_us: MonotonicUs) -> None:
-        """One probe each `follow_up_us` a peer, `PROBE_BURST` at once; more are ignored."""
+    def _on_probe(self, sender: PeerId, probe: Probe, now_us: MonotonicUs) -> None:
+        """Queues the reply to a probe. Allows one per `follow_up_us`, with
+        `PROBE_BURST` at once.
+        """
         spent_until = max(self._peers[sender], now_us) + self._config.follow_up_us
         key = (sender, False)
-        is_rash = spent_until - now_us > PROBE_BURST * self._config.follow_up_us
-        if is_rash or not self._has_room(key) or not self._yields(sender, probe):
+        is_over_limit = spent_until - now_us > PROBE_BURST * self._config.follow_up_us
+        if is_over_limit or not self._has_room(key) or not self._should_answer(sender, probe):
             self.ignored_count += 1
             return
         self._peers[sender] = spent_until
@@ -358,8 +357,8 @@ class Reconciler:
             self._jobs.add(self._answer_probe(sender))
         self._probes[sender] = probe
 
-    def _yields(self, sender: PeerId, probe: Probe) -> bool:
-        """Where both probed at once, the lower salt asks and the other answers."""
+    def _should_answer(self, sender: PeerId, probe: Probe) -> bool:
+        """Whether to answer the probe. If both sides probed at once, the lower salt initiates."""
         own = self._sessions.get((sender, True))
         if own is None or own.key:
             return True
@@ -375,18 +374,18 @@ class Reconciler:
             return
         self._drop(key)
         if root == probe.root or self._settled.holds(sender, root, Digest(probe.root), now_us):
-            self._say(sender, Same(probe.session, root == probe.root))
+            self._send(sender, Same(probe.session, root == probe.root))
             if root == probe.root:
                 self._agree(sender)
             return
-        self._stir(now_us)
+        self._reset_interval(now_us)
         session = self._new_session(sender, probe.session, root, now_us)
         session.their_root, session.salt = Digest(probe.root), self._salt()
         session.key = session_key(session.id, session.salt)
         self._sessions[key] = session
-        self._say(sender, self._dialogue.roots(session, ""))
+        self._send(sender, self._dialogue.roots(session, ""))
 
-    def _hear_in_session(
+    def _on_session_message(
         self, sender: PeerId, message: SessionMessage, now_us: MonotonicUs
     ) -> None:
         session = self._session_of(sender, message.session)
@@ -395,7 +394,7 @@ class Reconciler:
             return
         session.messages += 1
         if not isinstance(message, Same):
-            self._stir(now_us)
+            self._reset_interval(now_us)
         if session.messages > self._config.session_messages_max:
             self._end(session)
             return
@@ -406,18 +405,18 @@ class Reconciler:
             self._end(session)
         elif not session.is_busy:
             session.is_busy = True
-            self._jobs.add(self._converse(session))
+            self._jobs.add(self._process_inbox(session))
 
-    def _converse(self, session: Session) -> Work[None]:
-        """Answers what was said in a session, one message after another."""
+    def _process_inbox(self, session: Session) -> Work[None]:
+        """Answers a session's queued messages in order."""
         while session.inbox and not session.is_over:
             message = session.inbox.popleft()
-            answer = self._dialogue.answer(session, message, self._toll(session), self._now_us)
+            answer = self._dialogue.answer(session, message, self._charger(session), self._now_us)
             said = yield from answer
             if session.is_over:
                 return
             for each in said:
-                self._say(session.peer, each)
+                self._send(session.peer, each)
                 if isinstance(each, Done):
                     self._end(session)
             self._conclude(session, message)
@@ -437,14 +436,18 @@ class Reconciler:
             if message.is_equal:
                 self._agree(session.peer)
 
-    def _toll(self, session: Session) -> Toll:
-        """Lines of work are charged to the peer of the session, a check's worth at a time."""
+    def _charger(self, session: Session) -> Toll:
+        """A function that charges lines of work to the session's peer, in whole
+        signature checks.
+        """
 
         def pay(lines: int) -> bool:
             if session.is_over:
                 return False
-            caused = self._caused.get(session.peer, 0) + lines
-            checks, self._caused[session.peer] = divmod(caused, self._config.lines_per_check)
+            caused = self._uncharged_lines.get(session.peer, 0) + lines
+            checks, self._uncharged_lines[session.peer] = divmod(
+                caused, self._config.lines_per_check
+            )
             if checks and not self._charge(session.peer, checks, self._now_us):
                 self.unpaid_count += 1
                 return False
@@ -468,16 +471,16 @@ class Reconciler:
 
     def _agree(self, peer: PeerId) -> None:
         self.uncompared.pop(peer, None)
-        if self._due.pop(peer, None):  # it need not be asked as well, but for lost bodies
+        if self._due.pop(peer, None):  # the pending probe is unnecessary, but bodies may be missing
             self._want_bodies(peer, self._now_us)
         self._flush(peer)
         self._out.append(Agreed(peer))
 
-    def _give(self, peer: PeerId, answer: Answer) -> None:
+    def _send_answer(self, peer: PeerId, answer: Answer) -> None:
         if answer.counts:
-            self._settled.doubt(peer)
+            self._settled.invalidate(peer)
         for message in answer.messages:
-            self._say(peer, message)
+            self._send(peer, message)
         self._out += [Send(peer, frame) for frame in self.notices(peer, answer.forgotten)]
         for namespace, count in answer.counts.items():
             self._tally(peer, namespace)[1] += count
@@ -494,10 +497,10 @@ class Reconciler:
         for taken in moved.taken:
             self._tally(taken.peer, taken.namespace)[0] += taken.count
         for peer, want in moved.asks:
-            self._say(peer, want)
+            self._send(peer, want)
         for peer in moved.finished:
             if peer in self._peers:
                 self._due[peer] = MonotonicUs(now_us + self._config.follow_up_us)
 
-    def _say(self, peer: PeerId, message: Said | WantChains | Pull | Deltas | Served) -> None:
+    def _send(self, peer: PeerId, message: Said | WantChains | Pull | Deltas | Served) -> None:
         self._out.append(Send(peer, message.to_body()))

@@ -1,4 +1,4 @@
-"""What one peer may see of this replica: admissible namespaces only, as digests and heads."""
+"""A peer's view of this replica: digests and heads of the namespaces that it may hold."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ Admissible = Callable[[PeerId, str], bool]
 
 
 class Replica:
-    """Reads with the eyes of a peer; nothing inadmissible is named, counted or digested."""
+    """Reads the store for a peer. Namespaces that it may not hold are never named or hashed."""
 
     def __init__(
         self,
@@ -41,17 +41,17 @@ class Replica:
         self.digests = digests
 
     def namespaces(self, peer: PeerId) -> list[str]:
-        """The namespaces held here that the peer may hold, sorted."""
+        """The stored namespaces that the peer may hold, sorted."""
         return [name for name in self.reader.namespaces() if self.admissible(peer, name)]
 
     def refresh(self, peer: PeerId) -> Work[Digest]:
-        """Brings up to date what the peer may see, and gives one digest over all of it."""
+        """Refreshes the digests of the peer's namespaces and returns `root`."""
         for name in self.namespaces(peer):
             yield from self.digests.refresh_root(name)
         return self.root(peer)
 
     def root(self, peer: PeerId) -> Digest:
-        """The same as of the last refresh."""
+        """One digest over all namespaces that the peer may hold, as of the last refresh."""
         return digest(
             "hive/roots",
             b"".join(
@@ -63,13 +63,13 @@ class Replica:
         )
 
     def page_of_roots(self, peer: PeerId, key: bytes, after: str) -> tuple[tuple[Root, ...], bool]:
-        """The next namespaces behind a name with their session digests, and whether it ends."""
+        """The page of namespace roots after `after`, and whether it is the last."""
         names = [name for name in self.namespaces(peer) if name > after]
         page = tuple(self.session_root(key, name) for name in names[:ROOT_COUNT_MAX])
         return page, len(names) <= ROOT_COUNT_MAX
 
     def session_root(self, key: bytes, namespace: str) -> Root:
-        """A namespace's two digests as one session sees them; of nothing, where none is held."""
+        """A namespace's two digests under the session key. It need not exist in the store."""
         return Root(
             namespace,
             short(key, self.digests.heads(namespace)),
@@ -77,32 +77,32 @@ class Replica:
         )
 
     def few_heads(self, namespace: str) -> tuple[Head, ...] | None:
-        """All heads by chain; None where they are too many to compare."""
+        """All heads, sorted by log, or None if there are too many to compare."""
         heads = self.reader.heads(namespace, HEADS_COMPARED_MAX + 1)
         return heads if len(heads) <= HEADS_COMPARED_MAX else None
 
     def slots(self, key: bytes, heads: Sequence[Head]) -> bytes:
-        """The 256 session digests of these heads."""
+        """The 256 slot digests of these heads under the session key."""
         return b"".join(short(key, slot, SLOT_BYTES) for slot in slot_digests(heads))
 
     def diverges(self, entry: HeadEntry) -> bool:
-        """Whether another delta is held at a peer's head: a fork, in one of the two logs."""
+        """Whether a different delta is stored at the position of a peer's head, which is a fork."""
         held = self.reader.at(Digest(entry.chain), entry.sequence)
         return held is not None and held != entry.delta
 
 
 def entry_of(head: Head) -> HeadEntry:
-    """A head as it travels."""
+    """The wire form of a head."""
     return HeadEntry(head.chain, head.sequence, head.delta)
 
 
 def is_in(slots: bytes, slot: int) -> bool:
-    """Whether a bitmap names a slot."""
+    """Whether the slot's bit is set in the bitmap."""
     return bool(slots[slot >> 3] >> (slot & 7) & 1)
 
 
 def bitmap(slots: Iterable[int]) -> bytes:
-    """The bitmap that names these slots."""
+    """A bitmap with the bits of these slots set."""
     octets = bytearray(SLOT_COUNT // 8)
     for slot in slots:
         octets[slot >> 3] |= 1 << (slot & 7)
@@ -110,5 +110,5 @@ def bitmap(slots: Iterable[int]) -> bytes:
 
 
 def cut(run: bytes, size: int = SHORT_BYTES) -> list[bytes]:
-    """A run of octets cut into items of one size; an incomplete last one is dropped."""
+    """Splits bytes into items of `size`, dropping an incomplete last one."""
     return [run[start : start + size] for start in range(0, len(run) - size + 1, size)]

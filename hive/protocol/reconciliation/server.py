@@ -1,4 +1,6 @@
-"""Answers asks for deltas: admissible ones only, in chain order, within a budget a peer."""
+"""Serves requests for deltas: only those that the peer may hold, in log order, within
+its budget.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +21,12 @@ from hive.wire.clock import MonotonicUs
 from hive.wire.ids import DeltaId, Digest, PeerId
 
 _PAGE_FIRST: Final = 32
-"""Deltas of a chain read at first, then twice as many: who may draw little has little read."""
+"""Deltas in the first read of a log. It then doubles, so a small budget causes little reading."""
 
 
 @dataclass(slots=True)
 class Answer:
-    """Messages that answer an ask, in order, and how many deltas of each namespace they hold."""
+    """The messages that answer a request, and the number of deltas per namespace in them."""
 
     messages: list[Deltas | Served]
     counts: dict[str, int]
@@ -32,7 +34,7 @@ class Answer:
 
 
 class Server:
-    """What this replica gives to others."""
+    """Serves this replica's deltas to peers, with a byte budget per peer."""
 
     def __init__(self, config: ReconciliationConfig, replica: Replica) -> None:
         self._config = config
@@ -42,11 +44,11 @@ class Server:
         self.throttled_count = 0
 
     def forget(self, peer: PeerId) -> None:
-        """Drops the budget of a peer that is gone."""
+        """Drops the budget of a peer that disconnected."""
         self._buckets.pop(peer, None)
 
     def answer_chains(self, peer: PeerId, want: WantChains, now_us: MonotonicUs) -> Answer:
-        """The deltas of the asked ranges as far as the bounds reach, then how far they reached."""
+        """Serves the requested ranges up to the limits, followed by `Served`."""
         parcel = Parcel(self._config, self._allowance(peer, now_us))
         done, sequence = 0, 0
         for piece in want.ranges:
@@ -60,7 +62,7 @@ class Server:
         return answer
 
     def answer_ids(self, peer: PeerId, want: WantDeltas, now_us: MonotonicUs) -> Answer:
-        """The deltas of these ids; before a forgotten one the forgets that bind it."""
+        """Serves deltas by id. A forgotten delta comes with the forgets that apply to it."""
         allowance = self._allowance(peer, now_us)
         parcel = Parcel(self._config, allowance)
         held = self._read(want.ids, allowance)
@@ -73,8 +75,7 @@ class Server:
         return self._close(peer, parcel)
 
     def _read(self, ids: Sequence[bytes], bytes_max: int) -> list[Held]:
-        """What is held of these, each once, and no more of it than may be given: a message of
-        1,024 ids could ask for 128 MiB."""
+        """Reads each stored id once, up to `bytes_max`. 1,024 ids could otherwise read 128 MiB."""
         held: list[Held] = []
         found = (each for id in dict.fromkeys(ids) for each in self._with_forgets(DeltaId(id)))
         while bytes_max > 0 and (each := next(found, None)) is not None:
@@ -83,7 +84,7 @@ class Server:
         return held
 
     def answer_pull(self, peer: PeerId, want: Pull, shelves: Offers, now_us: MonotonicUs) -> Answer:
-        """What was laid out for the peer, from a place on, then how far that reached."""
+        """Serves a range of the peer's offer, followed by `Served`."""
         parcel, reached, given = Parcel(self._config, self._allowance(peer, now_us)), want.first, 0
         count = min(want.count, self._config.ask_deltas_max)
         for id in shelves.page(peer, want.session, want.namespace, want.first, count):
@@ -96,7 +97,7 @@ class Server:
                 break
             reached, given = reached + 1, given + bool(each)
             if chain:
-                shelves.note_given(peer, id, chain, now_us)
+                shelves.note_sent(peer, id, chain, now_us)
         answer = self._close(peer, parcel)
         answer.messages.append(Served(want.ask, reached, given))
         return answer
@@ -105,7 +106,7 @@ class Server:
         return self._replica.admissible(peer, held.delta.header.namespace)
 
     def _pack_range(self, peer: PeerId, piece: ChainRange, parcel: Parcel) -> int:
-        """Packs what is held of a range; gives the first position not reached."""
+        """Packs the stored part of a range, and returns the first position not served."""
         reader, chain = self._replica.reader, Digest(piece.chain)
         head = reader.head(chain)
         if head is None or not self._replica.admissible(peer, head.namespace):
@@ -128,7 +129,7 @@ class Server:
         return piece.last + 1
 
     def _first_position(self, chain: Digest, piece: ChainRange) -> int:
-        """Where to begin: earlier than asked, if the asker's log forked before its gap."""
+        """The first position to serve: earlier than requested if the peer's log has forked."""
         if piece.first > 1 and piece.previous:
             before = self._replica.reader.at(chain, piece.first - 1)
             if before is not None and not before.startswith(piece.previous):

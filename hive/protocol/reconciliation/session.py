@@ -1,4 +1,4 @@
-"""One exchange with one peer, from `Probe` to `Done`."""
+"""The state of one session with one peer, from `Probe` to `Done`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hive.wire.ids import Digest, PeerId, digest
 
 @dataclass(slots=True)
 class Comparison:
-    """How far one namespace got; `moved`: its heads showed something that will be transferred."""
+    """The progress of one namespace. `moved` means that its heads showed deltas to transfer."""
 
     has_heads: bool = False
     states_differ: bool = False
@@ -22,7 +22,7 @@ class Comparison:
 
 @dataclass(frozen=True, slots=True)
 class Dirty:
-    """A time bucket that differs, and how much each side holds in it."""
+    """A time bucket that differs, with each side's number of deltas in it."""
 
     number: int
     own_count: int
@@ -30,17 +30,18 @@ class Dirty:
 
     @property
     def count(self) -> int:
-        """The more of both."""
+        """The larger of the two counts."""
         return max(self.own_count, self.their_count)
 
 
 @dataclass(slots=True, eq=False)
 class Session:
-    """What must be remembered between two messages; the key is empty until both salts are known.
+    """A session's state between messages. `key` is empty until both salts are known.
 
-    `awaiting` counts answers still due to the initiator; `found` what this side asked for because
-    of it; `dirty` holds what the initiator has still to compare by ids, oldest first, and `window`
-    the part that is being compared. `inbox` holds what was said while an answer is in the making.
+    `is_own` means that this node is the initiator. `awaiting` counts the replies that it still
+    expects. `found` counts the fetches that the session queued. `dirty` holds the buckets still to
+    compare by id, oldest first, and `window` those being compared. `inbox` queues the messages that
+    arrive while a reply is being computed.
     """
 
     peer: PeerId
@@ -64,5 +65,5 @@ class Session:
 
 
 def session_key(initiator_salt: bytes, responder_salt: bytes) -> bytes:
-    """What keys the short digests and ids of a session; 32 bytes."""
+    """The 32-byte key for a session's short digests and ids."""
     return digest("hive/reconciliation-session", initiator_salt + responder_salt)

@@ -1,4 +1,4 @@
-"""Roots that differ for good: who compared everything and found nothing to exchange rests."""
+"""Remembers roots that differ although a full comparison found nothing to exchange."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from hive.wire.clock import MonotonicUs
 from hive.wire.ids import Digest, PeerId
 
 _Roots: TypeAlias = tuple[Digest, Digest]
-"""Our root and theirs."""
+"""This node's root and the peer's."""
 
 
 class Settled:
-    """For each peer the roots that are known to stay apart, and until when that is believed.
+    """For each peer, a pair of roots that need not be compared again, and until when.
 
-    A session that was full left names out, and the next one begins behind them: only where both
-    roots stood still over all of these was everything compared.
+    A full session leaves namespaces for the next one. The comparison is complete only if both roots
+    stayed the same across all of those sessions.
     """
 
     def __init__(self, config: ReconciliationConfig) -> None:
@@ -26,16 +26,16 @@ class Settled:
         self._unfinished: dict[PeerId, _Roots | None] = {}
 
     def forget(self, peer: PeerId) -> None:
-        """The peer is gone."""
-        self.doubt(peer)
+        """Drops all state for a peer that disconnected."""
+        self.invalidate(peer)
         self._unfinished.pop(peer, None)
 
-    def doubt(self, peer: PeerId) -> None:
-        """It was given something, or somebody wants to know: comparing may be of use again."""
+    def invalidate(self, peer: PeerId) -> None:
+        """Allows a new comparison, because the peer was sent deltas or one was requested."""
         self._until.pop(peer, None)
 
     def compared(self, session: Session, own_root: Digest, now_us: MonotonicUs) -> None:
-        """The initiator compared what a session holds; `own_root` is ours by now."""
+        """Records the end of a session as the responder. `own_root` is the current root."""
         peer, roots = session.peer, (session.own_root, session.their_root)
         began_with = self._unfinished.pop(peer, roots)
         is_still = session.found == 0 and own_root == session.own_root and began_with == roots
@@ -45,6 +45,6 @@ class Settled:
             self._until[peer] = (roots, MonotonicUs(now_us + self._config.settled_us))
 
     def holds(self, peer: PeerId, own: Digest, theirs: Digest, now_us: MonotonicUs) -> bool:
-        """Whether to compare these roots would be in vain."""
+        """Whether these roots are known to differ with nothing to exchange."""
         known = self._until.get(peer)
         return known is not None and known[0] == (own, theirs) and now_us < known[1]

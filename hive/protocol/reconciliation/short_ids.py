@@ -1,8 +1,8 @@
-"""Session ids: eight bytes that stand for one (id, state) pair inside one session.
+"""Session ids: 8-byte hashes that stand for (id, state) pairs within one session.
 
-SipHash-2-4 (Aumasson and Bernstein, INDOCRYPT 2012) over the 33 bytes of a pair, computed for a
-whole page of the time index at once. The key comes from the salts of both sides, so whoever
-chooses deltas cannot choose their session ids; a clash by accident is gone in the next session.
+They are SipHash-2-4 (Aumasson and Bernstein, INDOCRYPT 2012) of the pair's 33 bytes, vectorised
+over a page of the time index. The key comes from both sides' salts, so an author cannot choose the
+session ids of its deltas, and an accidental collision disappears in the next session.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ _SHIFTS: Final = {bits: np.uint64(bits) for bits in (13, 16, 17, 21, 32, 43, 47,
 
 
 def rows_of(lines: bytes) -> NDArray[np.uint8]:
-    """A page of the time index as rows: stamp, id, state."""
+    """A page of the time index as an array with one row (timestamp, id, state) per line."""
     return np.frombuffer(lines, np.uint8).reshape(-1, LINE_BYTES)
 
 
 def session_ids(key: bytes, rows: NDArray[np.uint8]) -> Numbers:
-    """The session id of every row, in their order."""
+    """The session id of every row, in order."""
     ids = np.ascontiguousarray(rows[:, _STAMP_BYTES:-1]).view("<u8").astype(np.uint64)
     words = [ids[:, word] for word in range(_ID_WORDS)]
     words.append(rows[:, -1].astype(np.uint64) | _LENGTH)
@@ -53,34 +53,34 @@ def session_ids(key: bytes, rows: NDArray[np.uint8]) -> Numbers:
 def _round(state: list[Numbers]) -> None:
     a, b, c, d = state
     a += b
-    b = _turn(b, 13, 51) ^ a
-    a = _turn(a, 32, 32)
+    b = _rotate(b, 13, 51) ^ a
+    a = _rotate(a, 32, 32)
     c += d
-    d = _turn(d, 16, 48) ^ c
+    d = _rotate(d, 16, 48) ^ c
     a += d
-    d = _turn(d, 21, 43) ^ a
+    d = _rotate(d, 21, 43) ^ a
     c += b
-    b = _turn(b, 17, 47) ^ c
-    state[:] = a, b, _turn(c, 32, 32), d
+    b = _rotate(b, 17, 47) ^ c
+    state[:] = a, b, _rotate(c, 32, 32), d
 
 
-def _turn(word: Numbers, left: int, right: int) -> Numbers:
+def _rotate(word: Numbers, left: int, right: int) -> Numbers:
     return (word << _SHIFTS[left]) | (word >> _SHIFTS[right])
 
 
 def pack(ids: Numbers) -> bytes:
-    """Session ids as they travel, eight bytes each."""
+    """The wire form of session ids, eight bytes each."""
     return ids.astype("<u8").tobytes()
 
 
 def unpack_untrusted(untrusted_run: bytes) -> Numbers:
-    """A run of session ids; an incomplete last one is dropped."""
+    """Decodes packed session ids, dropping an incomplete last one."""
     whole = untrusted_run[: len(untrusted_run) // 8 * 8]
     return np.frombuffer(whole, "<u8").astype(np.uint64)
 
 
 def is_among(items: Numbers, some: Numbers) -> NDArray[np.bool_]:
-    """Which of many items are among some others; sorts the others only."""
+    """A mask of the `items` that are in `some`. Only `some` is sorted."""
     if not len(some):
         return np.zeros(len(items), np.bool_)
     ordered = np.sort(some)

@@ -1,8 +1,8 @@
-"""Long work cut into slices, so that no call of `handle` takes long.
+"""Splits long work into time slices, so that each call of `handle` is short.
 
-A job is a generator that notes what it did by `Slice.spend` and yields when its slice is used up.
-Jobs take turns; between two slices passes `slice_pause_us`, in which the driver does everything
-else. What fits into one slice is done at once.
+A job is a generator that reports its work with `Slice.spend` and yields when the slice is used up.
+Jobs run round-robin, with `slice_pause_us` between slices for the driver's other work. A job that
+fits in one slice finishes immediately.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ Work = Generator[None, None, T]
 
 
 class Slice:
-    """What is left of the present slice, in lines of the time index."""
+    """The work left in the current slice, in lines of the time index."""
 
     def __init__(self) -> None:
         self._left = 0
         self.spent_count = 0
 
     def begin(self, lines: int) -> None:
-        """Opens the next slice."""
+        """Starts a new slice of `lines`."""
         self._left = lines
 
     def spend(self, lines: int) -> None:
-        """Notes work done."""
+        """Deducts finished work from the slice."""
         self._left -= lines
         self.spent_count += lines
 
@@ -40,7 +40,7 @@ class Slice:
 
 
 class Jobs:
-    """Jobs in turn, one slice a call."""
+    """A round-robin queue of jobs, which runs one slice per call."""
 
     def __init__(self, slice: Slice, lines: int, pause_us: int) -> None:
         self._slice = slice
@@ -54,15 +54,14 @@ class Jobs:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the next slice is due; None: nothing is to be done."""
+        """When the next slice is due, or None if there are no jobs."""
         return self._next_at if self._jobs else None
 
     def add(self, job: Work[None]) -> None:
-        """Queues a job."""
         self._jobs.append(job)
 
     def run(self, now_us: MonotonicUs) -> None:
-        """One slice of what is queued, if one is due."""
+        """Runs queued jobs for one slice, if one is due."""
         if now_us < self._next_at:
             return
         self._slice.begin(self._lines)
@@ -78,7 +77,7 @@ class Jobs:
 
 
 def finish(work: Work[T], slice: Slice, lines: int = 1 << 30) -> T:
-    """Does all of a work at once, for tools and tests."""
+    """Runs `work` to completion without pausing. For tools and tests."""
     slice.begin(lines)
     while True:
         try:

@@ -1,10 +1,10 @@
-"""The third step: which ids differ in the buckets that differ.
+"""Step three: finds the ids that differ within the differing buckets.
 
-The initiator takes the dirty buckets oldest first in windows of bounded size. Where one side
-holds little there, that side lists its session ids (8 bytes each); else the initiator sends coded
-symbols (12 bytes, about 1.4 a difference, see `iblt`) until the responder has peeled them all, or
-until a list would have been cheaper. Either way both sides then know what the other lacks, and
-lay it out to be pulled. Session ids are hints: what is pulled is full deltas, judged by ingress.
+The initiator groups the buckets, oldest first, into *windows* of bounded size. If one side has few
+deltas in a window, it lists its session ids (8 bytes each). Otherwise the initiator sends coded
+symbols (12 bytes each, about 1.4 per difference; see `iblt`) until the responder has decoded them
+or a list would be cheaper. Each side then knows what the other lacks, and adds it to an offer for
+the other to pull. Session ids are only hints: the pulled deltas must still pass ingress.
 """
 
 from __future__ import annotations
@@ -52,14 +52,16 @@ from hive.wire.ids import PeerId
 Said = Ids | WantIds | CodedSymbols | WantSymbols | Found | LaidOut | Done
 
 SYMBOLS_FIRST: Final = 16
-"""Coded symbols sent at least at first: enough for 8 differences."""
+"""The fewest coded symbols in the first message. Enough for 8 differences."""
 
 SYMBOLS_DOUBLED_MAX: Final = 128
-"""Up to here they are doubled each time: one round trip costs more than some hundred bytes."""
+"""Below this count the symbols double each time, as a round trip costs more than the
+extra bytes.
+"""
 
 
 class WindowsStep:
-    """Compares the ids of dirty buckets, window by window."""
+    """Compares the ids in differing buckets, one window at a time."""
 
     def __init__(
         self,
@@ -72,7 +74,7 @@ class WindowsStep:
         self._config = config
         self._replica = replica
         self._fetcher = fetcher
-        self._shelves = shelves
+        self._offers = shelves
         self._org_of = org_of
         self._open: list[Session] = []
         self.refused_count = 0
@@ -80,7 +82,7 @@ class WindowsStep:
     # The initiator.
 
     def start(self, session: Session, toll: Toll) -> Work[list[Said]]:
-        """Opens the next window; nothing where none is left."""
+        """Starts the next window. Returns no message if none is left or there is no room."""
         session.window = None
         while session.dirty and self._has_room(session):
             window = self._next_window(session)
@@ -92,10 +94,10 @@ class WindowsStep:
         session.dirty.clear()
         return []
 
-    def hear_want_symbols(
+    def on_want_symbols(
         self, session: Session, message: WantSymbols, toll: Toll
     ) -> Work[list[Said]]:
-        """More symbols, or lists where those would have been cheaper."""
+        """Sends more symbols, or switches to a list once that is cheaper."""
         window = self._window(session, message.namespace)
         if window is None or not len(window.symbols) or message.first != len(window.symbols):
             return []
@@ -103,20 +105,20 @@ class WindowsStep:
         is_small = sent < SYMBOLS_DOUBLED_MAX
         more = sent + (sent if is_small else sent // self._config.symbols_growth)
         if more * SYMBOL_BYTES > self._list_bytes(window) or more > self._config.symbols_max:
-            return self._lists(session, window)
+            return self._switch_to_list(session, window)
         if not (yield from code(window, more, self._replica.digests.slice, toll)):
             return []
         return [self._coded(session, window, sent)]
 
-    def hear_found(
+    def on_found(
         self, session: Session, message: Found, toll: Toll, now_us: MonotonicUs
     ) -> Work[list[Said]]:
-        """Lays out what the other side lacks, notes what to pull, goes on with the next window."""
+        """Offers what the peer lacks, queues its offer for pulling, and starts the next window."""
         window = self._window(session, message.namespace)
         if window is None or window.elements is None:
             return []
-        count = self._lay_out_named(session, window, message, now_us)
-        self._note_laid_out(session, message.namespace, message.laid_out, now_us)
+        count = self._offer_requested(session, window, message, now_us)
+        self._queue_pull(session, message.namespace, message.laid_out, now_us)
         if not session.is_own:
             session.window = None
             return [LaidOut(session.id, message.namespace, count)]
@@ -124,25 +126,25 @@ class WindowsStep:
         session.awaiting -= 1
         return said + (yield from self.start(session, toll))
 
-    def hear_laid_out(
+    def on_laid_out(
         self, session: Session, message: LaidOut, toll: Toll, now_us: MonotonicUs
     ) -> Work[list[Said]]:
-        """Notes what to pull; on the initiator's side the window is done."""
-        self._note_laid_out(session, message.namespace, message.count, now_us)
+        """Queues the peer's offer for pulling. For the initiator, this ends the window."""
+        self._queue_pull(session, message.namespace, message.count, now_us)
         if not session.is_own or self._window(session, message.namespace) is None:
             return []
         session.awaiting -= 1
         return (yield from self.start(session, toll))
 
-    # Both.
+    # Both roles.
 
-    def hear_ids(
+    def on_ids(
         self, session: Session, message: Ids, toll: Toll, now_us: MonotonicUs
     ) -> Work[list[Said]]:
-        """Takes a page of a list; at its end says what was found."""
+        """Collects a page of the peer's list, and replies with `Found` after the last."""
         is_new = bool(message.numbers) and not session.is_own
         window = (
-            self._answering(session, message)
+            self._open_window(session, message)
             if is_new
             else self._window(session, message.namespace)
         )
@@ -160,20 +162,20 @@ class WindowsStep:
 
     # The responder.
 
-    def hear_want_ids(self, session: Session, message: WantIds, toll: Toll) -> Work[list[Said]]:
-        """Lists what is held in the buckets."""
-        window = self._answering(session, message)
+    def on_want_ids(self, session: Session, message: WantIds, toll: Toll) -> Work[list[Said]]:
+        """Replies with the session ids of this node's deltas in the buckets."""
+        window = self._open_window(session, message)
         if window is None or (yield from self._read(session, window, toll)) is None:
             return [Done(session.id)]
         return list(self._pages(session, window))
 
-    def hear_symbols(
+    def on_symbols(
         self, session: Session, message: CodedSymbols, toll: Toll, now_us: MonotonicUs
     ) -> Work[list[Said]]:
-        """Peels what the symbols so far show; asks for more until nothing is left."""
+        """Decodes the symbols received so far, and replies with `Found` or asks for more."""
         window = session.window
         if message.first == 0:
-            window = self._answering(session, message)
+            window = self._open_window(session, message)
         if window is None or window.namespace != message.namespace:
             return [Done(session.id)]
         if message.first != len(window.heard) or not message.symbols:
@@ -194,7 +196,7 @@ class WindowsStep:
             return [WantSymbols(session.id, message.namespace, count)]
         return [self._found(session, window, own, shown, now_us, is_listed=False)]
 
-    # Parts.
+    # Helpers.
 
     def _has_room(self, session: Session) -> bool:
         self._open = [each for each in self._open if each.window is not None and not each.is_over]
@@ -207,8 +209,10 @@ class WindowsStep:
         return True
 
     def _make_room(self, peer: PeerId) -> bool:
-        """The organisation that holds most windows gives its oldest to one that will not have more:
-        who lists ids and never comes to an end would else hold all of them."""
+        """Closes the oldest window of the organisation with the most, if it has two more.
+
+        Otherwise peers that never finish their lists could hold every window.
+        """
         orgs = [self._org_of(each.peer) for each in self._open]
         counts = Counter(orgs)
         org, most = counts.most_common(1)[0]
@@ -241,7 +245,7 @@ class WindowsStep:
             return []
         first = max(SYMBOLS_FIRST, window.differences_min * 3 // 2)
         if 2 * first * SYMBOL_BYTES >= self._list_bytes(window) or first > self._config.symbols_max:
-            return self._lists(session, window)
+            return self._switch_to_list(session, window)
         if not (yield from code(window, first, self._replica.digests.slice, toll)):
             return []
         return [self._coded(session, window, 0)]
@@ -249,8 +253,8 @@ class WindowsStep:
     def _list_bytes(self, window: Window) -> int:
         return SHORT_BYTES * min(window.own_count, window.their_count)
 
-    def _lists(self, session: Session, window: Window) -> list[Said]:
-        """From now on by lists: that of the side that holds less."""
+    def _switch_to_list(self, session: Session, window: Window) -> list[Said]:
+        """Switches to a list of ids, which the side with fewer deltas sends."""
         if window.own_count <= window.their_count:
             return list(self._pages(session, window))
         steps = steps_of(window.numbers)
@@ -282,8 +286,10 @@ class WindowsStep:
         window = session.window
         return window if window is not None and window.namespace == namespace else None
 
-    def _answering(self, session: Session, message: Ids | WantIds | CodedSymbols) -> Window | None:
-        """The window that the initiator opens with this message."""
+    def _open_window(
+        self, session: Session, message: Ids | WantIds | CodedSymbols
+    ) -> Window | None:
+        """Opens the window that the initiator's message names, if there is room."""
         session.window = None
         numbers = numbers_of_untrusted(message.numbers, message.level)
         if numbers and self._has_room(session):
@@ -312,11 +318,14 @@ class WindowsStep:
         *,
         is_listed: bool,
     ) -> Found:
-        """What `shown` (a list of the other side, or the differences) says about both sides."""
+        """Offers what the peer lacks and reports what this node lacks.
+
+        `shown` is the peer's list if `is_listed`, and otherwise the symmetric difference.
+        """
         is_shown = is_among(own.shorts, shown)
         is_unknown = ~is_among(shown, own.shorts[is_shown])
         lacked = own.ids_at(~is_shown if is_listed else is_shown)
-        count = self._lay_out(session, window.namespace, lacked, now_us)
+        count = self._offer(session, window.namespace, lacked, now_us)
         unknown = pack(shown[is_unknown])
         places = np.packbits(is_unknown, bitorder="little").tobytes() if is_listed else b""
         if not is_listed or len(unknown) <= len(places) or len(places) > PLACE_BYTES_MAX:
@@ -327,7 +336,7 @@ class WindowsStep:
             session.window = None
         return Found(session.id, window.namespace, count, unknown, places)
 
-    def _lay_out_named(
+    def _offer_requested(
         self, session: Session, window: Window, message: Found, now_us: MonotonicUs
     ) -> int:
         assert window.elements is not None
@@ -339,12 +348,12 @@ class WindowsStep:
             mask[: len(named)] = named
         else:
             mask = is_among(own.shorts, unpack_untrusted(message.ids))
-        return self._lay_out(session, window.namespace, own.ids_at(mask), now_us)
+        return self._offer(session, window.namespace, own.ids_at(mask), now_us)
 
-    def _lay_out(self, session: Session, namespace: str, ids: bytes, now_us: MonotonicUs) -> int:
-        return self._shelves.lay_out(session.peer, session.id, namespace, ids, now_us)
+    def _offer(self, session: Session, namespace: str, ids: bytes, now_us: MonotonicUs) -> int:
+        return self._offers.add(session.peer, session.id, namespace, ids, now_us)
 
-    def _note_laid_out(
+    def _queue_pull(
         self, session: Session, namespace: str, count: int, now_us: MonotonicUs
     ) -> None:
         if count and self._fetcher.add_parcel(session.peer, session.id, namespace, count):

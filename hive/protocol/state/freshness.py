@@ -28,24 +28,25 @@ from hive.wire.ids import Digest, Inception, RecordId
 
 NEVER_US: Final = 10**15
 JUMP_US: Final = SECOND_US
-"""More than wall and monotonic time drift apart between two statements."""
+"""A bound on how far the wall and monotonic clocks drift apart between two statements."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FreshnessConfig:
-    """How often statements are made and how old they may be."""
+    """How often freshness statements are signed, and how old they may be."""
 
     interval_us: int = 10 * SECOND_US
-    """Between two statements of one issuer. Less costs traffic, more delays revocation."""
+    """Time between two statements of one issuer. Higher values delay revocation."""
     gather_us: int = 300 * MILLISECOND_US
-    """How long, at most, what was heard waits for more before it is told on. All issuers sign at
-    the same turns of the clock, so theirs travel together; more delays each hop. 0.05–1 s."""
+    """The longest time that a statement is held for batching before it is forwarded. All issuers
+    sign at the same tick, so their statements travel together. It adds delay to each hop. 0.05–1 s.
+    """
     age_us_max: int = 40 * SECOND_US
-    """Own writes are refused beyond this age. Less refuses sooner in a partition."""
+    """Local writes are refused beyond this age. Lower values stop them sooner in a partition."""
     clock_ahead_us_max: int = 60 * SECOND_US
-    """Own clock is called ahead when attested time lags it by more than this."""
+    """The local clock counts as ahead if the issuers' time lags it by more than this."""
     covered_root_count_max: int = 64
-    """Revocation roots remembered as held."""
+    """Revocation roots remembered as completely held."""
 
     def __post_init__(self) -> None:
         if not 0 < self.interval_us < self.age_us_max:
@@ -55,19 +56,19 @@ class FreshnessConfig:
 
 
 @dataclass(slots=True)
-class _Heard:
+class _Received:
     index: int
     at_ms: int
     root: Digest
     heard_at: MonotonicUs
     heard_wall_us: int
     is_prompt: bool
-    """Whether it was made at most one interval before it was heard."""
+    """Whether it directly followed its predecessor, and so was at most one interval old."""
 
     def ahead_us(self, now: Now) -> int | None:
-        """How far ahead it shows this clock to be; None where it shows nothing.
+        """How far ahead the statement shows the local clock to be, or None if it shows nothing.
 
-        Of one that may have been old when it came, only a jump of the clock since tells.
+        A statement that may have been old on arrival can show only a later jump of the clock.
         """
         jumped_us = now.wall_us - self.heard_wall_us - (now.monotonic_us - self.heard_at)
         if self.is_prompt:
@@ -76,109 +77,112 @@ class _Heard:
 
 
 class Freshness:
-    """The newest statement of each issuer that counts."""
+    """The newest freshness statement of each issuer, and the resulting age."""
 
     def __init__(self, config: FreshnessConfig, trust: TrustState) -> None:
         self.config = config
         self._trust = trust
-        self._heard: dict[Inception, _Heard] = {}
-        self._stood: dict[Inception, _Heard] = {}
-        """The last of each that counted, for as long as the newest does not yet."""
+        self._latest: dict[Inception, _Received] = {}
+        self._previous: dict[Inception, _Received] = {}
+        """Each issuer's last statement that counted, used while its newest does not count yet."""
         self._covered: dict[Digest, None] = {}
-        self._lacking: dict[Inception, dict[RecordId, None]] = {}  # of the list each stated last
-        self._crowded_out: dict[RecordId, RecordId] = {}  # each by the record that is not held
+        self._lacking: dict[Inception, dict[RecordId, None]] = {}  # from each issuer's last list
+        self._unstorable: dict[RecordId, RecordId] = {}  # revocation -> the record that it lacks
         self._own_issuers: tuple[Inception, ...] = ()
 
     def own(self, issuers: tuple[Inception, ...]) -> None:
-        """Names the issuers whose keys this node holds: they tell nothing about its clock."""
+        """Sets the issuers whose keys this node holds. They say nothing about its clock."""
         self._own_issuers = issuers
 
     def hear(self, statement: Signed[FreshnessRecord], now: Now) -> bool:
-        """Takes an admitted statement; False where a newer one of that issuer is known.
+        """Records an admitted statement. Returns False if it is not the issuer's newest.
 
-        One that was admitted while this clock was ahead, and is told again, says nothing now.
+        A statement from the future, admitted while the local clock was ahead, is ignored too.
         """
         record = statement.record
         issuer = Inception(record.issuer)
-        before = self._heard.get(issuer)
+        before = self._latest.get(issuer)
         if before is not None and record.index <= before.index:
             return False
         if not has_begun(record, now.wall_us // MILLISECOND_US):
             return False
         if before is not None and not self.lacks(before.root):
-            self._stood[issuer] = before
+            self._previous[issuer] = before
         is_prompt = before is not None and record.index == before.index + 1
         root = Digest(record.revocation_root)
         if root == self._trust.revocation_root():
             self._cover(root)
-        self._heard[issuer] = _Heard(
+        self._latest[issuer] = _Received(
             record.index, record.at_ms, root, now.monotonic_us, now.wall_us, is_prompt
         )
         return True
 
     def lacks(self, root: Digest) -> bool:
-        """Whether revocations under this root may be unknown here: ask for the list."""
+        """Whether some revocations under this root may be missing, so the list is needed."""
         return root != self._trust.revocation_root() and root not in self._covered
 
     def cover(self, ids: tuple[RecordId, ...]) -> tuple[RecordId, ...]:
-        """Takes a list of revocations: marks its root where all are held, else names the rest.
+        """Returns the revocations to fetch from a list. If there are none, marks its root as held.
 
-        Only roots that an issuer stated are remembered: a peer's own lists would crowd them out.
+        Only roots that an issuer stated are remembered, so that a peer's own lists cannot evict
+        them.
         """
         lacking = tuple(record for record in ids if self._trust.signed(record) is None)
-        unknown = tuple(record for record in lacking if not self._is_crowded_out(record))
+        unknown = tuple(record for record in lacking if not self._is_unstorable(record))
         known_count = len(ids) - len(lacking)
         if known_count > self._trust.revocation_index or list(ids) != sorted(ids):
             return unknown
         root = merkle.root(ids)
-        issuers = [issuer for issuer, heard in self._heard.items() if heard.root == root]
+        issuers = [issuer for issuer, heard in self._latest.items() if heard.root == root]
         if issuers:
             self._lacking |= {issuer: dict.fromkeys(lacking) for issuer in issuers}
-            noted = self._crowded_out.items()
-            self._crowded_out = {each: by for each, by in noted if self._is_listed(each)}
+            noted = self._unstorable.items()
+            self._unstorable = {each: by for each, by in noted if self._is_listed(each)}
             if not unknown:
                 self._cover(root)
         return unknown
 
     def _cover(self, root: Digest) -> None:
-        """Remembers a root; those that are stated now are crowded out by none."""
+        """Remembers a root as held. Roots in current statements are never evicted."""
         if len(self._covered) >= self.config.covered_root_count_max:
-            stated = dict.fromkeys(heard.root for heard in self._heard.values())
+            stated = dict.fromkeys(heard.root for heard in self._latest.values())
             self._covered = {each: None for each in self._covered if each in stated}
         self._covered[root] = None
 
     def crowd_out(self, revocation: RecordId, absent: RecordId) -> None:
-        """Notes that a revocation cannot be held while a record is not, which it may be itself.
+        """Records that a revocation cannot be stored while `absent` (possibly itself) is missing.
 
-        Only of what issuers list, so that whoever signs more and more of them fills no memory.
+        Only revocations that an issuer listed are recorded, which bounds the memory used.
         """
         if self._is_listed(revocation):
-            self._crowded_out[revocation] = absent
+            self._unstorable[revocation] = absent
 
-    def _is_crowded_out(self, revocation: RecordId) -> bool:
-        absent = self._crowded_out.get(revocation)
+    def _is_unstorable(self, revocation: RecordId) -> bool:
+        absent = self._unstorable.get(revocation)
         return absent is not None and self._trust.signed(absent) is None
 
     def _is_listed(self, revocation: RecordId) -> bool:
         return any(revocation in listed for listed in self._lacking.values())
 
-    def _counting(self) -> list[_Heard]:
+    def _counting(self) -> list[_Received]:
         named = map(self._counting_of, map(Inception, self._trust.freshness_issuers))
         return [heard for heard in named if heard is not None]
 
-    def _counting_of(self, issuer: Inception) -> _Heard | None:
-        """The newest statement; while its revocations are fetched the one before, which ages."""
-        heard = self._heard.get(issuer)
-        return self._stood.get(issuer) if heard is not None and self.lacks(heard.root) else heard
+    def _counting_of(self, issuer: Inception) -> _Received | None:
+        """The issuer's newest statement, or the previous one while revocations are
+        being fetched.
+        """
+        heard = self._latest.get(issuer)
+        return self._previous.get(issuer) if heard is not None and self.lacks(heard.root) else heard
 
     def age_us(self, now: Now) -> int:
-        """The age of this peer's knowledge in microseconds; `NEVER_US` where there is none."""
+        """The age of this peer's knowledge of revocations, or `NEVER_US` if it has none."""
         ages = sorted(_age_us(heard, now) for heard in self._counting())
         needed = self._trust.freshness_threshold
         return ages[needed - 1] if len(ages) >= needed else NEVER_US
 
     def described(self, now: Now) -> str:
-        """The same for people."""
+        """`age_us` as a sentence for users."""
         age_us = self.age_us(now)
         if age_us >= NEVER_US:
             return "fewer issuers have sent statements than the root requires"
@@ -198,16 +202,18 @@ class Freshness:
         return self.age_us(now) <= self.config.age_us_max
 
     def index(self, now: Now) -> int:
-        """What receipts cite: the time (ms) of the statement that decides this peer's age."""
+        """The time in ms of the statement that determines `age_us`. Receipts cite it."""
         times = sorted((heard.at_ms for heard in self._counting()), reverse=True)
         needed = self._trust.freshness_threshold
         return times[needed - 1] if len(times) >= needed else 0
 
     def is_clock_ahead(self, now: Now) -> bool:
-        """Whether every other issuer's fresh statements look far too old to this clock."""
+        """Whether the recent statements of all other issuers look far too old by the
+        local clock.
+        """
         shown = [
             heard.ahead_us(now)
-            for issuer, heard in self._heard.items()
+            for issuer, heard in self._latest.items()
             if issuer not in self._own_issuers
             and now.monotonic_us - heard.heard_at <= self.config.age_us_max
         ]
@@ -215,21 +221,21 @@ class Freshness:
         return bool(ahead) and min(ahead) > self.config.clock_ahead_us_max
 
     def silent_since(self, now: Now) -> MonotonicUs | None:
-        """When the issuer that is silent longest was heard, of those that still count."""
+        """The earliest arrival time among the other issuers' latest statements that are recent."""
         times = [
             heard.heard_at
-            for issuer, heard in self._heard.items()
+            for issuer, heard in self._latest.items()
             if issuer not in self._own_issuers
             and now.monotonic_us - heard.heard_at <= self.config.age_us_max
         ]
         return min(times, default=None)
 
     def last_index(self, issuer: Inception) -> int:
-        """The highest index heard of an issuer; 0 where none was."""
-        heard = self._heard.get(issuer)
+        """The highest statement index received from an issuer, or 0."""
+        heard = self._latest.get(issuer)
         return heard.index if heard else 0
 
 
-def _age_us(heard: _Heard, now: Now) -> int:
+def _age_us(heard: _Received, now: Now) -> int:
     by_wall = now.wall_us - heard.at_ms * MILLISECOND_US
     return max(by_wall, now.monotonic_us - heard.heard_at, 0)

@@ -18,47 +18,47 @@ from hive.wire.codec import Array, Fields, Integer, Octets, decode_untrusted, en
 from hive.wire.ids import DIGEST_BYTES, Digest
 
 BIT_COUNT: Final = 256
-"""Deltas cut by one store. More end it sooner and let the node answer later. 64 to 1,024."""
+"""Deltas removed per transaction. More finish a cut sooner but delay other writes. 64–1,024."""
 CUTS_META: Final = "cuts"
 _KEPT: Final = Array(Fields((Octets(DIGEST_BYTES, DIGEST_BYTES), Integer())), 2**20)
 _KEPT_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
 class LogCuts:
-    """Where logs end that were cut, as long as the disk holds more of them."""
+    """The new end of each truncated log, while the disk still holds deltas beyond it."""
 
     def __init__(self, reader: StoreReader) -> None:
         self._reader = reader
         self._ends: dict[Digest, int] = {}
-        """The lowest end of each log that the disk has not cut there yet."""
-        self._put_off = noted(reader, CUTS_META, _parse_kept) or {}
-        self._under_way: dict[Token, dict[Digest, int]] = {}
+        """The lowest end of each log whose cut is not yet durable."""
+        self._deferred = noted(reader, CUTS_META, _parse_kept) or {}
+        self._in_flight: dict[Token, dict[Digest, int]] = {}
         self._room = BIT_COUNT
-        self._ends.update(self._put_off)
+        self._ends.update(self._deferred)
 
     def __bool__(self) -> bool:
         return bool(self._ends)
 
     def end_of(self, chain: Digest) -> int | None:
-        """The last position that is left of a log that is being cut."""
+        """The last remaining position of a log that is being cut, or None."""
         return self._ends.get(chain)
 
     def hides(self, chain: Digest, sequence: int) -> bool:
-        """Whether a position was cut, wherever it still lies."""
+        """Whether the position was cut, even if it is still on disk."""
         return sequence > self._ends.get(chain, sequence)
 
     def is_closed(self, chain: Digest) -> bool:
-        """Whether nothing may continue the log yet."""
-        return chain in self._put_off
+        """Whether the log cannot be extended yet, because part of its cut is deferred."""
+        return chain in self._deferred
 
-    # From the decision to the disk.
+    # Deciding and scheduling cuts.
 
     def decide(self, chain: Digest, end: int) -> None:
-        """Nothing above this position counts from now on."""
+        """Hides the positions above `end`, and defers the cut if it is too large for one write."""
         self._ends[chain] = min(end, self._ends.get(chain, end))
         size = self._size_above(chain, end)
-        if chain in self._put_off or size > self._room:
-            self._put_off[chain] = min(end, self._put_off.get(chain, end))
+        if chain in self._deferred or size > self._room:
+            self._deferred[chain] = min(end, self._deferred.get(chain, end))
         else:
             self._room -= size
 
@@ -67,65 +67,67 @@ class LogCuts:
         return 0 if head is None else max(0, head.sequence - end)
 
     def without_put_off(self, writes: Sequence[Write]) -> tuple[Write, ...]:
-        """The writes of a store without cuts that are put off; these are noted beside whatever
-        caused them."""
+        """Removes deferred cuts from a transaction, and adds the note that persists them.
+
+        The note is committed together with the fork or record that caused the cut.
+        """
         self._room = BIT_COUNT
-        done = tuple([each for each in writes if not self._is_put_off(each)])
-        is_cause = self._put_off and any(isinstance(each, PutFork | PutRecord) for each in done)
+        done = tuple([each for each in writes if not self._is_deferred(each)])
+        is_cause = self._deferred and any(isinstance(each, PutFork | PutRecord) for each in done)
         return (*done, self.note()) if is_cause or len(done) < len(writes) else done
 
-    def _is_put_off(self, write: Write) -> bool:
+    def _is_deferred(self, write: Write) -> bool:
         if isinstance(write, PutMeta):
-            return write.name == CUTS_META  # of a store that failed: another counts by now
-        return isinstance(write, Truncate) and write.chain in self._put_off
+            return write.name == CUTS_META  # an outdated note from a failed write
+        return isinstance(write, Truncate) and write.chain in self._deferred
 
     def note(self) -> PutMeta:
-        """What is still to be cut, to be kept."""
-        return PutMeta(CUTS_META, encode(tuple(self._put_off.items())))
+        """The write that persists the deferred cuts."""
+        return PutMeta(CUTS_META, encode(tuple(self._deferred.items())))
 
     def next_bits(self) -> tuple[Truncate, ...]:
-        """What one store cuts of that; logs of which it is the last bit are open again."""
+        """The next batch of deferred cuts. A log whose cut it completes can be extended again."""
         room, bits = BIT_COUNT, list[Truncate]()
-        for chain, end in tuple(islice(self._put_off.items(), BIT_COUNT)):
+        for chain, end in tuple(islice(self._deferred.items(), BIT_COUNT)):
             size = self._size_above(chain, end)
             if size > room:
                 bits.append(Truncate(chain, end + size - room))
-                self._put_off[chain] = self._put_off.pop(chain)  # others are next
+                self._deferred[chain] = self._deferred.pop(chain)  # move to the back
                 break
             bits.append(Truncate(chain, end))
-            del self._put_off[chain]
+            del self._deferred[chain]
             room -= max(size, 1)
             if not room:
                 break
         return tuple(bits)
 
-    # What becomes of stores.
+    # Results of transactions.
 
     def begin(self, token: Token, writes: Iterable[Write]) -> None:
-        """These writes are on their way to the disk."""
+        """Records the cuts in a transaction that was submitted."""
         cuts = [each for each in writes if isinstance(each, Truncate)]
-        ends = {cut.chain: cut.last_sequence for cut in cuts if cut.chain not in self._put_off}
+        ends = {cut.chain: cut.last_sequence for cut in cuts if cut.chain not in self._deferred}
         if ends:
-            self._under_way[token] = ends
+            self._in_flight[token] = ends
 
     def settle(self, token: Token) -> None:
-        """The disk has them."""
-        self._end(self._under_way.pop(token, {}))
+        """Handles a transaction that became durable."""
+        self._end(self._in_flight.pop(token, {}))
 
     def fail(self, token: Token) -> None:
-        """The disk did not take them: they are put off, unless a later one cuts as much."""
-        ends = self._under_way.pop(token, {})
-        later = [cuts for other, cuts in self._under_way.items() if other > token]
+        """Defers the cuts of a failed transaction, unless a later one cuts at least as much."""
+        ends = self._in_flight.pop(token, {})
+        later = [cuts for other, cuts in self._in_flight.items() if other > token]
         for chain, end in ends.items():
             if all(cuts.get(chain, end + 1) > end for cuts in later):
-                self._put_off[chain] = min(end, self._put_off.get(chain, end))
+                self._deferred[chain] = min(end, self._deferred.get(chain, end))
         self._end(ends)
 
     def _end(self, chains: Iterable[Digest]) -> None:
-        """Other cuts of the same logs may still be to come."""
+        """Recomputes the ends of these logs from their remaining cuts."""
         for chain in chains:
-            to_come = [cuts[chain] for cuts in self._under_way.values() if chain in cuts]
-            to_come += [self._put_off[chain]] if chain in self._put_off else []
+            to_come = [cuts[chain] for cuts in self._in_flight.values() if chain in cuts]
+            to_come += [self._deferred[chain]] if chain in self._deferred else []
             if to_come:
                 self._ends[chain] = min(to_come)
             else:

@@ -26,13 +26,13 @@ from hive.protocol.state.log_cuts import LogCuts
 from hive.wire.ids import DeltaId, Digest
 
 HEADS_KNOWN_MAX: Final = 4_096
-"""Heads of chains remembered, some 500 B each."""
+"""Log heads cached, about 500 B each."""
 DAMAGED_COUNT_MAX: Final = 4_096
 
 
 @dataclass(slots=True, eq=False)
 class _Entry:
-    """A run that lies over the store, as far as it was not withdrawn; its last delta is `head`."""
+    """A run in the overlay. `head` is its last delta that has not been withdrawn."""
 
     run: Run
     state: State
@@ -41,7 +41,7 @@ class _Entry:
 
 
 class PendingStore:
-    """A store reader's answers with undecided writes laid over them."""
+    """A store reader with the pending writes overlaid."""
 
     def __init__(self, reader: StoreReader, whole_count_max: int = 65_536) -> None:
         self._reader = reader
@@ -70,7 +70,7 @@ class PendingStore:
     # Deltas.
 
     def admit(self, run: Run, state: State) -> None:
-        """Lays an admitted run over the store; at the end of its chain it becomes the head."""
+        """Adds an admitted run to the overlay, and advances its log's head."""
         head = head_after_run(run)
         known = self.head(head.chain)
         entry = _Entry(run, state, head)
@@ -82,7 +82,7 @@ class PendingStore:
             self._heads[head.chain] = head
 
     def depart(self, token: Token, runs: Iterable[Run]) -> None:
-        """Notes that these runs are on their way to the disk, where they still count."""
+        """Records that these runs were submitted to the store. They stay in the overlay."""
         found = [self._deltas.get(run.ids[0]) for run in runs]
         entries = tuple(entry for entry in found if entry is not None)
         self._flights[token] = entries
@@ -90,15 +90,15 @@ class PendingStore:
             entry.token = token
 
     def settle(self, token: Token) -> None:
-        """The disk has this write: what was laid over the store for it goes."""
+        """Removes a transaction's runs from the overlay, because they are now durable."""
         for entry in self._flights.pop(token, ()):
             if entry.token == token and self._deltas.get(entry.run.ids[0]) is entry:
-                self._lift(entry, entry.run.first.sequence)
+                self._remove(entry, entry.run.first.sequence)
                 self._remember(entry.head)
         self.cuts.settle(token)
 
-    def _lift(self, entry: _Entry, first_sequence: int) -> None:
-        """Takes a run away from a sequence on."""
+    def _remove(self, entry: _Entry, first_sequence: int) -> None:
+        """Removes a run from the overlay, from `first_sequence` on."""
         run, head, begins = entry.run, entry.head, entry.run.first.sequence
         for id in run.ids[first_sequence - begins : head.sequence + 1 - begins]:
             self._deltas.pop(id, None)
@@ -119,21 +119,21 @@ class PendingStore:
             self._known_heads.put(head.chain, head)
 
     def clear_caches(self) -> None:
-        """What was remembered may no longer be what the disk holds."""
+        """Clears the caches, because they may no longer match the disk."""
         self._known_heads.clear()
         self._whole.clear()
 
     def withdraw(self, runs: Sequence[Run]) -> None:
-        """Takes back runs of one chain that were decided and will not be stored."""
+        """Removes admitted runs of one log that will not be stored."""
         for run in reversed(runs):
             entry = self._deltas.get(run.ids[0])
             if entry is not None:
                 self._withdraw(entry, entry.run.first.sequence)
 
     def _withdraw(self, entry: _Entry, first_sequence: int) -> None:
-        """Takes back a run from a sequence on; what lies before it is the head again."""
+        """Removes a run from `first_sequence` on, and makes the preceding delta the head."""
         run = entry.run
-        self._lift(entry, first_sequence)
+        self._remove(entry, first_sequence)
         for gone in (run.name, *run.ids):
             self._whole.pop(gone)
         if first_sequence > run.first.sequence:
@@ -144,10 +144,11 @@ class PendingStore:
             self._heads.setdefault(run.chain, before.head)
 
     def fail(self, token: Token) -> None:
-        """A write failed: its deltas go, with all that was decided behind them in their chains.
+        """Removes a failed transaction's deltas, and all pending deltas after them in their logs.
 
-        What other writes have under way may still come to the disk: who forgot it would sign its
-        positions twice. Cuts stay until a later write has them.
+        The rest of the overlay stays, because other transactions may still commit, and forgetting
+        them would sign their positions twice. Cuts stay until a later transaction makes them
+        durable.
         """
         self.cuts.fail(token)
         for entry in self._flights.pop(token, ()):
@@ -157,28 +158,28 @@ class PendingStore:
             if self._reader.has(entry.run.ids[0]):
                 self._withdraw(entry, first)
             else:
-                self._retreat(entry.run.chain, first - 1)
+                self._withdraw_above(entry.run.chain, first - 1)
         self.clear_caches()
 
     def truncate(self, chain: Digest, last_sequence: int) -> None:
-        """Hides everything of a chain above a position, decided or durable, from now on."""
-        self._retreat(chain, last_sequence)
+        """Hides every delta of a log above `last_sequence`, whether pending or durable."""
+        self._withdraw_above(chain, last_sequence)
         self.cuts.decide(chain, last_sequence)
         self.clear_caches()
 
-    def _retreat(self, chain: Digest, last_sequence: int) -> None:
-        """Takes back what lies over the store of a chain above a position."""
+    def _withdraw_above(self, chain: Digest, last_sequence: int) -> None:
+        """Removes a log's pending deltas above `last_sequence`."""
         for entry in reversed(self._entries(chain)):
             if entry.head.sequence > last_sequence:
                 self._withdraw(entry, max(last_sequence + 1, entry.run.first.sequence))
 
     def _entries(self, chain: Digest) -> list[_Entry]:
-        """What lies over the store of one chain, by sequence."""
+        """A log's overlay entries, in order."""
         entries = self._chains.get(chain, {})
         return [entries[first] for first in sorted(entries)]
 
     def undecided(self, chain: Digest) -> tuple[Delta, ...]:
-        """What lies over the store of one chain, by sequence."""
+        """A log's pending deltas, in order."""
         return tuple(
             delta
             for entry in self._entries(chain)
@@ -187,13 +188,13 @@ class PendingStore:
         )
 
     def undecided_heads(self) -> tuple[Head, ...]:
-        """The heads that lie over the store."""
+        """The heads of the logs with pending deltas."""
         return tuple(self._heads.values())
 
-    # Answers.
+    # Queries.
 
     def head(self, chain: Digest) -> Head | None:
-        """The head of a chain, undecided writes included."""
+        """A log's head, including pending writes and cuts."""
         laid_over = self._heads.get(chain)
         if laid_over is not None:
             return laid_over
@@ -211,7 +212,7 @@ class PendingStore:
         return head_after(delta) if delta else None
 
     def at(self, chain: Digest, sequence: int) -> DeltaId | None:
-        """The id at a position, undecided writes included."""
+        """The id at a position, including pending writes and cuts."""
         for first, entry in self._chains.get(chain, {}).items():
             if first <= sequence <= entry.head.sequence:
                 return entry.run.ids[sequence - first]
@@ -220,33 +221,35 @@ class PendingStore:
         return self._reader.at(chain, sequence)
 
     def are_whole(self, names: Iterable[bytes]) -> list[bool]:
-        """For each run's name whether it is known to be held whole, or was until forgotten."""
+        """For each run name, whether the cache says that it is held with all bodies,
+        or forgotten.
+        """
         return self._whole.have(names)
 
     def is_whole(self, run: Run) -> bool:
-        """The same of one run, asked of the disk where it is not remembered."""
-        return run.name in self._whole or all(map(self._is_there, run.ids))
+        """Like `are_whole` for one run, but reads the disk on a cache miss."""
+        return run.name in self._whole or all(map(self._has_body_or_is_forgotten, run.ids))
 
-    def _is_there(self, id: DeltaId) -> bool:
-        """A void is not: under another receipt it may be live."""
+    def _has_body_or_is_forgotten(self, id: DeltaId) -> bool:
+        """Whether it has its body or was forgotten. A void delta may yet get a valid receipt."""
         held, state = self.delta(id), self.state(id)
         return held is not None and (bool(held.body) or state is State.FORGOTTEN)
 
     def holds(self, run: Run) -> bool:
-        """Whether the deltas of a run are held or decided; chains have no holes above a head."""
+        """Whether the run's first delta is stored, pending or marked as damaged."""
         head = self.head(run.chain)
         if head is None or run.first.sequence > head.sequence:
             return False
         return run.ids[0] in self.damaged or self.has(run.ids[0])
 
     def has(self, delta: DeltaId) -> bool:
-        """Whether an id is held or decided."""
+        """Whether the delta is stored or pending."""
         if delta in self._deltas:
             return True
         return self.held(delta) is not None if self.cuts else self._reader.has(delta)
 
     def delta(self, delta: DeltaId) -> Delta | None:
-        """A decided or held delta, as it stands."""
+        """The pending or stored delta, or None."""
         entry = self._deltas.get(delta)
         if entry is not None:
             return entry.run.delta(delta)
@@ -254,7 +257,7 @@ class PendingStore:
         return held.delta if held else None
 
     def state(self, delta: DeltaId) -> State | None:
-        """What a decided or held delta is worth."""
+        """The state of a pending or stored delta, or None."""
         entry = self._deltas.get(delta)
         if entry is not None:
             return entry.state
@@ -276,12 +279,12 @@ class PendingStore:
         return all(each.forgetting != delta.id for each in kept)
 
     def has_ended(self, delta: DeltaId) -> bool:
-        """Whether its body left the disk for good: who brings it again brings nothing."""
+        """Whether its body was dropped permanently, so that receiving it again changes nothing."""
         held = None if delta in self._deltas else self.held(delta)
         return held is not None and is_dropped(self._reader, held)
 
     def held(self, delta: DeltaId) -> Held | None:
-        """A delta as it lies on the disk, unless it was cut."""
+        """The delta as stored on disk, unless it was cut."""
         held = self._reader.delta(delta)
         if held is None or not self.cuts:
             return held

@@ -19,14 +19,14 @@ from hive.wire.ids import Digest, Inception
 
 PROOFS_OF_AUTHOR_MAX: Final = 1_024
 PROOFS_OF_ORG_MAX: Final = 4_096
-"""Some 2 kB each on disk: a hostile organisation has as many authors as it likes."""
+"""About 2 kB each on disk. A hostile organisation can create any number of authors."""
 
 NOWHERE: Final = 2**64
-"""Behind every position of a log."""
+"""A position beyond the end of every log."""
 
 
 class Quarantine:
-    """Fork proofs by chain and by author; `version` moves with every proof that is kept."""
+    """Fork proofs by log and by author. `version` increases whenever they change."""
 
     def __init__(self) -> None:
         self._chains: dict[Digest, dict[int, int]] = {}
@@ -37,7 +37,7 @@ class Quarantine:
         self.withdrawn = WithdrawnBranches()
 
     def is_news(self, proof: ForkProof, generation: int, org: bytes) -> bool:
-        """Whether the proof, once verified, would exclude more than is excluded already.
+        """Whether the proof, if valid, would exclude more positions and is within the limits.
 
         `org` is the author's organisation.
         """
@@ -49,7 +49,7 @@ class Quarantine:
         return lowest is None or proof.sequence < lowest
 
     def add(self, proof: ForkProof, generation: int, org: bytes) -> bool:
-        """Remembers a verified proof; False where it excludes nothing more."""
+        """Adds a verified proof. Returns False if `is_news` rejects it."""
         if not self.is_news(proof, generation, org):
             return False
         author = Inception(proof.first.header.author)
@@ -62,7 +62,7 @@ class Quarantine:
         return True
 
     def lift(self, is_void: Callable[[ForkProof], bool]) -> None:
-        """Forgets the proofs that have become void, with all that they alone excluded."""
+        """Removes the proofs that have become void, and the exclusions that depend on them."""
         kept = [each for each in self._proofs.values() if not is_void(each[0])]
         if len(kept) == len(self._proofs):
             return
@@ -73,15 +73,15 @@ class Quarantine:
             self.add(*each)
 
     def knows(self, proof: Digest) -> bool:
-        """Whether a proof of this id is kept."""
+        """Whether the proof with this id is kept."""
         return proof in self._proofs
 
     def excludes(self, chain: Digest, sequence: int, generation: int) -> bool:
-        """Whether a delta of this generation at this position lies at or behind a fork."""
+        """Whether this position is at or after a fork that applies to this key generation."""
         return chain in self._chains and sequence >= self.begins(chain, generation)
 
     def begins(self, chain: Digest, generation: int) -> int:
-        """The first position at which a generation is excluded; `NOWHERE` where none is."""
+        """The first position excluded for a key generation, or `NOWHERE`."""
         forked = self._chains.get(chain, {})
         return min([at for upto, at in forked.items() if generation <= upto], default=NOWHERE)
 
@@ -95,5 +95,5 @@ class Quarantine:
         return tuple(sorted(self._authors))
 
     def proofs(self) -> tuple[ForkProof, ...]:
-        """Every kept proof, by id."""
+        """Every kept proof, sorted by id."""
         return tuple(self._proofs[key][0] for key in sorted(self._proofs))

@@ -1,8 +1,8 @@
-"""Policy before write (P6), as the writer sees it: may this node acknowledge a write now?
+"""The writer's check that a write is under a current policy (P6).
 
 A write under a policy needs a lease when it is signed, when it goes to the disk and when it is
 acknowledged. A change becomes active only after this node has confirmed it or its lease has run
-out, and the node confirms only once no write of the old epoch alone is on its way to the disk.
+out, and the node confirms only once no write judged by the old epoch alone is being committed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from hive.wire.ids import Digest
 
 
 class Ticket(NamedTuple):
-    """A write on its way to the disk, and the end of the lease under which it was admitted."""
+    """A write being committed, and the end of the lease under which it was admitted."""
 
     header: Header
     lease_until_us: int

@@ -1,4 +1,4 @@
-"""Trees: eager and lazy links, grafts, prunes, budgets, and what residency keeps back."""
+"""Broadcast trees: eager and lazy links, grafts, prunes, budgets and residency."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ from hive.wire.schema import label_of_untrusted
 OWN, ALICE, BOB, CAROL = (PeerId(bytes([number]) * 20) for number in range(4))
 NAME = "acme/x"
 SHAPING = 32
-"""The number of a delta that shapes trees."""
+"""The number of a delta that is a shaping delta."""
 
 
 def everywhere(peer: PeerId, namespace: str, residency: tuple[str, ...]) -> bool:
@@ -68,7 +68,7 @@ def stored(*numbers: int, source: PeerId | None = None, namespace: str = NAME) -
 
 
 class Bench:
-    """One disseminator with linked neighbours, in views (not a mesh) unless said otherwise."""
+    """One `Disseminator` with connected neighbours, by default in a partial view and not a mesh."""
 
     def __init__(
         self,
@@ -120,18 +120,18 @@ def labels(sends: list[Send]) -> list[tuple[str, PeerId]]:
     return [(label_of_untrusted(each.payload), each.receiver) for each in sends]
 
 
-def test_what_passed_ingress_goes_on_to_all_but_its_bringer() -> None:
+def test_a_stored_delta_is_pushed_to_all_neighbours_except_its_sender() -> None:
     bench = Bench(ALICE, BOB, CAROL)
     assert pushes(bench.arrive(1, ALICE)) == [BOB, CAROL]
 
 
-def test_nothing_goes_on_before_ingress_admitted_it() -> None:
+def test_nothing_is_forwarded_before_ingress_accepts_it() -> None:
     bench = Bench(ALICE, BOB)
     assert not bench.tell(Pushed(ALICE, 1, False, b"", (bytes([1]) * 16,)))
     assert not bench.tick(SECOND_US)
 
 
-def test_a_second_payload_makes_its_link_lazy() -> None:
+def test_a_duplicate_payload_makes_its_link_lazy() -> None:
     bench = Bench(ALICE, BOB, CAROL)
     bench.arrive(1, ALICE)
     assert labels(bench.tell(Pushed(BOB, 1, False, b"", (bytes([1]) * 16,)))) == [("prune", BOB)]
@@ -141,7 +141,7 @@ def test_a_second_payload_makes_its_link_lazy() -> None:
     assert ids_in(IHave.from_body_untrusted(digest.payload).ids)[-1] == bytes([2]) * 16
 
 
-def test_of_a_settled_way_and_another_an_ordinary_delta_cuts_the_other() -> None:
+def test_an_ordinary_duplicate_prunes_the_unsettled_edge() -> None:
     bench = Bench(ALICE, BOB, CAROL)
     bench.arrive(SHAPING, ALICE)
     bench.hear(BOB, Prune(NAME))
@@ -151,8 +151,8 @@ def test_of_a_settled_way_and_another_an_ordinary_delta_cuts_the_other() -> None
     assert pushes(bench.arrive(2, ALICE)) == [CAROL]
 
 
-def test_a_cycle_of_settled_ways_is_cut_by_the_next_delta_that_shapes_the_tree() -> None:
-    """Deltas under way at once come round a cycle from many sides: each would cut it elsewhere."""
+def test_a_cycle_of_settled_edges_is_broken_only_by_a_shaping_delta() -> None:
+    """Otherwise concurrent deltas would each prune the cycle at a different edge."""
     bench = Bench(ALICE, BOB, CAROL)
     bench.arrive(SHAPING, ALICE)
     bench.arrive(1, BOB)
@@ -162,8 +162,8 @@ def test_a_cycle_of_settled_ways_is_cut_by_the_next_delta_that_shapes_the_tree()
     assert labels(bench.tell(again)) == [("prune", CAROL)]
 
 
-def test_a_settled_way_that_brings_everything_late_is_left_at_once() -> None:
-    """Or each delta of a quiet namespace would have to be asked for, until one shapes the tree."""
+def test_a_very_late_duplicate_prunes_a_settled_edge() -> None:
+    """Otherwise every delta of a quiet namespace would need a graft until the next shaping one."""
     bench = Bench(ALICE, BOB)
     bench.arrive(SHAPING, ALICE)
     bench.hear(BOB, Prune(NAME))
@@ -174,7 +174,7 @@ def test_a_settled_way_that_brings_everything_late_is_left_at_once() -> None:
     assert labels(late) == [("prune", ALICE)]
 
 
-def test_ways_from_other_regions_do_not_settle() -> None:
+def test_edges_to_other_regions_never_become_settled() -> None:
     bench = Bench(ALICE, region="us")
     bench.link(BOB)
     bench.arrive(SHAPING, ALICE)
@@ -192,7 +192,7 @@ def test_a_pruned_link_gets_digests_and_a_grafted_one_payloads() -> None:
     assert pushes(bench.arrive(2, ALICE)) == [BOB]
 
 
-def test_an_announced_id_that_does_not_come_is_grafted_from_one_announcer_after_the_other() -> None:
+def test_a_missing_id_is_grafted_from_each_announcer_in_turn() -> None:
     bench = Bench(ALICE, BOB)
     config = TreeConfig()
     digest = IHave(NAME, bytes([1]) * 16, b"\x01")
@@ -205,22 +205,22 @@ def test_an_announced_id_that_does_not_come_is_grafted_from_one_announcer_after_
     assert not bench.tick(late + SECOND_US)
 
 
-def test_an_announced_id_that_comes_is_not_grafted() -> None:
+def test_an_announced_id_that_arrives_is_not_grafted() -> None:
     bench = Bench(ALICE, BOB)
     bench.hear(ALICE, IHave(NAME, bytes([1]) * 16, b"\x01"))
     bench.arrive(1, BOB)
     assert all(label != "graft" for label, _ in labels(bench.tick(SECOND_US)))
 
 
-def test_who_announces_what_it_has_past_the_tree_is_still_brought_it_by_the_tree() -> None:
-    """Else whatever hangs below an outlook waits for a graft."""
+def test_a_peer_that_announced_an_off_tree_copy_still_gets_the_push() -> None:
+    """Otherwise the subtree below an outlook would have to wait for a graft."""
     bench = Bench(ALICE, BOB, CAROL)
     bench.hear(BOB, IHave(NAME, bytes([1]) * 16, bytes([HOPS_MAX])))
     bench.hear(CAROL, IHave(NAME, bytes([1]) * 16, b"\x01"))
     assert pushes(bench.arrive(1, ALICE)) == [BOB]
 
 
-def test_an_outlook_gets_own_deltas_aside_until_the_tree_uses_its_link() -> None:
+def test_an_outlook_gets_own_deltas_off_tree_until_its_edge_is_eager() -> None:
     bench = Bench(ALICE)
     place = Place(b"other", "eu", CELL)
     bench.machine.handle(MemberKnown(BOB, place), at())
@@ -234,7 +234,7 @@ def test_an_outlook_gets_own_deltas_aside_until_the_tree_uses_its_link() -> None
         bench.hear(BOB, Graft(NAME, b""))
 
 
-def test_what_reconciliation_brought_first_costs_no_edge() -> None:
+def test_a_push_of_an_already_reconciled_delta_causes_no_prune() -> None:
     bench = Bench(ALICE, BOB)
     bench.tell(stored(1, source=BOB))
     assert not bench.tell(Pushed(ALICE, 3, False, b"", (bytes([1]) * 16,)))
@@ -254,14 +254,14 @@ def test_a_mesh_reaches_other_regions_in_one_hop() -> None:
     assert pushes(bench.tell(stored(1))) == [ALICE, BOB]
 
 
-def test_who_takes_a_delta_into_a_mesh_gives_it_to_everybody_there() -> None:
+def test_a_delta_from_the_ring_is_pushed_to_the_whole_mesh() -> None:
     bench = Bench(ALICE, BOB, is_mesh=True)
     bench.link(CAROL, "us", RING)
     assert pushes(bench.arrive(1, CAROL)) == [ALICE, BOB]
     assert pushes(bench.arrive(2, ALICE)) == [CAROL]
 
 
-def test_of_two_that_take_a_delta_into_a_mesh_the_smaller_keeps_its_link() -> None:
+def test_of_two_entry_points_to_a_mesh_the_smaller_id_keeps_its_ring_link() -> None:
     for own, loser in ((OWN, ALICE), (PeerId(b"\x77" * 20), CAROL)):
         bench = Bench(ALICE, is_mesh=True)
         bench.machine.tree._own = own
@@ -271,7 +271,7 @@ def test_of_two_that_take_a_delta_into_a_mesh_the_smaller_keeps_its_link() -> No
         assert labels(told) == [("prune", loser)]
 
 
-def test_payloads_behind_their_digests_make_grafts_patient() -> None:
+def test_late_payloads_increase_the_graft_wait() -> None:
     bench, config = Bench(ALICE, BOB), TreeConfig()
     late_us = 3 * config.graft_first_us
     bench.hear(ALICE, IHave(NAME, bytes([1]) * 16, b"\x01"))
@@ -283,7 +283,7 @@ def test_payloads_behind_their_digests_make_grafts_patient() -> None:
     assert ("graft", ALICE) in labels(bench.tick(SECOND_US + 2 * late_us))
 
 
-def test_a_graft_into_another_region_has_a_round_trip_before_the_next_is_asked() -> None:
+def test_a_graft_to_another_region_waits_longer_before_the_next_announcer() -> None:
     config = TreeConfig(crossing_wait_us=0)
     bench = Bench(ALICE, BOB, region="us", tree=config)
     for peer in (ALICE, BOB):
@@ -294,8 +294,8 @@ def test_a_graft_into_another_region_has_a_round_trip_before_the_next_is_asked()
     assert labels(bench.tick(asked_us + config.graft_far_us)) == [("graft", BOB)]
 
 
-def test_what_an_earlier_graft_brought_did_not_come_of_itself() -> None:
-    """Else each such answer would double the wait, and the wait the next answer's delay."""
+def test_a_late_reply_to_a_graft_does_not_increase_the_graft_wait() -> None:
+    """Otherwise each reply would double the wait, which would delay the next reply further."""
     bench, config = Bench(ALICE, BOB), TreeConfig()
     for number in range(1, 9):
         began = number * SECOND_US
@@ -307,7 +307,7 @@ def test_what_an_earlier_graft_brought_did_not_come_of_itself() -> None:
     assert bench.machine.tree.missing.patience_us == 0
 
 
-def test_interest_covers_whole_segments_only() -> None:
+def test_a_prefix_matches_whole_path_segments_only() -> None:
     bench = Bench(ALICE, BOB)
     bench.tell(InterestHeard(ALICE, ("org/eu",)))
     bench.tell(InterestHeard(BOB, ()))
@@ -315,7 +315,7 @@ def test_interest_covers_whole_segments_only() -> None:
     assert pushes(bench.tell(stored(2, namespace="org/eu/de"))) == [ALICE]
 
 
-def test_what_is_restricted_is_neither_sent_nor_announced_nor_grafted_outside() -> None:
+def test_a_restricted_delta_never_reaches_a_peer_that_may_not_hold_it() -> None:
     def may(peer: PeerId, namespace: str, residency: tuple[str, ...]) -> bool:
         return peer != BOB or namespace != "acme/secret"
 
@@ -325,7 +325,7 @@ def test_what_is_restricted_is_neither_sent_nor_announced_nor_grafted_outside() 
     assert not bench.tick(SECOND_US)
 
 
-def test_who_names_a_namespace_that_we_may_not_hold_is_blamed() -> None:
+def test_a_peer_that_names_a_namespace_this_node_may_not_hold_is_blamed() -> None:
     def may(peer: PeerId, namespace: str, residency: tuple[str, ...]) -> bool:
         return peer != OWN or namespace != "acme/secret"
 
@@ -336,7 +336,7 @@ def test_who_names_a_namespace_that_we_may_not_hold_is_blamed() -> None:
     assert not bench.tick(SECOND_US)
 
 
-def test_a_spent_link_gets_digests_and_can_graft_later() -> None:
+def test_a_link_over_budget_gets_digests_and_can_graft_later() -> None:
     tree = TreeConfig(message_bytes_max=200, link_burst_bytes=300, link_refill_bytes_per_s=1_000)
     bench = Bench(ALICE, tree=tree)
     assert len(pushes(bench.tell(stored(1, 2, 3, 4, 5, 6)))) == 1
@@ -346,15 +346,15 @@ def test_a_spent_link_gets_digests_and_can_graft_later() -> None:
     assert pushes(bench.hear(ALICE, graft, 2 * SECOND_US))
 
 
-def test_links_to_other_regions_begin_lazy() -> None:
+def test_links_to_other_regions_start_lazy() -> None:
     bench = Bench(ALICE, region="us", layer=RING)
     bench.link(BOB)
     assert pushes(bench.tell(stored(1))) == [BOB]
     assert [peer for _, peer in labels(bench.tick(SECOND_US))] == [ALICE]
 
 
-def test_the_same_node_asks_another_region_first_for_whatever_is_missing() -> None:
-    """Else each fetches something, and a link across remains for each."""
+def test_the_cross_region_graft_wait_is_fixed_per_node() -> None:
+    """Otherwise each node would fetch some deltas and keep its own cross-region link eager."""
     waits = []
     for seed in (b"one", b"other"):
         bench = Bench(ALICE, region="us", layer=RING, seed=seed)
@@ -370,15 +370,15 @@ def test_the_same_node_asks_another_region_first_for_whatever_is_missing() -> No
     assert waits[0] != waits[3]
 
 
-def test_who_was_asked_for_a_delta_has_it_and_does_not_get_it() -> None:
+def test_a_delta_is_not_pushed_to_a_peer_that_it_was_grafted_from() -> None:
     bench = Bench(ALICE, BOB)
     bench.hear(ALICE, IHave(NAME, bytes([1]) * 16, b"\x01"))
     assert labels(bench.tick(SECOND_US)) == [("graft", ALICE)]
     assert not pushes(bench.arrive(1, BOB, now_us=SECOND_US))
 
 
-def test_what_waited_for_its_crossing_makes_later_grafts_wait_little() -> None:
-    """Else the wait of each raises that of the next, up to the longest."""
+def test_a_late_cross_region_payload_increases_the_graft_wait_only_slightly() -> None:
+    """Otherwise each wait would increase the next, up to `graft_longest_us`."""
     bench = Bench(ALICE, region="us", layer=RING)
     bench.link(BOB)
     bench.hear(ALICE, IHave(NAME, bytes([1]) * 16, b"\x01"))
@@ -403,7 +403,7 @@ def test_of_two_gateways_the_smaller_keeps_its_link_and_the_other_prunes() -> No
     assert labels(told) == [("prune", ALICE)]
 
 
-def test_a_super_peer_tells_its_ring_the_sum_of_its_cells_interest() -> None:
+def test_a_super_peer_sends_its_ring_the_union_of_its_cells_interests() -> None:
     bench = Bench(ALICE, region="us", layer=RING)
     bench.machine.interest = ("acme",)
     bench.link(BOB)
@@ -412,13 +412,13 @@ def test_a_super_peer_tells_its_ring_the_sum_of_its_cells_interest() -> None:
     assert Interest.from_body_untrusted(sent.payload).prefixes == ("acme", "globex/a")
 
 
-def test_interest_sums_up_within_its_bound() -> None:
+def test_prefixes_are_merged_to_fit_the_limit() -> None:
     assert summed(("a", "a/b", "c")) == ("a", "c")
     assert summed(tuple(f"top/{number}" for number in range(100))) == ("top",)
     assert summed(tuple(f"top{number}" for number in range(100))) == ("",)
 
 
-def test_a_silent_announcer_is_given_up() -> None:
+def test_a_neighbour_that_ignores_grafts_is_evicted() -> None:
     bench = Bench(ALICE, BOB)
     for number in range(TreeConfig().failure_max):
         bench.hear(ALICE, IHave(NAME, bytes([number]) * 16, b"\x01"), number * SECOND_US)
@@ -428,7 +428,7 @@ def test_a_silent_announcer_is_given_up() -> None:
     assert bench.machine.is_wanted(BOB)
 
 
-def test_who_brought_what_ingress_still_judges_keeps_its_place() -> None:
+def test_a_neighbour_is_not_evicted_while_its_deltas_are_in_ingress() -> None:
     bench = Bench(ALICE, BOB)
     ids = [bytes([number]) * 16 for number in range(2 * TreeConfig().failure_max)]
     digest = IHave(NAME, b"".join(ids), bytes(len(ids)))
@@ -442,7 +442,7 @@ def test_who_brought_what_ingress_still_judges_keeps_its_place() -> None:
     assert bench.machine.is_wanted(BOB), "it was not even asked"
 
 
-def test_a_graft_that_was_not_answered_in_time_counts_once_however_much_it_asked_for() -> None:
+def test_an_unanswered_graft_counts_as_one_failure_whatever_its_size() -> None:
     bench = Bench(ALICE, BOB)
     count = 2 * TreeConfig().failure_max
     ids = b"".join(bytes([number]) * 16 for number in range(count))
@@ -459,7 +459,7 @@ def test_malformed_messages_are_counted_and_blamed() -> None:
     assert bench.machine.malformed_count == 1
 
 
-def test_contradicting_bounds_are_refused() -> None:
+def test_inconsistent_limits_are_refused() -> None:
     with pytest.raises(ConfigError):
         TreeConfig(link_burst_bytes=10)
     with pytest.raises(ConfigError):
@@ -468,8 +468,8 @@ def test_contradicting_bounds_are_refused() -> None:
         TreeConfig(graft_far_us=1)
 
 
-def test_a_payload_that_comes_again_after_its_id_was_dropped_is_counted_once() -> None:
-    """Else the room for grafts shrinks for ever."""
+def test_a_payload_cached_again_after_its_id_was_evicted_is_counted_once() -> None:
+    """Otherwise the usable size of the cache would shrink permanently."""
     payloads = Payloads(TreeConfig(seen_max=1))
     one, other = (
         Payload(id, "commons", (), bytes(100), ANNOUNCED, MonotonicUs(0)) for id in (b"one", b"two")
@@ -480,7 +480,7 @@ def test_a_payload_that_comes_again_after_its_id_was_dropped_is_counted_once() -
 
 
 @pytest.mark.parametrize("is_mesh", [False, True])
-def test_who_announces_more_than_is_waited_for_withholds_nothing_of_others(is_mesh: bool) -> None:
+def test_a_flood_of_announcements_does_not_displace_those_of_other_peers(is_mesh: bool) -> None:
     bench = Bench(ALICE, BOB, is_mesh=is_mesh, tree=TreeConfig(missing_max=64))
     invented = IHave(NAME, b"".join(bytes([number]) * 16 for number in range(100, 200)), bytes(100))
     bench.hear(ALICE, invented)

@@ -1,4 +1,4 @@
-"""Goal: a stream is kept to neighbours, and to no more others than there is room for guests."""
+"""Partial views: which peers become neighbours, and which streams are kept."""
 
 from __future__ import annotations
 
@@ -39,12 +39,12 @@ def mesh() -> PartialView:
     return view
 
 
-def test_whoever_is_no_member_any_more_loses_its_stream() -> None:
-    """It may live on in another cell: a small federation begins as one."""
+def test_the_stream_to_a_lost_member_is_closed() -> None:
+    """The peer may be alive in another cell, for example after a small federation grows."""
     assert list(mesh().handle(MemberLost(peer(1)), NOW)) == [LinkUnwanted(peer(1))]
 
 
-def test_a_mesh_has_room_for_some_strangers_and_no_more() -> None:
+def test_a_mesh_keeps_at_most_guest_max_streams_to_non_members() -> None:
     view, room = mesh(), ViewConfig().guest_max
     for number in range(2, 2 + room):
         assert list(view.handle(LinkOpened(peer(number), HERE), NOW)) == []
@@ -52,7 +52,7 @@ def test_a_mesh_has_room_for_some_strangers_and_no_more() -> None:
     assert list(view.handle(LinkOpened(beyond, HERE), NOW)) == [LinkUnwanted(beyond)]
 
 
-def test_other_regions_take_half_of_the_places_and_those_that_nobody_here_needs() -> None:
+def test_other_regions_get_half_of_the_slots_plus_those_no_local_member_can_fill() -> None:
     config = ViewConfig()
     places, half = Places(config, "eu"), config.active_max // 2
     far = {peer(number): Place(bytes([number]), "us", CELL) for number in range(1, 10)}
@@ -62,15 +62,15 @@ def test_other_regions_take_half_of_the_places_and_those_that_nobody_here_needs(
     assert places.has_room(peer(half), members, is_asked=True)
     places.active[peer(half)] = Seat(NOW.monotonic_us, False, True)
     assert not places.has_room(peer(half + 1), members, is_asked=True)
-    assert places.given_up_for(peer(half + 1), members, is_asked=False, is_in_need=True) == [
+    assert places.evictable_for(peer(half + 1), members, is_asked=False, is_in_need=True) == [
         peer(half)
     ]
     assert places.has_room(peer(10), members, is_asked=True)
     assert places.has_room(peer(half + 1), far, is_asked=True)
 
 
-def test_a_region_of_one_org_leaves_no_place_empty_that_others_could_take() -> None:
-    """Three orgs, each in a region of its own: none has more than a third of the places."""
+def test_remote_peers_fill_the_slots_that_a_single_local_org_may_not() -> None:
+    """With three organisations in three regions, none may hold more than a third of the slots."""
     places = Places(ViewConfig(), "eu")
     members = {
         peer(number): Place(bytes([number % 3]), ("eu", "us", "ap")[number % 3], CELL)
@@ -83,7 +83,7 @@ def test_a_region_of_one_org_leaves_no_place_empty_that_others_could_take() -> N
 
 
 def crowded(config: ViewConfig, seed: bytes = b"seed") -> tuple[PartialView, set[PeerId]]:
-    """A view that knows four here and, of as many orgs, five elsewhere; and those elsewhere."""
+    """A view with four local and five remote members of different orgs, and the remote ones."""
     view = PartialView(config, CELL, peer(0), HERE, Stream(seed, "view", peer(0)))
     for number in range(1, 10):
         place = Place(bytes([number]), HERE.region if number < 5 else "far", CELL)
@@ -97,8 +97,8 @@ def later(view: PartialView) -> list[ViewEffect]:
     return list(view.handle(Ticked(), Now(MonotonicUs(view.deadline or 0), NOW.wall_us)))
 
 
-def test_whoever_was_linked_in_a_mesh_is_asked_to_stay_a_neighbour_and_may_decline() -> None:
-    """Its own view may be full: who took it for a neighbour all the same had one too few."""
+def test_a_former_mesh_neighbour_is_asked_to_stay_and_may_decline() -> None:
+    """Its view may be full. Keeping it anyway would waste a slot on a one-sided link."""
     view, _ = crowded(ViewConfig())
     later(view)
     one, other = view.active[:2]
@@ -109,15 +109,15 @@ def test_whoever_was_linked_in_a_mesh_is_asked_to_stay_a_neighbour_and_may_decli
     assert other not in view.active
 
 
-def test_whoever_does_not_answer_is_no_neighbour() -> None:
-    """It may not know yet who asks: then only one of the two took the other for a neighbour."""
+def test_a_peer_that_does_not_answer_the_neighbour_request_is_dropped() -> None:
+    """It may not know the requester yet, in which case the link would be one-sided."""
     view, _ = crowded(ViewConfig())
     silent = set(view.active)
     view.handle(Ticked(), Now(MonotonicUs(2 * SECOND_US), NOW.wall_us))
     assert not silent & set(view.active)
 
 
-def test_whoever_declines_is_no_neighbour_though_its_stream_opened_before() -> None:
+def test_a_peer_that_declines_is_dropped_even_if_its_stream_is_open() -> None:
     view, _ = crowded(ViewConfig(mesh_max=0))
     asked = next(said.receiver for said in later(view) if isinstance(said, Say))
     view.handle(LinkOpened(asked, HERE), NOW)
@@ -126,7 +126,7 @@ def test_whoever_declines_is_no_neighbour_though_its_stream_opened_before() -> N
     assert asked not in view.active
 
 
-def test_a_view_asks_no_more_of_other_regions_at_once_than_may_have_places() -> None:
+def test_neighbour_requests_respect_the_limit_for_other_regions() -> None:
     view, far = crowded(ViewConfig(mesh_max=0))
     asked = {said.receiver for said in later(view) if isinstance(said, Say)}
     assert len(asked) == ViewConfig().active_max - 1, "the first was asked to be joined"
@@ -134,7 +134,7 @@ def test_a_view_asks_no_more_of_other_regions_at_once_than_may_have_places() -> 
 
 
 @pytest.mark.parametrize("seed", [b"1", b"2", b"3", b"4"])
-def test_a_mesh_that_becomes_a_view_keeps_half_of_its_places_for_its_region(seed: bytes) -> None:
+def test_a_mesh_that_becomes_a_partial_view_keeps_half_of_its_slots_local(seed: bytes) -> None:
     view, far = crowded(ViewConfig(), seed)
     assert not view.is_mesh
     later(view)

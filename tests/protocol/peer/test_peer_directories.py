@@ -128,7 +128,7 @@ def test_a_prefix_whose_rule_is_gone_is_not_sought_in_the_global_dht(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
-        monkeypatch.setattr(Providers, "_may_seek", Providers._may_tell)
+        monkeypatch.setattr(Providers, "_may_seek", Providers._may_reveal)
     world, one, agent = alone(LAW)
     world.remember(one, agent, "bed seven has a fever", namespace=NARROW)
     world.run(1)

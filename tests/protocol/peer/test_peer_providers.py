@@ -175,7 +175,7 @@ def test_a_restricted_name_is_neither_provided_nor_sought_in_the_global_dht(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
-        monkeypatch.setattr(Providers, "_may_tell", lambda self, name: True)
+        monkeypatch.setattr(Providers, "_may_reveal", lambda self, name: True)
         monkeypatch.setattr(Providers, "_belongs_here", lambda self, name: True)
     federation = found("acme", "bell", threshold=1)
     world = World(federation)

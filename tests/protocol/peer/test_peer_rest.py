@@ -213,7 +213,7 @@ def test_tellers_that_withhold_an_issuer_starve_nobody(
         monkeypatch.setattr(
             FreshnessGossip,
             "_expect",
-            lambda self, now, rest_us: setattr(self, "_misses_at", now.monotonic_us + later),
+            lambda self, now, rest_us: setattr(self, "_late_at", now.monotonic_us + later),
         )
     world, nodes = mesh(7, world=Censored())
     assert isinstance(world, Censored)
@@ -243,7 +243,7 @@ def test_who_asks_by_datagram_whether_replicas_agree_is_answered_without_a_strea
     world.loses = keep
     world.run(120)
     now, reconciler = world.now(one), one.peer.replication.reconciler
-    reconciler._stir(now.monotonic_us)
+    reconciler._reset_interval(now.monotonic_us)
     assert not reconciler.is_at_rest
     asked = ev.DatagramOpened(other.peer.core.own.peer, ev.SMALL_TALK, probes[-1].payload)
     assert [type(each) for each in one.peer.handle(asked, now) if is_frame(each)] == [

@@ -1,4 +1,4 @@
-"""Replicas over memory stores, joined by an instant, lossless, ordered network."""
+"""Replicas on in-memory stores, connected by an ordered network with no latency."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def forget(*targets: DeltaId) -> Draft:
 def chain_of(
     pen: Pen, drafts: Sequence[Draft], head: Head | None = None, wall_us: int = START_US
 ) -> list[Delta]:
-    """Deltas chained behind a head, one signature each; the signatures are dummies."""
+    """Deltas that continue a log after `head`, each with a dummy signature."""
     deltas: list[Delta] = []
     for draft in drafts:
         unsigned = compose(pen, [draft], head, Hlc(0), wall_us)
@@ -92,7 +92,7 @@ class Replica:
         self.fork_proofs = 0
 
     def admit(self, delta: Delta, state: State = State.LIVE, *, body: bool = True) -> list[Event]:
-        """What ingress would do with a verified delta; gives the events the composer makes."""
+        """Stores a verified delta as ingress would, and returns the events for the reconciler."""
         header = delta.header
         head = self.store.head(header.chain)
         match continuation(delta.id, header, head, self.store.at(header.chain, header.sequence)):
@@ -163,7 +163,7 @@ class Replica:
         return [Changed(proof.first.header.namespace, None)]
 
     def intake(self, sender: PeerId, payload: bytes) -> list[Event] | None:
-        """The composer's part: deltas and proofs go to ingress; None for other payloads."""
+        """Routes deltas and fork proofs to ingress, as `Peer` would. None for other payloads."""
         if payload[2:8] == b"deltas" and payload[1] == 0xA6:
             events: list[Event] = []
             for envelope in Deltas.from_body_untrusted(payload).envelopes:
@@ -180,7 +180,7 @@ class Replica:
 
 
 class World:
-    """Delivers at once every message it does not lose; moves time from deadline to deadline."""
+    """Delivers messages immediately unless `loses` drops them, and jumps between deadlines."""
 
     def __init__(self, *replicas: Replica) -> None:
         self.replicas = {replica.id: replica for replica in replicas}
@@ -243,7 +243,7 @@ class World:
         return sum(len(send.payload) for _, send in self.sent)
 
     def bytes_of_talk(self) -> int:
-        """Without the deltas themselves."""
+        """The bytes sent, excluding `Deltas` messages."""
         return sum(len(send.payload) for _, send in self.sent if send.payload[2:8] != b"deltas")
 
 

@@ -1,4 +1,4 @@
-"""Hostile reconcilers: floods, endless rounds, clashes and lies. Capped, paid for, no stall."""
+"""Hostile peers: floods, endless sessions, collisions and lies are bounded and charged for."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def chain(number: int = 1, length: int = 20) -> list[Delta]:
 
 
 class Victim:
-    """A replica with one hostile session open, and what its peers' budgets were charged."""
+    """A replica connected to a hostile peer, which records the charges to each peer's budget."""
 
     def __init__(
         self, config: ReconciliationConfig | None = None, allowance: int = 1 << 40
@@ -94,7 +94,7 @@ def symbols(count: int) -> bytes:
     return np.random.default_rng(1).bytes(12 * count)
 
 
-def test_a_flood_of_symbols_ends_at_its_cap_and_is_paid_for() -> None:
+def test_a_flood_of_symbols_stops_at_the_limit_and_is_charged() -> None:
     victim = Victim(ReconciliationConfig(symbols_max=4_096, lines_per_check=16))
     victim.open()
     answers, sent = list[Message](), 0
@@ -108,7 +108,7 @@ def test_a_flood_of_symbols_ends_at_its_cap_and_is_paid_for() -> None:
     assert not victim.hear(CodedSymbols(SESSION, NOTES, TOP, (), sent, symbols(1)))
 
 
-def test_who_has_no_budget_left_is_compared_with_no_further() -> None:
+def test_a_session_ends_when_the_peers_budget_is_used_up() -> None:
     victim = Victim(ReconciliationConfig(lines_per_check=16), allowance=12)
     victim.open()
     assert isinstance(victim.hear(WantIds(SESSION, NOTES, TOP, (victim.top,)))[-1], Ids)
@@ -117,7 +117,7 @@ def test_who_has_no_budget_left_is_compared_with_no_further() -> None:
     assert victim.counters["comparisons_unpaid"]
 
 
-def test_heads_that_a_few_bytes_ask_for_are_paid_for() -> None:
+def test_reading_heads_is_charged_to_the_requester() -> None:
     victim = Victim(ReconciliationConfig(lines_per_check=16))
     for number in range(10, 110):
         victim.world.give(victim.replica, chain(number, 1))
@@ -128,7 +128,7 @@ def test_heads_that_a_few_bytes_ask_for_are_paid_for() -> None:
     assert victim.charged[LIAR] >= 20 * 100
 
 
-def test_endless_rounds_end_at_the_session_bounds() -> None:
+def test_a_session_ends_at_its_message_and_time_limits() -> None:
     victim = Victim(ReconciliationConfig(session_messages_max=40))
     victim.open()
     heard = [victim.hear(Buckets(SESSION, NOTES, TOP, (), (), (), b"")) for _ in range(100)]
@@ -142,7 +142,7 @@ def test_endless_rounds_end_at_the_session_bounds() -> None:
     assert not victim.hear(Buckets(SESSION, NOTES, TOP, (), (), (), b""))
 
 
-def test_a_probe_while_the_last_one_is_answered_takes_its_place() -> None:
+def test_a_new_probe_replaces_one_that_is_still_being_answered() -> None:
     victim = Victim(ReconciliationConfig(slice_lines=1))
     answers = [victim.hear(Probe(bytes([number]) * 8, b"r" * 32)) for number in range(8)]
     victim.world.run(SECOND_US)
@@ -150,7 +150,7 @@ def test_a_probe_while_the_last_one_is_answered_takes_its_place() -> None:
     assert victim.replica.machine.deadline is not None
 
 
-def test_messages_that_pile_up_while_an_answer_is_made_end_the_session() -> None:
+def test_an_overflowing_inbox_ends_the_session() -> None:
     victim = Victim(ReconciliationConfig(slice_lines=1))
     victim.hear(Probe(SESSION, b"r" * 32))
     victim.world.run(SECOND_US)
@@ -160,8 +160,10 @@ def test_messages_that_pile_up_while_an_answer_is_made_end_the_session() -> None
     assert not victim.hear(Buckets(SESSION, NOTES, TOP, (), (), (), b""))
 
 
-def test_colliding_session_ids_heal_in_the_next_session(monkeypatch: pytest.MonkeyPatch) -> None:
-    """For one session all ids clash; the next one has other keys and finds everything."""
+def test_a_session_id_collision_is_repaired_in_the_next_session(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The ids collide in the first session. The next has a new key and finds everything."""
     config = ReconciliationConfig(slots_from_heads=1, heads_listed_max=1)
     one, two = Replica(peer(1), config=config), Replica(peer(2), config=config)
     world = World(one, two)
@@ -183,8 +185,8 @@ def test_colliding_session_ids_heal_in_the_next_session(monkeypatch: pytest.Monk
     assert one.digest() == two.digest()
 
 
-def test_ids_chosen_against_one_key_mean_nothing_under_another() -> None:
-    """Who knows one session's key gains nothing for the next."""
+def test_ids_chosen_for_one_session_key_are_random_under_another() -> None:
+    """Knowing one session's key does not help to attack the next."""
     lines = np.random.default_rng(1).bytes(41 * 5_000)
     first, second = (session_ids(bytes([key]) * 16, rows_of(lines)) for key in (1, 2))
     chosen = np.argsort(first)[:50]
@@ -213,10 +215,10 @@ LIES: tuple[tuple[str, Callable[[Victim], Message]], ...] = (
 
 
 @pytest.mark.parametrize(("name", "lie"), LIES, ids=[name for name, _ in LIES])
-def test_lying_digests_cost_the_liar_and_convince_nobody(
+def test_false_session_messages_change_nothing_and_block_no_honest_peer(
     name: str, lie: Callable[[Victim], Message]
 ) -> None:
-    """Nothing is stored, nothing raised; an honest peer is still answered and equal at the end."""
+    """Nothing is stored or raised, and the replica still converges with an honest peer."""
     victim = Victim()
     honest = Replica(peer(2))
     world = World(victim.replica, honest)
@@ -233,8 +235,8 @@ def test_lying_digests_cost_the_liar_and_convince_nobody(
     assert victim.replica.digest() == honest.digest()
 
 
-def test_a_liar_that_is_asked_gets_bounded_work_and_no_windows_for_ever() -> None:
-    """The victim opens the session; the liar claims differences that it never shows."""
+def test_a_lying_responder_causes_only_bounded_work() -> None:
+    """The victim opens the session, and the liar claims differences that it never shows."""
     victim = Victim()
     victim.world.sent.clear()
     victim.world.feed(victim.replica, ReconcileRequested(LIAR))
@@ -249,8 +251,8 @@ def test_a_liar_that_is_asked_gets_bounded_work_and_no_windows_for_ever() -> Non
     assert not said
 
 
-def test_a_comparison_that_works_long_does_not_delay_another_peer() -> None:
-    """Slices: an honest probe is answered while the liar's comparison is still being read."""
+def test_a_long_comparison_does_not_delay_another_peer() -> None:
+    """An honest probe is answered between the slices of the liar's comparison."""
     config = ReconciliationConfig(slice_lines=20, slice_pause_us=10_000)
     victim = Victim(config)
     honest = peer(2)

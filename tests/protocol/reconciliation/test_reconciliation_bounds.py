@@ -1,4 +1,4 @@
-"""What an exchange costs, what it never says, and what no peer can make it do."""
+"""The cost of a session, the data that it never reveals, and its limits."""
 
 from __future__ import annotations
 
@@ -87,14 +87,14 @@ def served_to(replica: Replica, world: World, sender: PeerId, message: Message) 
 
 
 def alone(config: ReconciliationConfig | None = None) -> tuple[World, Replica]:
-    """One replica with a connected peer that the test plays."""
+    """One replica, with a connected peer whose messages the test supplies."""
     replica = Replica(peer(1), config=config or ReconciliationConfig())
     world = World(replica)
     world.feed(replica, PeerConnected(STRANGER))
     return world, replica
 
 
-def test_nothing_new_costs_at_most_100_bytes() -> None:
+def test_a_session_between_equal_replicas_costs_at_most_100_bytes() -> None:
     one, two = Replica(peer(1)), Replica(peer(2))
     world = World(one, two)
     for number in range(50):
@@ -107,8 +107,8 @@ def test_nothing_new_costs_at_most_100_bytes() -> None:
     assert world.bytes_sent() == 76 <= 100
 
 
-def test_roots_that_differ_for_good_soon_cost_as_little() -> None:
-    """One side refuses a chain that the other keeps."""
+def test_permanently_different_replicas_soon_cost_100_bytes_per_probe() -> None:
+    """One side refuses a log that the other holds."""
     refused = chain(7)
     one = Replica(peer(1), refuses=lambda delta: delta.header.author == refused[0].header.author)
     two = Replica(peer(2))
@@ -123,8 +123,8 @@ def test_roots_that_differ_for_good_soon_cost_as_little() -> None:
     assert world.bytes_sent() <= 100 * len(probes)
 
 
-def test_newest_differences_cost_at_most_14_bytes_each() -> None:
-    """1,000 newest of 10,000 in 20 chains; the deltas themselves not counted."""
+def test_recent_differences_cost_at_most_14_bytes_each() -> None:
+    """The newest 1,000 of 10,000 deltas in 20 logs are missing. Their own bytes do not count."""
     one, two = Replica(peer(1)), Replica(peer(2))
     world = World(one, two)
     for number in range(20):
@@ -137,7 +137,7 @@ def test_newest_differences_cost_at_most_14_bytes_each() -> None:
     assert world.bytes_of_talk() <= 14 * 1_000
 
 
-def test_an_inadmissible_namespace_is_neither_named_nor_served_nor_asked_for() -> None:
+def test_a_namespace_that_a_peer_may_not_hold_is_never_named_served_or_requested() -> None:
     def is_open(other: PeerId, namespace: str) -> bool:
         return not namespace.startswith("acme/secret")
 
@@ -179,7 +179,7 @@ def test_a_chain_is_served_in_order_within_the_message_bounds() -> None:
     assert parse_untrusted(last.payload) == Served(5, 1, 0)
 
 
-def test_an_asker_whose_log_forked_before_its_gap_is_shown_the_fork() -> None:
+def test_a_requester_with_a_forked_log_is_also_sent_earlier_positions() -> None:
     world, replica = alone(ReconciliationConfig(fork_window=4))
     deltas = chain(1, 20)
     world.give(replica, deltas)
@@ -191,7 +191,7 @@ def test_an_asker_whose_log_forked_before_its_gap_is_shown_the_fork() -> None:
         assert got == list(range(first, 13))
 
 
-def test_serving_stops_at_its_budget_and_says_how_far_it_came() -> None:
+def test_serving_stops_at_the_budget_and_reports_its_position() -> None:
     config = ReconciliationConfig(
         serve_message_bytes=3_000, serve_ask_bytes=5_000, serve_burst_bytes=8_000
     )
@@ -210,7 +210,7 @@ def test_serving_stops_at_its_budget_and_says_how_far_it_came() -> None:
 
 
 @pytest.mark.parametrize("is_by_id", [True, False], ids=["ids", "chains"])
-def test_no_more_is_read_for_an_ask_than_may_be_given(
+def test_a_request_reads_no_more_than_its_budget_allows(
     is_by_id: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world, replica = alone(ReconciliationConfig(serve_ask_bytes=5_000, serve_burst_bytes=8_000))
@@ -229,7 +229,7 @@ def test_no_more_is_read_for_an_ask_than_may_be_given(
     assert 0 < sum(read) <= 100
 
 
-def test_want_chain_asks_any_peer_for_a_gap() -> None:
+def test_want_chain_fetches_a_log_range_from_any_peer() -> None:
     one, two = Replica(peer(1)), Replica(peer(2))
     world = World(one, two)
     deltas = chain(1, 20)
@@ -268,7 +268,7 @@ def test_a_silent_peer_times_out_and_the_next_one_is_asked() -> None:
     assert one.digest() == two.digest()
 
 
-def test_what_was_refused_is_not_asked_again_while_nothing_changed() -> None:
+def test_refused_deltas_are_not_requested_again_while_nothing_changes() -> None:
     one = Replica(peer(1), refuses=lambda delta: True)
     two = Replica(peer(2))
     world = World(one, two)
@@ -279,7 +279,7 @@ def test_what_was_refused_is_not_asked_again_while_nothing_changed() -> None:
     assert len(asks) == 1
 
 
-def test_a_peer_that_left_leaves_nothing_behind() -> None:
+def test_a_disconnected_peer_leaves_no_timers() -> None:
     world, replica = alone()
     world.give(replica, chain())
     world.feed(replica, ReconcileRequested(STRANGER))
@@ -287,7 +287,7 @@ def test_a_peer_that_left_leaves_nothing_behind() -> None:
     assert replica.machine.deadline is None
 
 
-def test_rash_probes_are_ignored() -> None:
+def test_probes_over_the_rate_limit_are_ignored() -> None:
     world, replica = alone()
     world.give(replica, chain())
     answers = [
@@ -297,7 +297,7 @@ def test_rash_probes_are_ignored() -> None:
     assert sum(map(bool, answers)) == 8
 
 
-def test_strangers_are_not_answered() -> None:
+def test_messages_from_unconnected_peers_are_ignored() -> None:
     world, replica = alone()
     world.give(replica, chain())
     for message in ONE_OF_EACH:
@@ -313,7 +313,7 @@ def test_a_session_ends_after_too_many_messages() -> None:
     assert [bool(answer) for answer in answers] == [True, True, True, False, False]
 
 
-def test_every_message_survives_its_encoding() -> None:
+def test_every_message_round_trips() -> None:
     assert {type(message).LABEL for message in ONE_OF_EACH} == set(LABELS)
     for message in ONE_OF_EACH:
         assert parse_untrusted(message.to_body()) == message
@@ -321,13 +321,13 @@ def test_every_message_survives_its_encoding() -> None:
 
 @settings(max_examples=300, deadline=None)
 @given(st.binary(max_size=200))
-def test_any_bytes_raise_malformed_frame_only(untrusted: bytes) -> None:
+def test_arbitrary_bytes_raise_only_malformed_frame(untrusted: bytes) -> None:
     with pytest.raises(MalformedFrame):
         parse_untrusted(untrusted)
 
 
 def recorded() -> list[bytes]:
-    """Every kind of message of real exchanges."""
+    """The messages that one side sends in a real reconciliation."""
     config = ReconciliationConfig(slots_from_heads=2, descend_from=2)
     one, two = Replica(peer(1), config=config), Replica(STRANGER, config=config)
     world = World(one, two)
@@ -355,7 +355,7 @@ _BLOBS = st.sampled_from(RECORDED + [message.to_body() for message in ONE_OF_EAC
     ),
     is_own=st.booleans(),
 )
-def test_replayed_twisted_and_shuffled_messages_never_raise(
+def test_replayed_corrupted_and_reordered_messages_never_raise(
     script: list[tuple[bytes, bool, int, int]], is_own: bool
 ) -> None:
     world, replica = alone(ReconciliationConfig(slots_from_heads=2, descend_from=2))
@@ -379,14 +379,14 @@ def test_replayed_twisted_and_shuffled_messages_never_raise(
 
 
 def _with_session(payload: bytes, session: bytes) -> bytes:
-    """The message as if it belonged to a live session (8 octets behind label and version)."""
+    """Replaces the message's session id (8 bytes after the label and version), if it has one."""
     end = 2 + (payload[1] & 0x1F) + 1
     if payload[end : end + 2] != b"\xc4\x08":
         return payload
     return payload[: end + 2] + session + payload[end + 10 :]
 
 
-def test_contradicting_bounds_are_refused() -> None:
+def test_inconsistent_limits_are_refused() -> None:
     with pytest.raises(ConfigError):
         ReconciliationConfig(heads_page=HEAD_COUNT_MAX + 1)
     with pytest.raises(ConfigError):

@@ -1,4 +1,4 @@
-"""P9: whatever each replica missed, after reconciliation their digests are equal."""
+"""Convergence (P9): whatever each replica missed, their digests are equal after reconciliation."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def assert_equal(*replicas: Replica) -> None:
 
 
 def chains(count: int, length: int) -> list[list[Delta]]:
-    """Chains in two namespaces, hours apart, so that several time buckets are in play."""
+    """Logs in two namespaces, written hours apart so that they span several time buckets."""
     return [
         chain_of(
             pen_of(number, NAMESPACES[number % 2]),
@@ -74,7 +74,7 @@ Shares = Sequence[Sequence[int]]
     shares=st.lists(st.lists(st.integers(0, 12), min_size=6, max_size=6), min_size=3, max_size=3),
     is_small=st.booleans(),
 )
-def test_three_replicas_with_any_prefixes_of_all_chains_become_equal(
+def test_three_replicas_with_arbitrary_log_prefixes_converge(
     shares: Shares, is_small: bool
 ) -> None:
     config = SMALL if is_small else LARGE
@@ -122,7 +122,7 @@ def test_forgotten_void_and_missing_bodies_converge(
             assert held.state is State.FORGOTTEN
 
 
-def test_two_hundred_chains_go_through_slots() -> None:
+def test_two_hundred_logs_are_compared_by_slot_digests() -> None:
     world, one, two = pair_of()
     for number in range(200):
         chain = chain_of(pen_of(number), [memory(f"{number}/{i}") for i in range(3)])
@@ -134,7 +134,7 @@ def test_two_hundred_chains_go_through_slots() -> None:
     assert any(send.payload[2:10] == b"rc-slots" for _, send in world.sent)
 
 
-def test_a_long_chain_arrives_in_asks_that_wait_for_ingress() -> None:
+def test_a_long_log_is_fetched_in_several_requests() -> None:
     world, one, two = pair_of(SMALL)
     world.give(one, chain_of(pen_of(1), [memory(str(number)) for number in range(64)]))
     world.connect()
@@ -144,8 +144,8 @@ def test_a_long_chain_arrives_in_asks_that_wait_for_ingress() -> None:
     assert len(asks) == 13
 
 
-def test_a_state_that_heads_cannot_show_is_found_by_buckets() -> None:
-    """The forget is held by both, but one of them misses its body and could not obey it."""
+def test_a_state_difference_with_equal_heads_is_found() -> None:
+    """Both hold the forget, but one lacks its body and so could not apply it."""
     world, one, two = pair_of()
     chain = chain_of(pen_of(1), [memory(str(number)) for number in range(20)])
     last = chain_of(pen_of(1), [forget(chain[3].id)], head=head_after(chain[-1]))
@@ -162,7 +162,7 @@ def test_a_state_that_heads_cannot_show_is_found_by_buckets() -> None:
     assert held.state is State.FORGOTTEN
 
 
-def test_void_here_and_live_there_is_found_by_buckets() -> None:
+def test_a_delta_that_is_void_on_one_side_only_is_found_by_buckets() -> None:
     world, one, two = pair_of(SMALL)
     chain = chain_of(pen_of(1), [memory(str(number)) for number in range(20)])
     world.give(one, chain)
@@ -175,7 +175,7 @@ def test_void_here_and_live_there_is_found_by_buckets() -> None:
     assert any(send.payload[2:8] == b"rc-ids" for _, send in world.sent)
 
 
-def test_more_namespaces_than_a_page_of_roots_are_all_compared() -> None:
+def test_all_namespaces_are_compared_when_they_exceed_one_page_of_roots() -> None:
     world, one, two = pair_of(ReconciliationConfig(session_namespaces_max=100))
     for number in range(300):
         world.give(one, chain_of(pen_of(1, f"acme/n{number}"), [memory("x")]))
@@ -186,7 +186,7 @@ def test_more_namespaces_than_a_page_of_roots_are_all_compared() -> None:
     assert len(two.store.namespaces()) == 301
 
 
-def test_news_say_what_went_over() -> None:
+def test_reconciled_events_count_the_deltas_exchanged() -> None:
     world, one, two = pair_of()
     chain = chain_of(pen_of(1), [memory(str(number)) for number in range(10)])
     other = chain_of(pen_of(2), [memory(str(number)) for number in range(4)])
@@ -199,7 +199,7 @@ def test_news_say_what_went_over() -> None:
     assert sum(news.ids_received for news in reconciled(one)) == 4
 
 
-def test_same_seed_same_bytes() -> None:
+def test_the_same_seed_gives_the_same_messages() -> None:
     def history() -> list[bytes]:
         world, one, two = pair_of()
         for number, chain in enumerate(SIX_CHAINS):
@@ -213,7 +213,7 @@ def test_same_seed_same_bytes() -> None:
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_a_network_that_loses_a_fifth_of_all_messages_only_delays(seed: int) -> None:
+def test_replicas_converge_with_twenty_percent_message_loss(seed: int) -> None:
     replicas = [Replica(peer(number), config=SMALL) for number in (1, 2, 3, 4)]
     world = World(*replicas)
     fate = Stream(bytes([seed]), "loss")
@@ -226,7 +226,7 @@ def test_a_network_that_loses_a_fifth_of_all_messages_only_delays(seed: int) -> 
     assert_equal(*replicas)
 
 
-def test_a_heal_reconciles_before_the_next_round() -> None:
+def test_a_requested_reconciliation_runs_before_the_next_round() -> None:
     world, one, two = pair_of()
     world.connect()
     world.run(SECOND_US)
@@ -236,8 +236,8 @@ def test_a_heal_reconciles_before_the_next_round() -> None:
     assert one.digest() == two.digest()
 
 
-def test_peers_that_probe_at_once_talk_once() -> None:
-    """The higher salt gives way; whoever answers learns as much as who asks."""
+def test_simultaneous_probes_lead_to_one_session() -> None:
+    """The side with the higher salt becomes the responder."""
     world, one, two = pair_of()
     world.give(one, SIX_CHAINS[0])
     world.give(two, SIX_CHAINS[1])

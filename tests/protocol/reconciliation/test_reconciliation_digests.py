@@ -1,4 +1,4 @@
-"""Cached digests equal those of a fresh scan, whatever happened in between."""
+"""Cached digests equal those of a fresh scan after any sequence of changes."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _STEPS = st.lists(
 )
 
 
-def test_a_leaf_spans_its_stamps() -> None:
+def test_span_of_gives_the_exact_bounds_of_a_leaf() -> None:
     first, last = span_of(leaf_of(12_345_678_901_234), LEAF)
     assert leaf_of(first) == leaf_of(last) == leaf_of(first - 1) + 1 == leaf_of(last + 1) - 1
 
@@ -88,14 +88,14 @@ def test_a_replica_digest_covers_states_and_not_bodies() -> None:
     assert with_body.digest() == without.digest() != void.digest()
 
 
-def test_a_replica_digest_ignores_namespaces_of_which_nothing_is_held() -> None:
+def test_a_replica_digest_ignores_empty_namespaces() -> None:
     replica = Replica(peer(1))
     replica.admit(chain_of(pen_of(1), [memory("x")])[0])
     names = [NOTES, "acme/none"]
     assert replica_digest(replica.store, names) == replica_digest(replica.store, [NOTES])
 
 
-def test_every_summary_is_read_once_even_where_stamps_are_equal_across_pages(
+def test_every_index_line_is_read_once_when_timestamps_repeat_across_pages(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     replica = Replica(peer(1))
@@ -111,7 +111,7 @@ def test_every_summary_is_read_once_even_where_stamps_are_equal_across_pages(
     assert sum(map(len, pages)) == 100 * LINE_BYTES
 
 
-def test_more_namespaces_than_are_kept_are_not_read_again_while_nothing_changes() -> None:
+def test_unchanged_namespaces_are_not_rescanned_after_cache_eviction() -> None:
     replica = Replica(peer(1))
     names = [f"acme/n{number}" for number in range(6)]
     for name in names:
@@ -126,10 +126,10 @@ def test_more_namespaces_than_are_kept_are_not_read_again_while_nothing_changes(
     assert [cached.root(name) for name in names] == [cached.states(name) for name in names]
 
 
-def test_whoever_reads_after_a_read_that_the_disk_refused_does_not_wait_for_it(
+def test_a_failed_disk_read_does_not_block_the_next_refresh(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """It would wait without an end, inside of one event: the node would stand still."""
+    """Otherwise the next refresh would wait forever within one event and hang the node."""
     replica = Replica(peer(1))
     for delta in chain_of(pen_of(1), [memory("one"), memory("two")], None, START_US):
         replica.admit(delta)

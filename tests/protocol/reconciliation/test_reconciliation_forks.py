@@ -1,4 +1,4 @@
-"""P5: two histories of one chain meet, and both sides come to hold the proof."""
+"""Fork detection (P5): when two branches of a log meet, both replicas get the fork proof."""
 
 from __future__ import annotations
 
@@ -40,8 +40,8 @@ def test_every_fork_is_proven_at_its_first_position(
         assert [head.sequence for head in heads] == ([trunk_length] if trunk_length else [])
 
 
-def test_who_knows_a_fork_tells_whom_it_meets() -> None:
-    """The third holds only one branch; the proof itself travels, not the other branch."""
+def test_a_fork_proof_is_sent_to_a_peer_that_holds_one_branch() -> None:
+    """The third replica receives the proof itself, not the other branch."""
     trunk = chain_of(pen_of(1), [memory("trunk")])
     one, two, three = (Replica(peer(number)) for number in (1, 2, 3))
     early = World(one, two)
@@ -58,7 +58,7 @@ def test_who_knows_a_fork_tells_whom_it_meets() -> None:
     assert one.digest() == three.digest()
 
 
-def test_a_fork_at_equal_length_shows_in_heads_without_buckets() -> None:
+def test_a_fork_of_equal_length_is_found_from_heads_alone() -> None:
     trunk = chain_of(pen_of(1), [memory("trunk")])
     one, two = Replica(peer(1)), Replica(peer(2))
     world = World(one, two)
@@ -72,9 +72,10 @@ def test_a_fork_at_equal_length_shows_in_heads_without_buckets() -> None:
 
 
 @pytest.mark.parametrize("may_hold", [True, False])
-def test_a_proof_is_not_told_a_peer_that_may_not_hold_its_namespace(may_hold: bool) -> None:
-    """A proof carries two headers, bytes and ids of the namespace (P7); where heads are equal and
-    states differ, all proofs are told, whichever namespace is compared."""
+def test_a_fork_proof_is_not_sent_to_a_peer_that_may_not_hold_its_namespace(may_hold: bool) -> None:
+    """A proof holds two headers of its namespace (P7). When heads are equal and states differ, all
+    proofs are candidates for sending, whichever namespace is being compared.
+    """
 
     def admissible(who: PeerId, name: str) -> bool:
         return may_hold or who != peer(3) or name != "acme/notes"

@@ -1,7 +1,7 @@
-"""A week apart: the heal ends, and live deltas hardly notice it. Virtual time, real machines.
+"""Repair after a week-long partition finishes and barely delays pushed deltas.
 
-A link carries 400 kB a second each way with 20 ms delay, in order; behind it an ingress takes
-4,000 deltas a second in order of arrival. Both sides wrote on a hundred chains for a week.
+The real machines run in virtual time. The ordered link carries 400 kB/s each way with a 20 ms
+delay, and ingress accepts 4,000 deltas/s in order of arrival. Each side wrote to 100 logs.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Happening:
 
 
 class Partition:
-    """Two sides that find each other again, and a trickle of live writes on one of them."""
+    """Two replicas that reconnect, while one of them keeps writing."""
 
     def __init__(self, config: ReconciliationConfig) -> None:
         self.sides = [Side(Replica(peer(number), config=config)) for number in (1, 2)]
@@ -67,13 +67,13 @@ class Partition:
             self._feed(place, PeerConnected(self._other(side).id))
 
     def cut(self) -> None:
-        """The stream breaks; what is on its way is lost."""
+        """Breaks the stream and drops the messages in flight."""
         self._queue.clear()
         for place, side in enumerate(self.sides):
             self._feed(place, PeerGone(self._other(side).id))
 
     def write_live(self) -> None:
-        """One side writes and pushes at once, over the same link."""
+        """Writes a delta on one side and pushes it over the same link."""
         draft = [memory(f"live {self.now_us}")]
         (delta,) = chain_of(pen_of(999), draft, self._live_head, START_US + 200 * HOUR_US)
         self._live_head = head_after(delta)
@@ -118,7 +118,7 @@ class Partition:
             self._take(place, sender, parse_delta_untrusted(envelope))
 
     def _take(self, place: int, sender: PeerId, delta: Delta) -> None:
-        """Ingress: in order of arrival, each a little later than the one before."""
+        """Models ingress as a FIFO queue with a fixed rate."""
         side = self.sides[place]
         side.ingress_free_us = max(side.ingress_free_us, self.now_us) + SECOND_US // DELTAS_PER_S
         if delta.id in self._pushed:
@@ -155,7 +155,7 @@ class Partition:
 
 
 def week(number: int) -> list[Delta]:
-    """A chain whose deltas lie hours apart."""
+    """A log whose deltas are seven hours apart, over one week."""
     deltas: list[Delta] = []
     head = None
     for hour in range(0, 7 * LENGTH, 7):
@@ -167,7 +167,9 @@ def week(number: int) -> list[Delta]:
 
 
 def heal(config: ReconciliationConfig, *, cut_at: int = 0) -> tuple[Partition, int]:
-    """Runs until both sides are equal, a live write every 100 ms; gives the seconds it took."""
+    """Runs until both sides have every delta, with a write every 100 ms. Returns the
+    seconds too.
+    """
     partition = Partition(config)
     partition.connect()
     for second in range(1, 120):
@@ -203,8 +205,8 @@ def test_a_week_long_partition_heals_without_starving_live_deltas() -> None:
 
 
 @pytest.mark.slow
-def test_without_pacing_live_deltas_wait_behind_the_heal() -> None:
-    """The twin: large asks without rest. What the pace is for."""
+def test_without_pacing_live_deltas_wait_behind_the_repair() -> None:
+    """The control for the test above: large requests with no pauses."""
     paced, _ = heal(ReconciliationConfig())
     hasty = ReconciliationConfig(
         ask_deltas_first=1_024,
@@ -218,7 +220,7 @@ def test_without_pacing_live_deltas_wait_behind_the_heal() -> None:
 
 
 @pytest.mark.slow
-def test_a_heal_goes_on_where_the_stream_was_cut() -> None:
+def test_a_repair_resumes_after_the_stream_is_cut() -> None:
     partition, seconds = heal(ReconciliationConfig(), cut_at=4)
     assert seconds <= 40
     wasted = max(side.deltas_sent for side in partition.sides) - CHAINS * LENGTH - 10 * seconds

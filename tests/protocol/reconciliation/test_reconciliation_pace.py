@@ -1,4 +1,4 @@
-"""The size of asks follows a link's bandwidth, whatever its latency."""
+"""The request size follows a link's bandwidth, whatever its latency."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from hive.protocol.reconciliation.pace import Pace
     ("latency_ms", "delta_us", "least", "most"),
     [(450, 100, 512, 512), (450, 5_000, 8, 64), (1, 20_000, 8, 16), (1, 4_000_000, 1, 1)],
 )
-def test_asks_shrink_only_where_that_makes_them_quicker(latency_ms, delta_us, least, most):
+def test_requests_shrink_only_when_that_makes_them_faster(latency_ms, delta_us, least, most):
     pace, sizes = Pace(ReconciliationConfig()), []
     for _ in range(30):
         pace.begin(0)

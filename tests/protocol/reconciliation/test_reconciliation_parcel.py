@@ -1,4 +1,4 @@
-"""What is given to a peer travels joined where it may, in the order of its chains."""
+"""Served deltas are joined into runs where possible, and stay in log order."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def written(agent: str, count: int, together: int = 64) -> list[Delta]:
 
 
 def given(deltas: list[Delta], allowance: int = 1 << 30) -> tuple[list[int], list[Delta], Parcel]:
-    """How many deltas each envelope held, all deltas in order, and the parcel."""
+    """Packs the deltas. Returns the count per envelope, the unpacked deltas and the parcel."""
     parcel = Parcel(ReconciliationConfig(), allowance)
     for number, delta in enumerate(deltas):
         if not parcel.add(Held(number, delta, State.LIVE)):
@@ -27,7 +27,7 @@ def given(deltas: list[Delta], allowance: int = 1 << 30) -> tuple[list[int], lis
     return [run.count for run in runs], [delta for run in runs for delta in run.deltas], parcel
 
 
-def test_what_was_signed_and_admitted_as_one_is_given_as_one() -> None:
+def test_deltas_with_one_signature_and_receipt_are_sent_as_one_run() -> None:
     deltas = written("agent-0", 130)
     counts, out, parcel = given(deltas)
     assert counts == [64, 64, 2]
@@ -36,21 +36,21 @@ def test_what_was_signed_and_admitted_as_one_is_given_as_one() -> None:
     assert parcel.bytes_used < sum(len(delta.to_bytes()) for delta in deltas) // 2
 
 
-def test_chains_that_come_interleaved_are_joined_apart() -> None:
+def test_interleaved_logs_are_joined_separately() -> None:
     one, other = written("agent-0", 16), written("agent-1", 16)
     counts, out, _ = given([delta for pair in zip(one, other, strict=True) for delta in pair])
     assert counts == [16, 16]
     assert out == [*one, *other]
 
 
-def test_signed_one_by_one_under_one_receipt_is_joined_too() -> None:
+def test_separately_signed_deltas_with_one_receipt_are_joined() -> None:
     deltas = written("agent-0", 8, together=1)
     counts, out, _ = given(deltas)
     assert counts == [8]
     assert out == deltas
 
 
-def test_what_lacks_a_part_is_given_delta_by_delta_and_in_order() -> None:
+def test_an_incomplete_run_is_sent_as_single_deltas_in_order() -> None:
     deltas = written("agent-0", 8)
     bare = replace(deltas[3], body=b"")
     for some in (deltas[2:], deltas[:5], [*deltas[:3], bare, *deltas[4:]]):
@@ -59,7 +59,7 @@ def test_what_lacks_a_part_is_given_delta_by_delta_and_in_order() -> None:
         assert out == some
 
 
-def test_an_allowance_ends_a_parcel_behind_a_whole_run() -> None:
+def test_the_byte_limit_ends_a_parcel_after_a_complete_run() -> None:
     deltas = written("agent-0", 192)
     counts, out, parcel = given(deltas, allowance=1_000)
     assert counts == [64]
@@ -67,8 +67,8 @@ def test_an_allowance_ends_a_parcel_behind_a_whole_run() -> None:
     assert parcel.counts == {"bench/notes": 64}
 
 
-def test_a_delta_whose_header_went_with_its_body_is_left_to_others() -> None:
-    """So it comes out of a run that is kept as one, once the disk changed a body in it."""
+def test_a_delta_with_a_corrupt_header_is_skipped() -> None:
+    """A stored run derives its headers from its bodies, so a corrupt body corrupts its header."""
     deltas = written("agent-0", 8)
     run = joined(deltas)
     assert run is not None

@@ -1,4 +1,4 @@
-"""The rateless table shows every difference and nothing else, within its caps."""
+"""The rateless IBLT decodes exactly the differences, with bounded work."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def coded(some: Numbers, count: int) -> Symbols:
 
 
 def siphash(key: bytes, message: bytes) -> int:
-    """SipHash-2-4 as its paper says it, one message at a time."""
+    """A scalar reference implementation of SipHash-2-4."""
     mask = (1 << 64) - 1
     k0, k1 = int.from_bytes(key[:8], "little"), int.from_bytes(key[8:], "little")
     a, b = k0 ^ 0x736F6D6570736575, k1 ^ 0x646F72616E646F6D
@@ -66,7 +66,7 @@ def siphash(key: bytes, message: bytes) -> int:
     return a ^ b ^ c ^ d
 
 
-def test_the_reference_gives_the_published_value() -> None:
+def test_the_reference_siphash_matches_the_published_test_vector() -> None:
     assert siphash(bytes(range(16)), bytes(range(15))) == 0xA129CA6149BE45E5
 
 
@@ -76,7 +76,7 @@ def test_session_ids_are_siphash_of_id_and_state() -> None:
     assert [int(each) for each in session_ids(KEY, rows_of(lines))] == expected
 
 
-def test_another_session_gives_other_ids() -> None:
+def test_another_session_key_gives_different_ids() -> None:
     rows = rows_of(np.random.default_rng(3).bytes(41 * 20))
     assert not np.isin(session_ids(KEY, rows), session_ids(bytes(16), rows)).any()
 
@@ -88,7 +88,7 @@ def test_another_session_gives_other_ids() -> None:
     right=st.integers(0, 60),
     seed=st.integers(0, 2**32),
 )
-def test_symbols_of_both_sides_show_the_symmetric_difference(
+def test_both_sides_symbols_decode_to_the_symmetric_difference(
     shared: int, left: int, right: int, seed: int
 ) -> None:
     every = items(shared + left + right, seed)
@@ -101,7 +101,7 @@ def test_symbols_of_both_sides_show_the_symmetric_difference(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("count", "share"), [(10, 3.0), (100, 1.7), (1_000, 1.5), (10_000, 1.4)])
-def test_the_overhead_is_what_the_paper_says(count: int, share: float) -> None:
+def test_the_symbol_overhead_matches_the_paper(count: int, share: float) -> None:
     needed = 0
     for seed in range(3):
         whole = coded(items(count, seed), 4 * count)
@@ -116,7 +116,9 @@ def test_the_overhead_is_what_the_paper_says(count: int, share: float) -> None:
 
 @settings(max_examples=30, deadline=None)
 @given(cuts=st.lists(st.integers(1, 60), min_size=1, max_size=6), seed=st.integers(0, 99))
-def test_symbols_sent_in_pieces_are_those_sent_at_once(cuts: list[int], seed: int) -> None:
+def test_symbols_encoded_incrementally_equal_those_encoded_at_once(
+    cuts: list[int], seed: int
+) -> None:
     some = items(200, seed)
     walk, grown, heard = Walk.begin(some), Symbols.empty(0), Symbols.empty(0)
     for cut in cuts:
@@ -131,7 +133,7 @@ def test_symbols_sent_in_pieces_are_those_sent_at_once(cuts: list[int], seed: in
 
 @settings(max_examples=60, deadline=None)
 @given(st.binary(max_size=2_000))
-def test_symbols_that_code_nothing_end_the_peeling(untrusted: bytes) -> None:
+def test_peeling_arbitrary_bytes_terminates(untrusted: bytes) -> None:
     symbols = unpack_untrusted(untrusted)
     count = len(symbols)
     assert count == len(untrusted) // SYMBOL_BYTES
@@ -139,8 +141,8 @@ def test_symbols_that_code_nothing_end_the_peeling(untrusted: bytes) -> None:
     assert len(shown) <= count
 
 
-def test_a_table_that_feeds_its_own_peeling_ends() -> None:
-    """Each symbol is made to show one fresh item after the other: the hostile best case."""
+def test_peeling_a_crafted_table_terminates() -> None:
+    """Every symbol looks like a single new item, which is the attacker's best case."""
     some = items(4_096, 5)
     walk = Walk.begin(some)
     symbols = Symbols(walk.items.copy(), walk.checks.copy())
@@ -149,7 +151,7 @@ def test_a_table_that_feeds_its_own_peeling_ends() -> None:
     assert len(shown) <= PEEL_ROUNDS_MAX * 4_096
 
 
-def test_membership_is_exact() -> None:
+def test_is_among_is_exact_and_packed_ids_round_trip() -> None:
     some = items(500)
     assert is_among(some, some[::2]).tolist() == [place % 2 == 0 for place in range(500)]
     assert not is_among(some, some[:0]).any()
@@ -158,21 +160,23 @@ def test_membership_is_exact() -> None:
 
 @settings(max_examples=80, deadline=None)
 @given(st.lists(st.integers(0, 2**18 - 1), unique=True, max_size=50), st.integers(0, 3))
-def test_bucket_numbers_survive_their_encoding(numbers: list[int], level: int) -> None:
+def test_bucket_numbers_round_trip(numbers: list[int], level: int) -> None:
     ascending = sorted(numbers)
     assert list(numbers_of_untrusted(steps_of(ascending), level)) == ascending
 
 
 @settings(max_examples=80, deadline=None)
 @given(st.lists(st.integers(0, 2**64 - 1), max_size=50), st.integers(0, 3))
-def test_any_distances_give_ascending_numbers_of_real_buckets(steps: list[int], level: int) -> None:
+def test_arbitrary_steps_decode_to_ascending_valid_bucket_numbers(
+    steps: list[int], level: int
+) -> None:
     numbers = numbers_of_untrusted(steps, level)
     assert list(numbers) == sorted(set(numbers))
     assert all(number < 1 << (48 - 15) for number in numbers)
 
 
 def test_peeling_imports_nothing() -> None:
-    """An import in the middle of a conversation keeps a node from everything else."""
+    """A lazy import while handling a message would block the node."""
     program = """
 import sys
 import numpy as np

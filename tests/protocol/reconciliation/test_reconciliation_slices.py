@@ -1,4 +1,4 @@
-"""No call takes long, a clean bucket costs nothing, and ids of a closed namespace go nowhere."""
+"""Work is sliced, unchanged buckets are not rehashed, and restricted namespaces stay hidden."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SMALL = ReconciliationConfig(slots_from_heads=2, heads_listed_max=1, slice_lines
 
 
 def hours(number: int, count: int, namespace: str = NOTES) -> list[Delta]:
-    """A chain of a few minutes, hours after that of the number before."""
+    """A short log that starts `number` hours after the start time."""
     drafts = [memory(f"{number}/{place}") for place in range(count)]
     return chain_of(pen_of(number, namespace), drafts, None, START_US + number * HOUR_US)
 
@@ -56,8 +56,8 @@ def test_the_first_scan_of_a_replica_is_cut_into_slices() -> None:
     assert parse_untrusted(world.sent[0][1].payload)
 
 
-def test_between_two_slices_a_flood_of_events_does_no_work() -> None:
-    """Slices are due by time, not by how often somebody sends something."""
+def test_events_between_slices_trigger_no_extra_work() -> None:
+    """Slices are scheduled by time, so a peer cannot trigger them by sending messages."""
     config = replace(SMALL, slice_lines=8)
     replica = Replica(peer(1), config=config)
     world = World(replica)
@@ -71,7 +71,7 @@ def test_between_two_slices_a_flood_of_events_does_no_work() -> None:
     assert lines_read(replica) == reached
 
 
-def test_a_clean_bucket_costs_no_hashing() -> None:
+def test_an_unchanged_bucket_is_not_rehashed() -> None:
     one, two = Replica(peer(1)), Replica(peer(2))
     world = World(one, two)
     for number in range(40):
@@ -93,7 +93,7 @@ def test_a_clean_bucket_costs_no_hashing() -> None:
 
 
 @pytest.mark.parametrize("lines", [4, 1 << 14])
-def test_comparisons_cut_into_slices_find_the_same(lines: int) -> None:
+def test_the_result_does_not_depend_on_the_slice_size(lines: int) -> None:
     config = replace(SMALL, slice_lines=lines, window_elements=100, descend_from=8)
     one, two = Replica(peer(1), config=config), Replica(peer(2), config=config)
     world = World(one, two)
@@ -109,8 +109,8 @@ def test_comparisons_cut_into_slices_find_the_same(lines: int) -> None:
     )
 
 
-def test_no_step_names_or_serves_a_closed_namespace() -> None:
-    """P7 in the second and third step: whoever may not hold it learns neither ids nor counts."""
+def test_no_step_names_or_serves_a_restricted_namespace() -> None:
+    """In steps two and three, a peer that may not hold it learns neither ids nor counts (P7)."""
     replica = Replica(peer(1), admissible=lambda other, namespace: namespace != SECRET)
     world = World(replica)
     secret = hours(1, 20, SECRET)
@@ -135,7 +135,7 @@ def test_no_step_names_or_serves_a_closed_namespace() -> None:
     assert not any(delta.id in said or delta.header.chain in said for delta in secret)
 
 
-def test_thousands_of_names_that_hold_next_to_nothing_are_cut_into_slices_too(
+def test_scanning_many_tiny_namespaces_is_sliced_too(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     replica = Replica(peer(1), config=replace(SMALL, slice_lines=640))

@@ -1,4 +1,4 @@
-"""What differs for good between two replicas keeps nothing else from being compared."""
+"""Permanent differences and hostile peers do not starve the reconciliation of other data."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HELD = ReconciliationConfig().session_namespaces_max
 
 
 def beyond_quota(names: int, logs: int) -> tuple[World, Replica, Replica]:
-    """Two replicas of which the first takes nothing more under `acme/n…`, and what it lacks."""
+    """Two replicas. The first refuses everything under `acme/n…`, which the second holds."""
     full = Replica(peer(1), refuses=lambda delta: delta.header.namespace.startswith("acme/n"))
     other = Replica(peer(2))
     world = World(full, other)
@@ -42,7 +42,7 @@ def beyond_quota(names: int, logs: int) -> tuple[World, Replica, Replica]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["bell/notes", "acme/z"], ids=["another's", "its own"])
-def test_namespaces_that_differ_for_good_keep_no_other_from_being_compared(name: str) -> None:
+def test_permanently_different_namespaces_do_not_starve_others(name: str) -> None:
     world, full, other = beyond_quota(names=3 * HELD, logs=1)
     for writer, reader in ((other, full), (full, other)):
         (late,) = chain_of(pen_of(1_000 + writer.id[0], name), [memory("let in")])
@@ -52,7 +52,7 @@ def test_namespaces_that_differ_for_good_keep_no_other_from_being_compared(name:
 
 
 @pytest.mark.parametrize(("names", "logs", "late"), [(3, 60, 1), (5, 70, 70)], ids=["heads", "ids"])
-def test_an_organisation_beyond_its_quota_delays_no_heal_of_another(
+def test_an_organisation_over_its_quota_does_not_delay_the_repair_of_another(
     names: int, logs: int, late: int
 ) -> None:
     world, full, other = beyond_quota(names, logs)
@@ -64,8 +64,8 @@ def test_an_organisation_beyond_its_quota_delays_no_heal_of_another(
 
 
 @pytest.mark.parametrize("common", [0, 200], ids=["heads", "ids"])
-def test_refused_logs_delay_no_heal_of_another_in_their_namespace(common: int) -> None:
-    """Where heads differ in many logs on both sides, ids are compared and not heads."""
+def test_refused_logs_do_not_delay_another_log_in_their_namespace(common: int) -> None:
+    """With many common logs, ids are compared instead of heads."""
     refused = [pen_of(number) for number in range(100)]
     authors = [pen.author for pen in refused]
     full = Replica(peer(1), refuses=lambda delta: delta.header.author in authors)
@@ -84,9 +84,9 @@ def test_refused_logs_delay_no_heal_of_another_in_their_namespace(common: int) -
     assert full.store.has(lost.id)
 
 
-def test_every_name_has_its_turn_and_no_organisation_waits_for_another() -> None:
+def test_every_namespace_is_compared_and_no_organisation_waits_for_another() -> None:
     names = sorted(f"{org}/n{number:02}" for org in ("acme", "bell", "corp") for number in range(9))
-    names[-8:] = []  # one of corp is left
+    names[-8:] = []  # corp keeps one namespace
     turn, compared = Turn(), list[list[str]]()
     for _ in range(9):
         turn, held = _session(turn, names, room=4, page=5)
@@ -96,7 +96,7 @@ def test_every_name_has_its_turn_and_no_organisation_waits_for_another() -> None
 
 
 def _session(turn: Turn, names: list[str], room: int, page: int) -> tuple[Turn, list[str]]:
-    """Which names a session compares, all of them differing, and the next one's turn."""
+    """Simulates a session in which all names differ. Returns the next turn and those compared."""
     held: list[str] = []
     after: str | None = ""
     while after is not None:
@@ -112,8 +112,8 @@ def _session(turn: Turn, names: list[str], room: int, page: int) -> tuple[Turn, 
     return Turn(), held
 
 
-def test_who_claims_every_log_and_brings_nothing_keeps_nobody_from_getting_them() -> None:
-    """It answers each ask just in time, so that none runs out, and then claims the logs anew."""
+def test_a_peer_that_claims_every_log_and_delivers_nothing_cannot_block_them() -> None:
+    """It answers each request just before the timeout, and then claims the logs again."""
     lacking, other, liar = Replica(peer(1)), Replica(peer(2)), peer(9)
     world = World(lacking, other)
     logs = [chain_of(pen_of(number), [memory("quiet")] * 3) for number in range(60)]
@@ -141,7 +141,7 @@ def test_who_claims_every_log_and_brings_nothing_keeps_nobody_from_getting_them(
     assert lacking.digest() == other.digest()
 
 
-def test_one_organisation_that_never_ends_its_comparisons_leaves_windows_to_others() -> None:
+def test_an_organisation_that_never_finishes_its_windows_cannot_hold_them_all() -> None:
     lacking, other = Replica(peer(1)), Replica(peer(2))
     liars = [peer(number) for number in range(11, 11 + lacking.config.windows_max)]
     lacking.machine.org_of = lambda each: b"evil" if each in liars else bytes(each)
@@ -163,17 +163,17 @@ def test_one_organisation_that_never_ends_its_comparisons_leaves_windows_to_othe
     assert lacking.digest() == other.digest()
 
 
-def test_whoever_has_many_shelves_ends_nobody_elses() -> None:
+def test_a_peer_with_many_offers_does_not_evict_another_peers_offer() -> None:
     config = ReconciliationConfig()
     shelves = Offers(config, bytes)
     id, now_us = DeltaId(Digest(b"i" * 32)), MonotonicUs(0)
-    shelves.lay_out(peer(1), b"s" * 8, "bell/notes", id, now_us)
+    shelves.add(peer(1), b"s" * 8, "bell/notes", id, now_us)
     for number in range(2 * config.shelves_max):
-        shelves.lay_out(peer(9), b"t" * 8, f"acme/n{number}", id, now_us)
+        shelves.add(peer(9), b"t" * 8, f"acme/n{number}", id, now_us)
     assert shelves.page(peer(1), b"s" * 8, "bell/notes", 0, 1) == [id]
 
 
-def test_headers_whose_bodies_nobody_has_keep_no_other_body_from_being_asked_for() -> None:
+def test_permanently_missing_bodies_do_not_starve_other_missing_bodies() -> None:
     config = ReconciliationConfig(missing_bodies_max=4)
     lacking, other = Replica(peer(1), config=config), Replica(peer(2), config=config)
     world = World(lacking, other)

@@ -161,7 +161,7 @@ def test_roots_that_one_issuer_states_by_the_dozen_crowd_out_none_of_another() -
     world.ask(nodes[0], AdmitRecords(tuple(ends_of_nobody(federation, 100))))
     world.run(1)
     core = nodes[0].peer.core
-    ids, heard = core.trust.revocation_ids(), core.freshness._heard
+    ids, heard = core.trust.revocation_ids(), core.freshness._latest
     honest, hostile = list(heard)[:2]
     heard[honest].root = merkle.root(ids[:2])
     core.freshness.cover(ids[:2])

@@ -13,7 +13,7 @@ from hive.protocol import refusals
 from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.machine import Verified, Verify
 from hive.protocol.messages import REVOCATION_COUNT_MAX, Records, RevocationList, WantRevocations
-from hive.protocol.state.freshness import _Heard
+from hive.protocol.state.freshness import _Received
 from hive.wire import merkle
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import Inception
@@ -69,7 +69,7 @@ def test_lists_that_no_issuer_stated_crowd_out_no_root_that_one_did() -> None:
     ids = trust.revocation_ids()
     assert len(ids) > 1
     stated = merkle.root(ids[:1])
-    freshness._heard[Inception(bytes(32))] = _Heard(1, 0, stated, MonotonicUs(0), 0, False)
+    freshness._latest[Inception(bytes(32))] = _Received(1, 0, stated, MonotonicUs(0), 0, False)
     assert not freshness.cover(ids[:1])
     assert not freshness.lacks(stated)
     others = merkle.root(ids[1:])
