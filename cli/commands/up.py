@@ -137,8 +137,8 @@ def _described(node: Node, home: Path) -> dict[str, Any]:
     from hive.transport.addresses import format_address
 
     return {
-        "node": node.peer.core.own.name,
-        "peer": node.peer.core.own.peer.hex(),
+        "node": node.own.name,
+        "peer": node.own.peer.hex(),
         "udp": format_address(node.address) if node.address else "",
         "tls": format_address(node.tls_address) if node.tls_address else "",
         "pid": os.getpid(),

@@ -38,10 +38,7 @@ from hive.node.pending_writes import request_approval
 from hive.node.views import is_damaged
 from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.durability.commands import CheckWrite
-from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.persistence.cut_off import header_of, restored_copies
-from hive.protocol.recall import readable_namespaces, reading_chain
 from hive.protocol.refusals import (
     APPROVAL_REQUIRED,
     LEAF_NOT_VALID,
@@ -118,7 +115,7 @@ class SharedState:
 def agent_name(node: Node, agent: Inception) -> str:
     """The name of one of this node's agents; "" if it has no record here."""
     record = node.agents.record_of(agent)
-    signed = node.peer.core.trust.signed(record) if record else None
+    signed = node.trust.signed(record) if record else None
     return signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
 
 
@@ -153,7 +150,6 @@ class Call:
         self, node: Node, shared: SharedState, caller: Caller, agent: str | None, read_only: bool
     ) -> None:
         self.node = node
-        self.core = node.peer.core
         self.shared = shared
         self.caller = caller
         self.sees_everything = caller.is_operator and not (agent and read_only)
@@ -197,17 +193,15 @@ class Call:
     def _agent_chain(self) -> Chain:
         if self._chain is None:
             record = self.node.agents.record_of(self.agent)
-            if record and self._read_only:
-                self._chain = reading_chain(self.core, record, self._now)
-            elif record:
-                self._chain = self.core.live_chain(record, self._now)
-            if self._chain is None:
-                raise refused(Declined(self.core.lack_of_leaf([record] if record else [])))
+            found = self.node.records.agent_chain(record, self._now, reads=self._read_only)
+            if isinstance(found, Refusal):
+                raise refused(Declined(found))
+            self._chain = found
         return self._chain
 
     def allows(self, action: int, namespace: str) -> bool:
         """Whether a capability of the acting agent covers the action here and now."""
-        return self.chain.allows(action, namespace, self.core.own.region, self.now_ms)
+        return self.chain.allows(action, namespace, self.node.own.region, self.now_ms)
 
     def may_read(self, namespace: str) -> bool:
         """The read check. Call it on the event loop; give worker threads `namespaces()`."""
@@ -215,7 +209,7 @@ class Call:
             return True
         if self.caller.task and not self.caller.task.may_read(namespace):
             return False
-        return self.core.access.may_recall(self._agent_chain, namespace, self.now_ms)
+        return self.node.access.may_recall(self._agent_chain, namespace, self.now_ms)
 
     def confine(self, prefix: str) -> str:
         """The prefix of a query that the protocol runs with the agent's full rights."""
@@ -233,7 +227,7 @@ class Call:
         """Like `namespaces`, but what the acting agent may read, even if the operator calls."""
         if prefix:
             require_namespace(prefix)
-        found = readable_namespaces(self.core, self._agent_chain, prefix, self.now_ms)
+        found = self.node.recaller.readable_namespaces(self._agent_chain, prefix, self.now_ms)
         return tuple(filter(task.may_read, found)) if (task := self.caller.task) else found
 
     def get(self, id: bytes) -> Held | None:
@@ -281,14 +275,14 @@ class Call:
 
         Once the original is gone, only a copy by this node's organisation is believed.
         """
-        core, found = self.core, list[Held]()
-        pairs = core.reader.restored_pairs(PREFIX_MATCH_COUNT_MAX, (DeltaId(octets), DeltaId(b"")))
+        node, found = self.node, list[Held]()
+        pairs = node.store.restored_pairs(PREFIX_MATCH_COUNT_MAX, (DeltaId(octets), DeltaId(b"")))
         for origin in dict.fromkeys(id for id, _ in pairs if id.hex().startswith(prefix)):
-            copies = restored_copies(core, origin)
-            if header_of(core, origin) is None:
-                orgs = (core.trust.org_of(RecordId(each.delta.header.leaf)) for each in copies)
+            copies = node.history.restored_copies(origin)
+            if node.history.header_of(origin) is None:
+                orgs = (node.trust.org_of(RecordId(each.delta.header.leaf)) for each in copies)
                 copies = [
-                    each for each, org in zip(copies, orgs, strict=True) if org == core.own.org
+                    each for each, org in zip(copies, orgs, strict=True) if org == node.own.org
                 ]
             found += [each for each in copies if self.may_read(each.delta.header.namespace)][:1]
         return found
@@ -326,12 +320,12 @@ class Call:
     def may_need_receipts(self) -> bool:
         """False if everything that this call wrote, or found written, has class `local`."""
         names = self._destinations
-        return not names or any(required_classes(self.core, n, self.durability) for n in names)
+        classes_of = self.node.writes.durability_classes
+        return not names or any(classes_of(name, self.durability) for name in names)
 
     async def _check_durability(self, namespace: str, drafts: Sequence[Draft]) -> None:
         """Forgets are exempt, so that an outage cannot prevent erasure."""
-        core = self.core
-        if not (required_classes(core, namespace, self.durability) or lag_bound_s(core, namespace)):
+        if not self.node.writes.depends_on_replicas(namespace, self.durability):
             return
         kinds = {each.kind for each in drafts} - {Kind.FORGET}
         # An agent without the capability gets ingress's refusal, and learns nothing of holders.

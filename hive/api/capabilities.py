@@ -15,7 +15,6 @@ from hive.errors import NotFound, Refused
 from hive.memory.bodies import KEY_BYTES_MAX, TAG_COUNT_MAX, TEXT_BYTES_MAX
 from hive.memory.metadata import METADATA_BYTES_MAX
 from hive.memory.namespaces import COMMONS
-from hive.node import clocks
 from hive.node.monitoring.writes import await_first_lease, write_refusal
 from hive.system import version as version
 from hive.trust.capability import REMEMBER
@@ -31,7 +30,7 @@ async def capabilities(call: Call) -> Capabilities:
     grants = [
         each
         for each in (chain.capabilities if chain else ())
-        if each.allows(each.actions, each.prefix, call.core.own.region, call.now_ms)
+        if each.allows(each.actions, each.prefix, call.node.own.region, call.now_ms)
     ]
 
     def has_any(actions: int) -> bool:
@@ -40,13 +39,13 @@ async def capabilities(call: Call) -> Capabilities:
     blocked = await _write_block(call) if has_any(REMEMBER) else "no `remember` capability"
     return {
         "version": version(),
-        "node": call.core.own.name,
+        "node": call.node.own.name,
         "online": node.address is not None,
         "embedder": node.settings.embedder,
         "operator": call.caller.is_operator,
         "agent": chain.name if chain else None,
         "org": chain.org_name if chain else None,
-        "org_id": call.core.own.org.hex(),
+        "org_id": call.node.own.org.hex(),
         "default_namespace": call.default_namespace,
         "grants": [{"prefix": g.prefix, "actions": list(names_of(g.actions))} for g in grants],
         "can_write": not blocked,
@@ -69,7 +68,7 @@ async def capabilities(call: Call) -> Capabilities:
 
 
 async def _write_block(call: Call) -> str:
-    if call.core.live_chain(call.chain.leaf, clocks.read()) is None:
+    if call.node.records.live_chain(call.chain.leaf) is None:
         return "the agent's record is overdue for renewal"
     names = (call.default_namespace, *(each.prefix for each in call.chain.capabilities))
     namespace = next((each for each in names if each and call.allows(REMEMBER, each)), COMMONS)

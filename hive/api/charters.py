@@ -27,44 +27,46 @@ def draft_charter(
     issuers: Sequence[str] = (),
 ) -> CharterFile:
     """A charter that continues this node's log, signed if the node holds a root key."""
-    log, core, now_ms = node.peer.governance.log, node.peer.core, signing.now_ms()
-    if action == ENABLE and log.is_enabled:
+    log, now_ms = node.governance.status(), signing.now_ms()
+    if action == ENABLE and node.governance.is_enabled:
         hint = "change the voters with `hive governance voters`"
         raise StateError("governance is already enabled", hint=hint)
     if action != ENABLE and not log.index:
         raise StateError("this node has no governance log", hint="run `hive governance enable`")
-    target, root, known = log.reconfiguration.target, core.trust.root, log.ledger.charter
+    target, root = log.target, node.trust.root
     kept = target.voters if action == VOTERS else ()
     chosen = tuple(find_voter(node, name, kept) for name in voters)
-    chosen = chosen or kept or (find_voter(node, core.own.inception.hex()),)
+    chosen = chosen or kept or (find_voter(node, node.own.inception.hex()),)
     faults = (target.faults if action == VOTERS else 0) if faults is None else faults
     check_voters(chosen, faults)
     assert root is not None
     charter = Charter(
         action=action,
         root=root.id,
-        generation=(known.generation if known else 0) + (action != VOTERS),
+        generation=log.charter_generation + (action != VOTERS),
         index=log.index,
-        head=log.ledger.head,
+        head=log.head,
         at_ms=now_ms,
         voters=chosen,
         faults=faults,
         issuers=_issuers(node, issuers) or target.issuers,
     )
-    file = CharterFile(SignedCharter(charter), roots_of(core.trust))
+    file = CharterFile(SignedCharter(charter), roots_of(node.trust))
     return file.signed_by(node.keyring, now_ms) or file
 
 
 def org_names(node: Node) -> dict[bytes, str]:
     """The name of each organisation."""
-    records = (each.record for each in node.peer.core.trust.records_of(OrgRecord))
+    records = (each.record for each in node.trust.records_of(OrgRecord))
     return {each.inception: each.name for each in records if isinstance(each, OrgRecord)}
 
 
 def _live(node: Node, kind: type[Record]) -> list[tuple[Chain, Record]]:
     """The valid records of a kind, oldest first."""
-    core, now = node.peer.core, clocks.read()
-    found = [(core.live_chain(each.id, now), each.record) for each in core.trust.records_of(kind)]
+    now = clocks.read()
+    found = [
+        (node.records.live_chain(each.id, now), each.record) for each in node.trust.records_of(kind)
+    ]
     live = [(chain, record) for chain, record in found if chain]
     return sorted(live, key=lambda each: (each[0].generation, each[0].not_before_ms))
 
@@ -90,8 +92,7 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
     if len(found) > 1:
         ids = ", ".join(f"{each.peer.hex()[:12]} ({orgs.get(each.org)})" for each in found)
         raise ConfigError(f"several nodes are named {name!r}", hint=f"use one of the ids: {ids}")
-    contact = node.peer.handshakes.known.get(found[0].peer)
-    if contact is not None and 0 < contact.version < node.peer.governance.log.ledger.protocol:
+    if node.network.is_older_than(found[0].peer, node.governance.status().protocol):
         raise ConfigError(
             f"{name!r} runs a release too old for the governance log", hint="upgrade it first"
         )

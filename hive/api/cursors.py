@@ -39,7 +39,7 @@ class Cursors:
                 secret = clocks.entropy(KEY_BYTES)
                 await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
         # A restored store has other rows under the same secret, but also a new identity.
-        return hmac.digest(secret, ascii((node.peer.core.own.inception, scope)).encode(), "sha256")
+        return hmac.digest(secret, ascii((node.own.inception, scope)).encode(), "sha256")
 
 
 def seal_cursor(key: bytes, position: bytes) -> str:

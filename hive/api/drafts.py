@@ -29,8 +29,8 @@ from hive.memory.expiry import expiry_marker
 from hive.memory.log import Held
 from hive.memory.metadata import METADATA_BYTES_MAX, encode_metadata
 from hive.node import clocks
+from hive.node.node import Node
 from hive.protocol.commands import Answer, Declined
-from hive.protocol.core import Core
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.wire.ids import DeltaId, Inception, RecordId
@@ -168,22 +168,22 @@ def require_sayable(draft: Draft) -> None:
         ) from None
 
 
-def require_authority(core: Core, leaf: RecordId, held: Held, action: str) -> None:
+def require_authority(node: Node, leaf: RecordId, held: Held, action: str) -> None:
     """Raises `NotPermitted` if another organisation wrote the delta, as every peer would rule."""
     header = held.delta.header
-    if not has_authority(core.trust, leaf, header.namespace, header):
+    if not has_authority(node.trust, leaf, header.namespace, header):
         raise NotPermitted(
             f"cannot {action} {held.delta.id.hex()[:12]}: another organisation wrote it",
             hint="only the organisation that wrote a memory can change or forget it",
         )
 
 
-def require_forgettable(core: Core, agent: Inception, leaf: RecordId, held: Held) -> None:
+def require_forgettable(node: Node, agent: Inception, leaf: RecordId, held: Held) -> None:
     """Raises `NotPermitted` where this agent of this node may not forget a delta."""
-    header, chain = held.delta.header, core.trust.chain_of(leaf)
+    header, chain = held.delta.header, node.trust.chain_of(leaf)
     now_ms, is_own = clocks.read().wall_us // 1_000, header.author == agent
     wanted = FORGET_OWN if is_own else FORGET_ANY
-    if chain is None or not chain.allows(wanted, header.namespace, core.own.region, now_ms):
+    if chain is None or not chain.allows(wanted, header.namespace, node.own.region, now_ms):
         name = "forget_own" if is_own else "forget_any"
         raise NotPermitted(
             f"this agent may not forget {held.delta.id.hex()[:12]}",
@@ -193,7 +193,7 @@ def require_forgettable(core: Core, agent: Inception, leaf: RecordId, held: Held
         raise NotPermitted(
             "a forget cannot be forgotten", hint="it is kept as proof of the deletion"
         )
-    require_authority(core, leaf, held, "forget")
+    require_authority(node, leaf, held, "forget")
 
 
 def written(delta: Delta) -> Written:

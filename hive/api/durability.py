@@ -20,7 +20,6 @@ from hive.memory.storage_receipts import DurabilityProof
 from hive.node.monitoring.writes import describe_holders
 from hive.node.views import View
 from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
-from hive.protocol.durability.placement import required_classes
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
 
@@ -50,7 +49,7 @@ async def acknowledge(call: Call, result: View) -> View:
     due = [
         held
         for held in await paced_map(call.require_stored, ids)
-        if required_classes(call.core, held.delta.header.namespace, call.durability)
+        if call.node.writes.durability_classes(held.delta.header.namespace, call.durability)
     ]
     return {**result, "durability": await _collect(call, due)} if due else result
 
@@ -59,7 +58,7 @@ async def _collect(call: Call, deltas: Sequence[Held]) -> list[Receipts]:
     by_namespace: dict[str, dict[DeltaId, None]] = {}
     for held in deltas:
         by_namespace.setdefault(held.delta.header.namespace, {})[held.delta.id] = None
-    trust, deadline, views = call.core.trust, trio.current_time() + call.timeout_s, []
+    trust, deadline, views = call.node.trust, trio.current_time() + call.timeout_s, []
     for namespace, unique in by_namespace.items():
         ids, left_us = tuple(unique), int((deadline - trio.current_time()) * SECOND_US)
         answer = await call.node.driver.ask(

@@ -22,7 +22,7 @@ from hive.memory.bundle import (
 from hive.memory.delta import Delta
 from hive.memory.log import Held, State
 from hive.node.node import Node
-from hive.node.views import View, as_of_now
+from hive.node.views import View
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId
 
@@ -109,10 +109,10 @@ async def export(node: Node, named: Sequence[Held], namespace: str | None, place
         raise StateError(
             "nothing to export", hint=f"specify ids, or a namespace that contains memories{holding}"
         )
-    expiry = node.peer.write_queue.expiry
+    as_of_now = node.retention.as_of_now
     forgets = await trio.to_thread.run_sync(forgets_of, node.store, named)
     whole = (*once.values(), *part.forgets, *forgets)
-    made = await _bundle(node, await paced_map(lambda each: as_of_now(expiry, each).delta, whole))
+    made = await _bundle(node, await paced_map(lambda each: as_of_now(each).delta, whole))
     return {
         "bundle": await to_base64(made),
         "count": len(once),
@@ -137,9 +137,9 @@ def _below(reader: StoreReader, namespace: str | None) -> list[str]:
 async def _bundle(node: Node, deltas: Sequence[Delta]) -> bytes:
     """The evidence for some deltas: every record their chains rest on, and what concerns them."""
     chains = set(await paced_map(lambda delta: delta.header.chain, deltas))
-    forks = [proof for proof in node.peer.core.quarantine.proofs() if proof.chain in chains]
+    forks = [proof for proof in node.history.forks() if proof.chain in chains]
     cited = await trio.to_thread.run_sync(cited_records, deltas, forks)
-    needed = needed_records(node.peer.core.trust, cited, node.store.record)
+    needed = needed_records(node.trust, cited, node.store.record)
     return await trio.to_thread.run_sync(write_bundle, needed, deltas, forks)
 
 

@@ -46,7 +46,7 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
     org, author = given.get("org"), given.get("author")
     return RecallFilter(
         orgs=orgs_named(call, org) if org else (),
-        authors=tuple(sorted(views.authors(call.core.trust, author))) if author else (),
+        authors=tuple(sorted(views.authors(call.node.trust, author))) if author else (),
         tags=tuple(map(normalised, given.get("tags", ()))),
         kinds=tuple(map(normalised, given.get("kinds", ()))),
         source=normalised(given.get("source", "")) or None,
@@ -78,7 +78,7 @@ def cursor_scope(given: HistoryFilters, parsed: RecallFilter) -> RecallFilter:
 
 def orgs_named(call: Call, name: str) -> tuple[Inception, ...]:
     """The organisations with this name or hex inception; raises `NotFound`."""
-    records = (signed.record for signed in call.core.trust.records_of(OrgRecord))
+    records = (signed.record for signed in call.node.trust.records_of(OrgRecord))
     known = {
         Inception(each.inception): each.name for each in records if isinstance(each, OrgRecord)
     }

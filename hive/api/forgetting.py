@@ -172,7 +172,7 @@ async def _outdated(versions: Sequence[Held]) -> set[DeltaId]:
 def _forgettable(call: Call, versions: list[Held]) -> list[Held]:
     """Raises `NotPermitted` unless the agent may forget all of them."""
     for each in versions:
-        require_forgettable(call.core, call.agent, call.chain.leaf, each)
+        require_forgettable(call.node, call.agent, call.chain.leaf, each)
         _require_task_may_forget(call, each)
     return versions
 
@@ -205,6 +205,6 @@ async def _erase(call: Call, found: Iterable[Held], reason: str, dry_run: bool) 
             if len(drafts) > 1:
                 waiting[0].hint += f" Forgets pending: {len(waiting)}; already done: {len(made)}."
             raise waiting[0]
-        for each in entries:
-            each["state"] = "forgotten"
+        for target in entries:
+            target["state"] = "forgotten"
     return {"dry_run": dry_run, "targets": entries, "forgets": made}

@@ -16,12 +16,11 @@ from hive.node.node import Node
 from hive.protocol.commands import ExtensionCommand
 from hive.protocol.consensus.charter import ENABLE
 from hive.protocol.consensus.requests import NO_QUORUM
-from hive.protocol.consensus.service import Decided, Propose, ReadIndex, RequestClose, SubmitCharter
+from hive.protocol.consensus.service import Decided, Propose, ReadIndex, SubmitCharter
 from hive.protocol.consensus.upgrades import UPGRADE
 
 ANSWER_TIMEOUT_S: Final = 30
 """The log times out by itself. This covers an answer that a failing disk holds back."""
-CLOSE_WAIT_S: Final = 1.0
 KEY_WAIT_S: Final = 10
 POLL_S: Final = 0.01
 
@@ -56,7 +55,7 @@ async def read_index(node: Node) -> int:
 
 async def enable_solo(node: Node) -> None:
     """Makes a node that holds the only root key its own voter, unless the log is enabled."""
-    if node.peer.governance.log.is_enabled:
+    if node.governance.is_enabled:
         return
     file = await signing.run(draft_charter, node, ENABLE)
     now_ms = clocks.read().wall_us // 1_000
@@ -70,13 +69,12 @@ async def enable_solo(node: Node) -> None:
 
 async def require_protocol(node: Node, protocol: int) -> None:
     """Upgrades the log if it is older. Raises `StateError` while older nodes take part in it."""
-    log = node.peer.governance.log
-    if protocol <= log.ledger.protocol:
+    if protocol <= node.governance.status().protocol:
         return
     try:
         await propose(node, UPGRADE, bytes([protocol]))
     except StateError as error:
-        names = ", ".join(log.upgrades.outdated(protocol, clocks.read()))  # an old leader has none
+        names = ", ".join(node.governance.outdated(protocol))  # an old leader has none
         cause = f"these nodes are older: {names}" if names else error
         raise StateError(
             f"this policy needs protocol {protocol} throughout the federation, but {cause}",
@@ -86,9 +84,9 @@ async def require_protocol(node: Node, protocol: int) -> None:
 
 async def require_listed_key(node: Node) -> None:
     """Waits until the log lists a voter's current key: it can follow one rotation at a time."""
-    ledger, own = node.peer.governance.log.ledger, node.peer.core.own
+    own, status = node.own, node.governance.status
     with trio.move_on_after(KEY_WAIT_S):
-        while (listed := ledger.voters.find(own.peer)) and listed.key != own.key:  # noqa: ASYNC110
+        while any(x.peer == own.peer and x.key != own.key for x in status().voters):  # noqa: ASYNC110
             await trio.sleep(POLL_S)
         return
     raise QuorumNotMet(
@@ -101,9 +99,8 @@ class PastView:
     """The part of the store that an as-of query may use."""
 
     def __init__(self, call: Call, prefix: str, as_of_ms: int | None) -> None:
-        finality = call.node.peer.governance.anchoring.finality
         self._store = call.node.store
-        self._look = partial(finality.past, prefix, as_of_ms or 0, call.may_read)
+        self._look = partial(call.node.governance.past, prefix, as_of_ms or 0, call.may_read)
         self._row = self._store.last_row() if as_of_ms else 0
         self._past = self._look()
         self.hidden = self._past.hidden
@@ -119,11 +116,6 @@ class PastView:
 
 async def past(call: Call, prefix: str | None, as_of_ms: int | None) -> PastView:
     """Prepares an as-of query, and briefly waits for an idle log to close that time."""
-    governance = call.node.peer.governance
-    anchoring = governance.anchoring
-    if as_of_ms and governance.log.is_enabled and anchoring.is_closable(as_of_ms, clocks.read()):
-        with trio.move_on_after(CLOSE_WAIT_S):
-            while anchoring.index.cursor.frontier_ms < as_of_ms:
-                await call.node.driver.ask(RequestClose(as_of_ms))
-                await trio.sleep(CLOSE_WAIT_S / 10)
+    if as_of_ms:
+        await call.node.governance.close_past(as_of_ms)
     return PastView(call, prefix or "", as_of_ms)

@@ -13,8 +13,7 @@ from hive.memory.authoring import Draft
 from hive.memory.bodies import Content, content_of
 from hive.memory.expiry import without_marker
 from hive.memory.log import Held, State
-from hive.node.views import as_of_now, content_in
-from hive.protocol.persistence.expiry import Expiry
+from hive.node.views import Expiries, as_of_now, content_in
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import Digest
 
@@ -43,7 +42,7 @@ def statement_of(content: Content, parents: Sequence[bytes]) -> Statement:
 
 
 def recent_memories(
-    reader: StoreReader, expiry: Expiry, log: Digest, count: int
+    reader: StoreReader, expiry: Expiries, log: Digest, count: int
 ) -> dict[Statement, Held]:
     """The live memories among the last `count` deltas of a log; of equal ones, the newest."""
     head = reader.head(log)
@@ -55,7 +54,7 @@ def recent_memories(
     }
 
 
-def said_before(reader: StoreReader, expiry: Expiry, log: Digest, draft: Draft) -> Held | None:
+def said_before(reader: StoreReader, expiry: Expiries, log: Digest, draft: Draft) -> Held | None:
     """The memory among the newest of a log that equals the draft, superseded or not."""
     content, recent = content_of(draft.body), recent_memories(reader, expiry, log, LOOK_BACK_COUNT)
     return recent.get(statement_of(content, draft.parents)) if content else None

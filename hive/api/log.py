@@ -21,7 +21,6 @@ from hive.errors import ConfigError
 from hive.memory.bodies import ForgetBody, LinkBody, LinkBodyV2, searchable_text
 from hive.memory.log import Held
 from hive.node import views
-from hive.node.monitoring.status import fork_view
 from hive.protocol.ports import Row
 from hive.trust.capability import RECALL, covers_namespace
 
@@ -87,8 +86,8 @@ class Log(Warned):
 
 def entry(call: Call, held: Held) -> Entry:
     """A delta as a line of the log."""
-    now = views.as_of_now(call.node.peer.write_queue.expiry, held)
-    return cast("Entry", views.log_view(call.core, now) | _expired(now is not held))
+    now = call.node.retention.as_of_now(held)
+    return cast("Entry", call.node.render.log_entry(now) | _expired(now is not held))
 
 
 def _expired(is_expired: bool) -> dict[str, str]:
@@ -99,8 +98,8 @@ def _expired(is_expired: bool) -> dict[str, str]:
 async def show(call: Call, id: Id) -> Shown:
     """Show one delta of any kind with its header, receipt and trust chain."""
     held = call.find(id)
-    now = views.as_of_now(call.node.peer.write_queue.expiry, held)
-    return cast("Shown", views.held_view(call.core, now) | _expired(now is not held))
+    now = call.node.retention.as_of_now(held)
+    return cast("Shown", call.node.render.delta(now) | _expired(now is not held))
 
 
 @operation(agents=True, read_only=True, needs=RECALL)
@@ -113,20 +112,20 @@ async def log(
 ) -> Log:
     """List the newest deltas of all kinds, and every proven fork."""
     readable, store = call.namespaces(namespace), call.node.store
-    wanted = views.authors(call.core.trust, author) if author else None
+    wanted = views.authors(call.node.trust, author) if author else None
     older = call.find(before) if before else None
     found = await trio.to_thread.run_sync(views.newest_in, store, readable, wanted, count, older)
     return {
         "entries": await paced_map(lambda held: entry(call, held), found),
         "forks": [
-            cast("Fork", fork_view(call.core, proof))
-            for proof in call.core.quarantine.proofs()
+            cast("Fork", call.node.render.fork(proof))
+            for proof in call.node.history.forks()
             if call.may_read(proof.first.header.namespace)
         ],
         "healed_forks": [
-            cast("Fork", fork_view(call.core, each.proof))
-            for each in call.core.quarantine.withdrawn.by_id.values()
-            if call.may_read(each.header.namespace)
+            cast("Fork", call.node.render.fork(proof))
+            for proof in call.node.history.healed_forks()
+            if call.may_read(proof.first.header.namespace)
         ],
     }
 

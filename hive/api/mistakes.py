@@ -105,7 +105,7 @@ def namespace_warnings(call: Call, prefix: object, result: Mapping[str, Any]) ->
 
 def _is_known_root(call: Call, name: str) -> bool:
     """Whether the name is the first segment of a namespace that an organisation owns."""
-    records = (signed.record for signed in call.core.trust.records_of(OrgRecord))
+    records = (signed.record for signed in call.node.trust.records_of(OrgRecord))
     return any(
         prefix.partition("/")[0] == name
         for record in records

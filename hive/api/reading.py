@@ -36,8 +36,7 @@ from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
 from hive.memory.scopes import id_of
-from hive.node import clocks, views
-from hive.node.monitoring.status import freshness_age_ms
+from hive.node import clocks
 from hive.protocol import commands
 from hive.protocol.commands import Recall, Recalled
 from hive.search.dates import read_dates
@@ -153,7 +152,7 @@ async def recollection(
         "dates": _dates_read(asked),
         "namespaces": list(answer.namespaces),
         "exact": answer.is_exact,
-        "freshness_age_ms": freshness_age_ms(call.core),
+        "freshness_age_ms": call.node.network.freshness_age_ms(),
         "tokens": tokens,
         "omitted": len(found) - len(hits),
         "final": final,
@@ -170,21 +169,21 @@ def _hit_view(call: Call, hit: commands.Hit) -> Hit:
         "match": "strong" if hit.is_strong else "weak",
         "also_stated_by": [_statement(call, each) for each in hit.copies],
         "copy_count": hit.copy_count,
-        "corroboration": len(set(map(call.core.trust.org_of, leaves))),
+        "corroboration": len(set(map(call.node.trust.org_of, leaves))),
     }
-    return cast("Hit", views.hit_view(call.core, hit.held, hit.score) | ranking)
+    return cast("Hit", call.node.render.hit(hit.held, hit.score) | ranking)
 
 
 def _statement(call: Call, held: Held) -> Statement:
     header = held.delta.header
-    leaf = call.core.trust.chain_of(RecordId(header.leaf))
+    leaf = call.node.trust.chain_of(RecordId(header.leaf))
     return {
         "id": held.delta.id.hex(),
         "namespace": header.namespace,
         "author": header.author.hex(),
         "author_name": leaf.name if leaf else "",
         "org_name": leaf.org_name if leaf else "",
-        "foreign": leaf is None or leaf.org != call.core.own.org,
+        "foreign": leaf is None or leaf.org != call.node.own.org,
     }
 
 
@@ -261,7 +260,7 @@ async def _unexpired(
 ) -> list[DeltaId]:
     """Selects a full page even while the index still has memories that have just expired."""
     select, found = call.node.indexer.select, list[DeltaId]()
-    if not call.node.peer.write_queue.expiry.deadlines.may_hold_expired(call.now_ms):
+    if not call.node.retention.may_hold_expired(call.now_ms):
         return await select(namespaces, wanted, count, before)
     while len(found) < count:
         ids = await select(namespaces, wanted, count, before)

@@ -33,8 +33,8 @@ def live_memory(call: Call, held: Held | None) -> Memory | None:
     """The memory in a delta; None if it is of another kind, forgotten, expired or damaged."""
     if held is None or held.state is not State.LIVE:
         return None
-    content = views.content_in(views.as_of_now(call.node.peer.write_queue.expiry, held).delta)
-    return cast("Memory", views.memory_view(call.core, held.delta, content)) if content else None
+    content = views.content_in(call.node.retention.as_of_now(held).delta)
+    return cast("Memory", call.node.render.memory(held.delta, content)) if content else None
 
 
 async def live_memories(call: Call, ids: Iterable[DeltaId]) -> list[Memory]:
@@ -139,7 +139,7 @@ async def update(
     async with call.shared.editing:
         await call.node.driver.settled()
         held, memory = await _current(call, named)
-        require_authority(call.core, call.chain.leaf, held, "update")
+        require_authority(call.node, call.chain.leaf, held, "update")
         if if_current and held.delta.id != named.delta.id:
             raise StateError(
                 f"{named.delta.id.hex()[:12]} was superseded by {memory['id'][:12]}",

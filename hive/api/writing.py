@@ -46,7 +46,6 @@ from hive.api.results import Remembered, WrittenIds
 from hive.errors import DeltaTooLarge
 from hive.memory.log import Held, State
 from hive.node import views
-from hive.protocol.durability.placement import required_classes
 from hive.trust.capability import RECALL, REMEMBER
 
 AUTHORED_PAGE_COUNT: Final = 128
@@ -154,7 +153,7 @@ async def remember_many(
 async def destination(call: Call, namespace: Namespace = None) -> Destination:
     """Report the author and namespace that a write would have."""
     found = Destination(author=call.agent.hex(), namespace=(where := call.namespace(namespace)))
-    if call.may_read(where) and (classes := required_classes(call.core, where)):
+    if call.may_read(where) and (classes := call.node.writes.durability_classes(where)):
         found["durability"] = list(classes)
     return found
 
@@ -194,7 +193,7 @@ async def authored(call: Call, namespace: Namespace = None, cursor: Cursor = "")
 
 
 def _version(call: Call, held: Held) -> dict[str, Any] | None:
-    content = views.content_in(views.as_of_now(call.node.peer.write_queue.expiry, held).delta)
+    content = views.content_in(call.node.retention.as_of_now(held).delta)
     if content is None or held.state is not State.LIVE:
         return None
     values = {

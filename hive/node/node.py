@@ -24,6 +24,15 @@ from hive.custody.passphrase import Passphrase
 from hive.errors import DAMAGED_HINT, HiveError, NotPermitted, StoreError
 from hive.node import clocks, signing
 from hive.node.config import NodeConfig, cache_folder, ssh_agent
+from hive.node.facades.approvals import Approvals
+from hive.node.facades.governance import Governance
+from hive.node.facades.history import History
+from hive.node.facades.network import Network
+from hive.node.facades.privacy import PrivacyBudgets
+from hive.node.facades.records import Records
+from hive.node.facades.rendering import Renderer
+from hive.node.facades.retention import Retention
+from hive.node.facades.writes import Writes
 from hive.node.home import DATAGRAM, NODE, Home, datagram_key, software_key
 from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
 from hive.node.identity.agent_table import AgentTable
@@ -165,6 +174,17 @@ class Node:
         self.driver = Driver(
             self.peer, store, self.signers, self.indexer, metrics=self.metrics, log=log
         )
+        self.federation, self.own = core.federation, core.own
+        self.trust, self.access = core.trust, core.access
+        self.approvals = Approvals(self.peer)
+        self.budgets = PrivacyBudgets(self.peer)
+        self.governance = Governance(self.driver)
+        self.history = History(self.peer)
+        self.network = Network(self.peer)
+        self.records = Records(core)
+        self.render = Renderer(core)
+        self.retention = Retention(self.peer)
+        self.writes = Writes(self.peer)
         self.recaller = Recaller(self.driver, self.indexer)
         self.head_collector = HeadCollector(
             self.driver, lambda: self.address is not None, self.peer_cache

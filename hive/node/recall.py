@@ -17,6 +17,7 @@ from hive.node.runtime.indexer import Indexer
 from hive.protocol import recall
 from hive.protocol.commands import Recall, Recalled, Subscribe
 from hive.search.backend import Query, SearchBackend
+from hive.trust.chain import Chain
 from hive.wire.ids import DeltaId
 
 
@@ -25,6 +26,10 @@ class Recaller:
 
     def __init__(self, driver: Driver, indexer: Indexer) -> None:
         self._driver, self._indexer = driver, indexer
+
+    def readable_namespaces(self, agent: Chain, prefix: str, now_ms: int) -> tuple[str, ...]:
+        """The stored namespaces at or below a prefix that the agent may read, sorted."""
+        return recall.readable_namespaces(self._driver.peer.core, agent, prefix, now_ms)
 
     async def recall(self, asked: Recall, namespaces: tuple[str, ...]) -> Recalled:
         """The best hits in `namespaces`. A named prefix is also replicated here from now on."""

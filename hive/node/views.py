@@ -7,7 +7,7 @@ import json
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from hive.errors import MalformedFrame, NotFound
 from hive.memory.bodies import (
@@ -19,6 +19,7 @@ from hive.memory.bodies import (
 )
 from hive.memory.delta import ACTION_OF, Delta, Header, Kind, commitment_of
 from hive.memory.expiry import expires_at_ms, has_expired
+from hive.memory.fork import ForkProof
 from hive.memory.log import Head, Held, State
 from hive.memory.metadata import parse_metadata
 from hive.memory.receipt import parse_receipt_untrusted
@@ -28,7 +29,6 @@ from hive.node import clocks
 from hive.node.labels import NodeLabels
 from hive.protocol.core import Core
 from hive.protocol.membership.place import Place
-from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import StoreReader, binding_forgets, is_dropped
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
@@ -180,12 +180,18 @@ def _end_of(reader: StoreReader, chain: Digest, last: int, count: int, oldest: i
     return found
 
 
-def has_ended(expiry: Expiry, header: Header) -> bool:
+class Expiries(Protocol):
+    """The peer's `Expiry`, or the facade `Retention`."""
+
+    def has_ended(self, header: Header) -> bool: ...
+
+
+def has_ended(expiry: Expiries, header: Header) -> bool:
     """Whether reads leave a delta out. An expiry hides it even while its removal has to wait."""
     return expiry.has_ended(header) or has_expired(header, clocks.read().wall_us // 1_000)
 
 
-def as_of_now(expiry: Expiry, held: Held) -> Held:
+def as_of_now(expiry: Expiries, held: Held) -> Held:
     """A delta whose life is over has no body, also where the sweep is still to come."""
     is_over = held.delta.body and has_ended(expiry, held.delta.header)
     return replace(held, delta=replace(held.delta, body=b"")) if is_over else held
@@ -358,4 +364,20 @@ def log_view(core: Core, held: Held) -> View:
         "hlc_ms": held.delta.header.hlc >> 16,
         "text": text[:LINE_TEXT_MAX],
         "is_cut": len(text) > LINE_TEXT_MAX,
+    }
+
+
+def fork_view(core: Core, proof: ForkProof) -> View:
+    """A proven fork: its author, its position and the two conflicting deltas."""
+    header = proof.first.header
+    leaf = core.trust.chain_of(RecordId(header.leaf))
+    return {
+        "author": header.author.hex(),
+        "author_name": leaf.name if leaf else "",
+        "org_name": leaf.org_name if leaf else "",
+        "namespace": header.namespace,
+        "sequence": header.sequence,
+        "first": proof.first.id.hex(),
+        "second": proof.second.id.hex(),
+        "kind": Kind(header.kind).name.lower(),
     }

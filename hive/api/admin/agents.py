@@ -112,15 +112,15 @@ def agent_view(node: Node, name: str, signed: Signed[AgentRecord]) -> View:
 
 
 def _view(node: Node, row: AgentRow, signed: Signed[AgentRecord], last_use_ms: int) -> View:
-    core, record, now = node.peer.core, signed.record, clocks.read()
-    core.trust.load(signed.id, now.wall_us // 1_000)
+    record, now = signed.record, clocks.read()
+    node.trust.load(signed.id, now.wall_us // 1_000)
     return {
         "name": row.name,
         "inception": record.inception.hex(),
         "generation": record.generation,
         "record": signed.id.hex(),
-        "valid": core.live_chain(signed.id, now) is not None,
-        "revoked": core.is_known_revoked(signed.id),
+        "valid": node.records.live_chain(signed.id, now) is not None,
+        "revoked": node.records.is_revoked(signed.id),
         "key": row.custody,
         "key_digests": [record.key.digest.hex(), record.next_key_digest.hex()],
         "origin": row.origin,
@@ -216,7 +216,7 @@ def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentReco
     A new record would give it every capability of the issuer, and undo its rotations.
     """
     node.signers.refresh()
-    known, trust = node.renewal.agent(name), node.peer.core.trust
+    known, trust = node.renewal.agent(name), node.trust
     if known is None or (known.record.name, known.record.next_key_digest) != (name, following):
         return None
     chain = trust.chain_of(known.id)
@@ -305,7 +305,7 @@ async def join_agent(node: Node, invite_text: str, custody: str = "") -> AgentRe
     letter = node.home.path / f"{AGENT_PREFIX}{invite.name}.letter"
     records, _, _ = await enrol(letter, invite, request)
     node.signers.refresh()
-    trust = node.peer.core.trust
+    trust = node.trust
     fresh = [each for each in records if trust.signed(parse_untrusted(each).id) is None]
     refused = [outcome for outcome in await node.admit(fresh) if outcome != "admitted"]
     if refused:
@@ -322,7 +322,7 @@ async def join_agent(node: Node, invite_text: str, custody: str = "") -> AgentRe
 def _require_fitting(node: Node, invite: Invite) -> None:
     if invite.kind != "agent":
         raise StateError("this invite is for a node", hint="use `hive join` in another home")
-    if invite.federation != node.peer.core.federation:
+    if invite.federation != node.federation:
         raise StateError(
             "this invite is for another federation", hint="use a node of that federation"
         )

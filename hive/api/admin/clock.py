@@ -26,14 +26,14 @@ from hive.wire.clock import Hlc, is_too_far_ahead
 async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
     """Give a stopped node a new identity if its logs end in the future. Reopen it afterwards."""
     node, heads = call.node, logs_ahead(call.node)
-    electorate = node.peer.governance.log.ledger.voters.configuration.electorate
-    is_voter = call.core.own.peer in electorate
+    electorate = node.governance.status().configuration.electorate
+    is_voter = call.node.own.peer in electorate
     bodies = (views.body_of(held.delta) for head in heads for held in _future_deltas(node, head))
     report = {
         "namespaces": sorted({head.namespace for head in heads}),
         "latest_write_ms": max((head.hlc >> 16 for head in heads), default=0),
         "forgotten": [id.hex() for b in bodies if isinstance(b, ForgetBody) for id in b.targets],
-        "old_identity": call.core.own.inception.hex(),
+        "old_identity": call.node.own.inception.hex(),
         "is_voter": is_voter,
         "uses_postgres": node.postgres is not None,
         "holds_root": ROOT in node.keyring.names(),
@@ -43,14 +43,14 @@ async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
         return report
     if is_voter and len(electorate) > 1:
         raise StateError(
-            f"node {call.core.own.name} is a voter, and its new identity could not vote",
+            f"node {call.node.own.name} is a voter, and its new identity could not vote",
             hint="remove it with `hive governance voters --voter NODE`, and add it back afterwards",
         )
     if node.address:
         raise StateError("the node is running", hint="stop it first: `hive down`")
     if not await be_reborn(node, is_online=True):
         raise TransportError(
-            f"no issuer granted node {call.core.own.name} a new identity",
+            f"no issuer granted node {call.node.own.name} a new identity",
             hint="check this machine's clock, that the node with your organisation's issuer key "
             "is running, and that the organisation's node quota has room",
         )

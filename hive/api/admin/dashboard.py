@@ -125,16 +125,16 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
 @operation(read_only=True)
 async def dashboard_namespaces(call: Call, prefix: Prefix = "") -> Namespaces:
     """List up to 1,000 namespaces with their counts, holders, regions and retention."""
-    core, names, tree = call.core, org_names(call.node), await taxonomy(call, prefix)
+    node, names, tree = call.node, org_names(call.node), await taxonomy(call, prefix)
 
     def view(counted: NamespaceCount) -> NamespaceView:
         name = counted["namespace"]
-        policies = core.policies.of(name).active.policies
+        policies = node.access.policies.of(name).active.policies
         return {
             **counted,
-            "holders": sorted(names.get(org, org.hex()) for org in core.access.holders.of(name)),
-            "regions": list(core.access.rules.regions(name)),
-            "retention_days": core.access.rules.retention_ms(name) // DAY_MS or None,
+            "holders": sorted(names.get(org, org.hex()) for org in node.access.holders.of(name)),
+            "regions": list(node.access.rules.regions(name)),
+            "retention_days": node.access.rules.retention_ms(name) // DAY_MS or None,
             "policy": policies[-1].namespace if policies else None,
         }
 

@@ -21,7 +21,6 @@ from hive.policy.regions import admits
 from hive.protocol.consensus.members import Member
 from hive.protocol.persistence.erasure import AskHolder, HolderAnswer, Progress, erasable
 from hive.protocol.ports import PutMeta, is_dropped, noted
-from hive.protocol.recovery.head_collection import known_nodes
 from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import RecordId, peer_id
@@ -49,7 +48,7 @@ async def forget_status(
     id, namespace = held.delta.id.hex(), held.delta.header.namespace
     if held.state is not State.FORGOTTEN and not is_dropped(store, held):
         raise StateError(f"{id[:12]} is not forgotten", hint=f"see `hive show {id[:12]}`")
-    chains = (call.core.trust.chain_of(each.id) for each in call.core.trust.records_of(OrgRecord))
+    chains = (call.node.trust.chain_of(each.id) for each in call.node.trust.records_of(OrgRecord))
     org_names = {chain.org: chain.org_name for chain in chains if chain}
     key, limiter = f"erasure-receipts/{id}", trio.CapacityLimiter(ASKED_AT_ONCE)
     rows: dict[str, View] = {}
@@ -57,7 +56,7 @@ async def forget_status(
     def saved() -> dict[str, View]:
         found: dict[str, View] = noted(store, key, json.loads) or {}
         if call.node.eraser.progress(held) is Progress.PENDING:  # again, as after a failover
-            found.pop(call.core.own.inception.hex(), None)
+            found.pop(call.node.own.inception.hex(), None)
         return found
 
     async def ask(member: Member) -> None:
@@ -68,7 +67,7 @@ async def forget_status(
             "label": labels.label(member.org, member.name, member.node)
         }
 
-    earlier, labels = saved(), NodeLabels(call.core.trust)
+    earlier, labels = saved(), NodeLabels(call.node.trust)
     async with trio.open_nursery() as nursery:
         for member in _holders(call, held.delta.header):
             if "receipt" not in earlier.get(member.node.hex(), {}):
@@ -82,33 +81,31 @@ async def forget_status(
         if rows != earlier:
             await trio.to_thread.run_sync(store.apply, [PutMeta(key, json.dumps(rows).encode())])
     listed = sorted(rows.values(), key=lambda row: (row["org_name"], row["name"], row["node"]))
-    seen = {row["org"] for row in listed} | {each.org.hex() for each in _members(call)}
-    unseen = [org for org in call.core.access.holders.of(namespace) if org.hex() not in seen]
+    seen = {row["org"] for row in listed} | {
+        each.org.hex() for each in call.node.governance.known_nodes()
+    }
+    unseen = [org for org in call.node.access.holders.of(namespace) if org.hex() not in seen]
     return {
         "id": id,
         "namespace": namespace,
         "confirmed": [row for row in listed if "receipt" in row],
         "unconfirmed": [row for row in listed if "receipt" not in row],
-        "from_roster": call.node.peer.governance.log.is_enabled,
+        "from_roster": call.node.governance.is_enabled,
         "orgs_without_known_nodes": sorted(org_names.get(org, org.hex()) for org in unseen),
     }
 
 
-def _members(call: Call) -> list[Member]:
-    return known_nodes(call.core, call.node.peer.governance.log.members)
-
-
 def _holders(call: Call, header: Header) -> list[Member]:
     """Includes organisations and regions that a policy has since excluded: they may have a copy."""
-    core, name = call.core, header.namespace
-    orgs, policy = core.access.holders.of(name), core.policies.of(name)
+    node, name = call.node, header.namespace
+    orgs, policy = node.access.holders.of(name), node.access.policies.of(name)
     epochs = [*header.epochs, *(v.epoch for v in policy.versions if v.epoch > header.epochs[0])]
     bounds = [policy.at(epoch).regions or header.residency for epoch in epochs]
-    bounds.append(core.access.rules.regions(name))
+    bounds.append(node.access.rules.regions(name))
     return [
         each
-        for each in _members(call)
-        if each.node == core.own.inception
+        for each in call.node.governance.known_nodes()
+        if each.node == node.own.inception
         or (
             (each.org in orgs or policy.was_holder(each.org))
             and any(admits(regions, each.region) for regions in bounds)
@@ -117,17 +114,17 @@ def _holders(call: Call, header: Header) -> list[Member]:
 
 
 async def _ask(call: Call, member: Member, held: Held, wait_s: int) -> HolderAnswer:
-    core, peer = call.core, peer_id(member.node, member.org)
-    if peer != core.own.peer:
-        if core.is_known_revoked(RecordId(member.record)):
+    node, peer = call.node, peer_id(member.node, member.org)
+    if peer != node.own.peer:
+        if node.records.is_revoked(RecordId(member.record)):
             return HolderAnswer("revoked")
         name = held.delta.header.namespace
-        is_holder = member.org in core.access.holders.of(name) and core.access.may_be_in(
+        is_holder = member.org in node.access.holders.of(name) and node.access.may_be_in(
             (member.region,), name
         )
         if call.node.address is None or not is_holder:
             return HolderAnswer("not_asked")
-        if (contact := core.contacts.get(peer)) and 0 < contact.version < EXTENSIONS:
+        if node.network.is_older_than(peer, EXTENSIONS):
             return HolderAnswer("old_protocol")
     answer = await call.node.driver.ask(AskHolder(peer, held, wait_s * SECOND_US))
     return answer if isinstance(answer, HolderAnswer) else HolderAnswer("not_asked")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Annotated, Final, Literal, TypedDict
 
@@ -15,15 +15,14 @@ from hive.api.operation import operation
 from hive.api.schema import Range
 from hive.errors import ConfigError, QuorumNotMet, StateError
 from hive.federation.governance_files import CharterFile, LogHeader, encode_line, roots_of
-from hive.node import clocks, signing
+from hive.node import signing
 from hive.node.labels import NodeLabels
 from hive.protocol.consensus.application import Probe
 from hive.protocol.consensus.charter import RESET, SignedCharter, verify_charter
 from hive.protocol.consensus.entries import Certified, Voter
-from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, quorum_size
 from hive.protocol.consensus.service import SubmitCharter, TransferLeadership
-from hive.wire.ids import PeerId
+from hive.wire.ids import Inception
 
 PROBE_S: Final = 1.5
 TRANSFER_S: Final = 5
@@ -110,82 +109,55 @@ class Position(TypedDict):
 
 
 async def _is_available(call: Call) -> bool:
-    if call.node.peer.governance.log.is_enabled:
+    if call.node.governance.is_enabled:
         with trio.move_on_after(PROBE_S), suppress(QuorumNotMet):
             await read_index(call.node)
             return True
     return False
 
 
-def _leader(log: GovernanceLog) -> PeerId | None:
-    return log.voter.raft.leader if log.voter else log.requests.reported_leader
-
-
 @operation(read_only=True)
 async def governance_status(call: Call) -> GovernanceStatus:
     """Show the governance log's voters and position, and whether a quorum answers."""
-    is_available, governance = await _is_available(call), call.node.peer.governance
-    log, voters = governance.log, governance.log.ledger.voters
-    views = [_voter_view(call, each) for each in voters.members]
-    own = (each["role"] for each in views if each["peer"] == call.core.own.peer.hex())
-    configuration = voters.configuration
+    is_available, governance = await _is_available(call), call.node.governance
+    log = governance.status()
+    views = [_voter_view(call, each) for each in log.voters]
+    own = (each["role"] for each in views if each["peer"] == call.node.own.peer.hex())
+    configuration = log.configuration
     return {
-        "enabled": log.is_enabled,
+        "enabled": governance.is_enabled,
         "available": is_available,
-        "role": next(own, "replica") if log.voter else "replica",
+        "role": next(own, "replica") if log.is_voting else "replica",
         "generation": log.generation,
         "index": log.index,
-        "head": log.ledger.head.hex(),
-        "term": log.ledger.last.term if log.ledger.last else 0,
+        "head": log.head.hex(),
+        "term": log.term,
         "faults": configuration.faults,
         "quorum": quorum_size(len(configuration.voters), configuration.faults) if views else 0,
         "voters": views,
-        "changing": log.reconfiguration.next_step(voters) is not None,
-        "nodes": len(log.members.nodes),
-        "frontier_ms": governance.anchoring.frontier_ms,
-        "protocol": log.ledger.protocol,
-        "warnings": _warnings(call),
+        "changing": log.is_changing,
+        "nodes": len(governance.members()),
+        "frontier_ms": log.frontier_ms,
+        "protocol": log.protocol,
+        "warnings": governance.warnings(),
     }
 
 
 def _voter_view(call: Call, voter: Voter) -> VoterView:
-    log, peer = call.node.peer.governance.log, voter.peer
-    configuration = log.ledger.voters.configuration
+    log, peer = call.node.governance.status(), voter.peer
+    configuration = log.configuration
     view: VoterView = {
         "name": voter.name,
-        "label": NodeLabels(call.core.trust).label(voter.org, voter.name, voter.node),
+        "label": NodeLabels(call.node.trust).label(voter.org, voter.name, voter.node),
         "org": org_names(call.node).get(voter.org, voter.org.hex()[:12]),
         "region": voter.region,
         "peer": peer.hex(),
         "role": "learner" if peer in configuration.learners else "leaving",
-        "connected": peer == call.core.own.peer or peer in call.core.connected,
+        "connected": call.node.network.is_connected(peer),
     }
     if peer in configuration.voters:
-        view["role"] = "leader" if peer == _leader(log) and view["connected"] else "voter"
+        view["role"] = "leader" if peer == log.leader and view["connected"] else "voter"
     return view
-
-
-def _warnings(call: Call) -> list[str]:
-    governance, trust = call.node.peer.governance, call.core.trust
-    log, warnings = governance.log, []
-    if log.has_lost_votes:
-        warnings.append(
-            "this node is listed as a voter but lost its store, so it does not vote: "
-            "remove it with `hive governance voters`"
-        )
-    if outdated := ", ".join(log.upgrades.outdated(log.ledger.protocol, clocks.read())):
-        warnings.append(f"these nodes are excluded from the log until upgraded: {outdated}")
-    if log.is_catching_up or log.ledger.position.first > 1:
-        warnings.append("this node is still fetching the log")
-    for voter in log.ledger.voters.members:
-        if (chain := trust.node_chain(voter.node)) and trust.is_revoked(chain):
-            warnings.append(f"voter {voter.name!r} is revoked: replace it")
-    if awaited := [repr(each.name) for each in governance.anchoring.awaited(clocks.read())]:
-        names = ", ".join(awaited[:10])
-        warnings.append(f"nothing is final until these nodes anchor their history: {names}")
-    if log.sync.last_refusal:
-        warnings.append(f"last refused message {log.sync.last_refusal}")
-    return warnings
 
 
 @operation(read_only=True)
@@ -195,22 +167,25 @@ async def governance_log(
     before: Annotated[int, "List entries below this index; 0 starts at the newest."] = 0,
 ) -> LogPage:
     """List the certified entries of the governance log, newest first."""
-    log, entries = call.node.peer.governance.log, []
+    governance, entries = call.node.governance, []
+    log, names = governance.status(), {each.node: each.name for each in governance.members()}
     last, orgs = min(before - 1, log.index) if before else log.index, org_names(call.node)
     for index in range(last, max(0, last - count), -1):
-        if certified := log.entry(index):
-            entries.append(_entry_view(log, certified, orgs))
+        if certified := governance.entry(index):
+            entries.append(_entry_view(certified, names, orgs))
         await trio.lowlevel.checkpoint()
     return {"entries": entries}
 
 
-def _entry_view(log: GovernanceLog, certified: Certified, orgs: dict[bytes, str]) -> EntryView:
-    entry, nodes = certified.entry, log.members.nodes
+def _entry_view(
+    certified: Certified, nodes: Mapping[Inception, str], orgs: dict[bytes, str]
+) -> EntryView:
+    entry = certified.entry
     kind = "voter change" if entry.voters else "commands" if entry.commands else "new leader"
     commands: list[CommandView] = [
         {
             "kind": each.kind,
-            "node": nodes[each.node].name if each.node in nodes else each.node.hex()[:12],
+            "node": nodes.get(each.node, each.node.hex()[:12]),
             "org": orgs.get(each.org, each.org.hex()[:12]),
         }
         for each in entry.commands
@@ -230,15 +205,15 @@ def _entry_view(log: GovernanceLog, certified: Certified, orgs: dict[bytes, str]
 @operation(read_only=True)
 async def governance_export(call: Call, after: Annotated[int, Range(0, 2**62)] = 0) -> ExportPage:
     """Export one page of the governance log with its certificates."""
-    log = call.node.peer.governance.log
-    if not log.is_enabled:
+    governance, log = call.node.governance, call.node.governance.status()
+    if not governance.is_enabled:
         raise StateError("governance is not enabled", hint="run `hive governance enable`")
-    if not log.index or log.ledger.position.first > 1:
+    if not log.index or not log.has_first_entry:
         raise StateError("this node is still fetching the log", hint="try again later")
     return {
-        "header": encode_line(LogHeader(roots_of(call.core.trust), log.index)),
+        "header": encode_line(LogHeader(roots_of(call.node.trust), log.index)),
         "count": log.index,
-        "lines": [encode_line(each) for each in log.sync.page(range(after + 1, log.index + 1))],
+        "lines": [encode_line(each) for each in governance.page(range(after + 1, log.index + 1))],
     }
 
 
@@ -261,7 +236,7 @@ async def governance_draft(
 async def governance_apply(call: Call, charter: str) -> Position:
     """Put a fully signed charter into effect."""
     signed = CharterFile.read(charter.encode(errors="replace")).signed
-    verify_charter(signed, call.core.trust)
+    verify_charter(signed, call.node.trust)
     index = await decide(call.node, SubmitCharter(signed.to_body()))
     return {"generation": signed.charter.generation, "index": index}
 
@@ -270,19 +245,19 @@ async def governance_apply(call: Call, charter: str) -> Position:
 async def governance_probe(call: Call) -> Position:
     """Commit a command without effect, to check that the log works."""
     index = await propose(call.node, Probe.name, b"")
-    return {"generation": call.node.peer.governance.log.generation, "index": index}
+    return {"generation": call.node.governance.status().generation, "index": index}
 
 
 @operation()
 async def governance_transfer(call: Call, voter: str) -> VoterView:
     """Hand this node's leadership to another voter."""
-    log = call.node.peer.governance.log
-    target = find_voter(call.node, voter, log.ledger.voters.members)
-    if target.peer not in log.ledger.voters.configuration.voters:
+    log = call.node.governance.status()
+    target = find_voter(call.node, voter, log.voters)
+    if target.peer not in log.configuration.voters:
         raise ConfigError(f"{voter!r} is not a voter", hint="see `hive governance voters`")
     await decide(call.node, TransferLeadership(target.peer))
     with trio.move_on_after(TRANSFER_S):
-        while _leader(log) != target.peer:  # noqa: ASYNC110
+        while call.node.governance.status().leader != target.peer:  # noqa: ASYNC110
             await trio.sleep(POLL_S)
         return _voter_view(call, target)
     raise QuorumNotMet(f"{voter!r} did not take over", hint="see `hive governance status`")

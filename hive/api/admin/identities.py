@@ -63,7 +63,7 @@ async def invite(
         raise StateError(
             "this node is not listening on any address", hint="start it first: `hive up`"
         )
-    region = region or node.peer.core.own.region
+    region = region or node.own.region
     require_place(NodePlace(region, zone or ZONE, cell or CELL))
     if name:
         (require_agent_name if kind == "agent" else require_record_name)(name)
@@ -103,9 +103,11 @@ async def invite(
 
 def _is_in_use(node: Node, name: str) -> bool:
     """Whether a valid member of our organisation has this name. Its replacement may reuse it."""
-    core, now = node.peer.core, clocks.read()
-    named = core.trust.named(name, now.wall_us // 1_000) if name else ()
-    return any(each.record.org == core.own.org and core.live_chain(each.id, now) for each in named)
+    now = clocks.read()
+    named = node.trust.named(name, now.wall_us // 1_000) if name else ()
+    return any(
+        each.record.org == node.own.org and node.records.live_chain(each.id, now) for each in named
+    )
 
 
 async def rotate(node: Node, name: str, ssh_key: str = "", custody: str = "") -> View:
@@ -216,15 +218,15 @@ def _new_class(old: Member, revealed: Signer) -> str:
 
 
 def _require_rotatable(node: Node, name: str, old: Signed[Member]) -> None:
-    chain = node.peer.core.trust.chain_of(old.id)
-    ended = node.peer.core.trust.ended_by(chain) if chain else None
+    chain = node.trust.chain_of(old.id)
+    ended = node.trust.ended_by(chain) if chain else None
     if ended is not None and ended.reason == RETIRED:
         raise NotPermitted(
             f"{name!r} was permanently retired", hint="create a new identity under another name"
         )
     if ended is not None and ended.reason == ROTATED:
         raise NotPermitted(f"this key of {name!r} was replaced by a rotation", hint=ROTATED_AWAY)
-    if chain is not None and chain.issuer in revoked_issuers(node.peer.core.trust):
+    if chain is not None and chain.issuer in revoked_issuers(node.trust):
         raise NotPermitted(f"the issuer of {name!r} was revoked", hint=ENROL_ANEW)
 
 

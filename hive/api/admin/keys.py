@@ -69,14 +69,14 @@ async def org_rotate(
     call: Call, key: Literal["root", "org", "issuer"], custody: Custody = ""
 ) -> View:
     """Rotate the root, organisation or issuer key, if this node holds every key that must sign."""
-    node, core = call.node, call.core
-    own = core.trust.chain_of(core.own.record)
-    if own is None or own.issuer in revoked_issuers(core.trust):
+    node = call.node
+    own = node.trust.chain_of(node.own.record)
+    if own is None or own.issuer in revoked_issuers(node.trust):
         raise NotPermitted("this node's issuer was revoked", hint=ENROL_ANEW)
     async with changing_keys(call, custody):
         node.renewal.follow_rotations()
         now_ms = signing.now_ms()
-        founded = founded_of(core.federation, lineage(core.trust, core.own.org, now_ms), now_ms)
+        founded = founded_of(node.federation, lineage(node.trust, node.own.org, now_ms), now_ms)
         records = await signing.in_thread(_rotated, founded, node.keyring, key, custody, now_ms)
         await admit_own(node, records)
         node.renewal.follow_rotations()

@@ -8,9 +8,8 @@ import trio
 
 from hive.api.call import Call
 from hive.api.operation import operation
-from hive.node import clocks
 from hive.node.metrics import ARRIVAL_COUNT_MAX
-from hive.node.monitoring import holder_checks, prometheus, topology
+from hive.node.monitoring import prometheus, topology
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.runtime.replication_lag import replication_status
@@ -24,7 +23,7 @@ LOOK_S: Final = 0.01
 async def becomes_fresh(call: Call) -> bool:
     """Whether the node is fresh, allowing a node that just opened to sign its first statement."""
     for _ in range(FIRST_STATEMENT_LOOKS):
-        if call.core.freshness.is_fresh(clocks.read()):
+        if call.node.network.is_fresh():
             return True
         await trio.sleep(LOOK_S)
     return False
@@ -84,7 +83,7 @@ async def doctor(call: Call) -> View:
 @operation(read_only=True)
 async def foreign_data(call: Call) -> View:
     """Count the stored deltas of each namespace that this organisation may not hold."""
-    return {"namespaces": await trio.to_thread.run_sync(holder_checks.foreign_data, call.core)}
+    return {"namespaces": await trio.to_thread.run_sync(call.node.history.foreign_data)}
 
 
 @operation()

@@ -78,7 +78,7 @@ async def org_invite(
     require_available(ledger.founded, name, namespaces or [name], (), ledger.org_name)
     require_available(ledger.founded, name, shared, shared, ledger.org_name)
     invite = OrgInvite(
-        federation=call.core.federation,
+        federation=call.node.federation,
         addresses=node.addresses.doors,
         name=name,
         namespaces=owned,
@@ -104,7 +104,7 @@ async def org_invite(
 @operation(read_only=True)
 async def org_list(call: Call, records: Annotated[bool, "Add their records."] = False) -> View:
     """List the federation's organisations and the root's holders."""
-    founded, trust = call.node.org_requests.ledger.founded, call.core.trust
+    founded, trust = call.node.org_requests.ledger.founded, call.node.trust
     root = founded.root.record
     found: View = {
         "federation": trust.federation.hex(),

@@ -90,7 +90,7 @@ async def postgres_detach(call: Call) -> View:
 
 async def _restore_governance(call: Call, follower: PostgresFollower, may_discard: bool) -> None:
     """Applies the archived log. Raises `StateError` unless ingress can then judge the deltas."""
-    read, log = follower.mirror.governance_after, call.node.peer.governance.log
+    read, log_status = follower.mirror.governance_after, call.node.governance.status
     page = (await trio.to_thread.run_sync(read, -1))[:1]
     charter = page[0][1] if page else b""
     try:
@@ -98,13 +98,13 @@ async def _restore_governance(call: Call, follower: PostgresFollower, may_discar
             page = await trio.to_thread.run_sync(read, page[-1][0])
             await decide(call.node, RestoreLog(charter, tuple(body for _, body in page)))
     except StateError as error:
-        if not may_discard or log.is_catching_up:
+        if not may_discard or log_status().is_catching_up:
             raise StateError(
                 f"the governance log in Postgres was refused: {error}. The database is unchanged",
                 hint="get the log from peers or a backup, or give up its remaining entries with "
                 "`hive governance reset`; then try again, if necessary with --discard-refused",
             ) from None
-    if log.is_catching_up:
+    if log_status().is_catching_up:
         raise StateError(
             "this node is still fetching the governance log",
             hint="start the node, let it reach its peers and try again",

@@ -37,7 +37,9 @@ async def repair(
     if not 0 <= wait_s <= WAIT_S_MAX:
         raise ConfigError(f"cannot wait for {wait_s} s", hint=f"give 0 to {WAIT_S_MAX}")
     node = call.node
-    has_peers = node.address is not None and bool(call.core.connected or node.peer_cache.greeted)
+    has_peers = node.address is not None and bool(
+        node.network.connected_count or node.peer_cache.greeted
+    )
     with ExitStack() as stack:
         with blaming_backup():
             source = stack.enter_context(opened_backup(Path(backup))) if backup else None
@@ -62,7 +64,7 @@ async def repair(
         "index_faults": index_count,
         "remaining": len(remaining),
         "unrepaired": list(remaining.values())[:LISTED_COUNT_MAX],
-        "peers_connected": len(call.core.connected),
+        "peers_connected": call.node.network.connected_count,
         "is_copy": node.is_copy,
         "dry_run": dry_run,
     }
@@ -85,7 +87,7 @@ async def _fetch(node: Node, source: LmdbReader | None, patience_s: int) -> None
                 least, scope.deadline = count, trio.current_time() + patience_s
             if source is not None:
                 await node.admit_some([*filter(None, map(source.record, left.records))])
-                for id, _ in node.peer.core.pending.damaged.items():
+                for id in node.scrubber.damaged_ids():
                     if (held := source.delta(id)) and not is_damaged(held.delta):
                         await node.driver.ask(Import((held.delta.to_bytes(),)))
             await trio.sleep(POLL_S)
@@ -95,5 +97,5 @@ async def _catch_up(node: Node, wait_s: int) -> None:
     with trio.move_on_after(wait_s):
         row = None
         while row != node.store.last_row():
-            row = node.store.last_row() if node.peer.core.connected else None
+            row = node.store.last_row() if node.network.connected_count else None
             await trio.sleep(POLL_S if row is None else QUIET_S)

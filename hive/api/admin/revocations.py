@@ -23,7 +23,7 @@ from hive.node.issuer.standby import STANDBY_META
 from hive.node.labels import NodeLabels
 from hive.node.node import Node
 from hive.node.views import View
-from hive.protocol.recovery.head_collection import CollectedHeads, rests_on
+from hive.protocol.recovery.head_collection import CollectedHeads
 from hive.trust.copies import Source, descends, keeping, kept_by, sources_of
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.keys import PublicKey
@@ -57,7 +57,7 @@ def _heads_of(node: Node, subject: Ended) -> list[Head]:
     if isinstance(subject, AgentRecord | NodeRecord):
         return heads_signed_by(node.store, subject)
     inception = Inception(subject.inception)
-    return [head for head in all_heads(node.store) if rests_on(node.peer.core, head, inception)]
+    return [head for head in all_heads(node.store) if node.records.rests_on(head, inception)]
 
 
 # At once.
@@ -98,13 +98,12 @@ def _unseen(node: Node, collected: CollectedHeads) -> list[str]:
     """What the operator must confirm, if holders are missing and this node is likely to lag."""
     if not collected.unanswered and not collected.unconfirmed_count:
         return []
-    core = node.peer.core
     lagging = "cut off on every node: what it wrote that has not reached this standby issuer"
     return ([lagging] if node.store.meta(STANDBY_META) else []) + [
         f"cut off on every node: what it wrote in {name} that no holder has confirmed"
-        for name in core.policies.prefixes
-        if core.own.org in core.access.holders.owners(name)
-        and not core.access.may_reside(core.own.peer, name)
+        for name in node.access.policies.prefixes
+        if node.own.org in node.access.holders.owners(name)
+        and not node.access.may_reside(node.own.peer, name)
     ]
 
 
@@ -112,21 +111,20 @@ def _unreplicated(
     node: Node, subject: AgentRecord | NodeRecord, collected: CollectedHeads
 ) -> list[str]:
     """A warning for another node, whose own heads are not trusted."""
-    core = node.peer.core
-    if isinstance(subject, AgentRecord) or subject.inception == core.own.inception:
+    if isinstance(subject, AgentRecord) or subject.inception == node.own.inception:
         return []
     stamps = [head.hlc for head in (*_heads_of(node, subject), *collected.heads)]
     newest = iso_time(max(stamps) >> 16) if stamps else "none"
-    label = NodeLabels(core.trust).label(subject.org, subject.name, subject.inception)
+    label = NodeLabels(node.trust).label(subject.org, subject.name, subject.inception)
     return [
         f"the writes of {label} that no other node has received are cut off "
-        f"(newest received: {newest}; peers connected: {len(core.connected)})"
+        f"(newest received: {newest}; peers connected: {node.network.connected_count})"
     ]
 
 
 def _what_stops_here(node: Node, subject: AgentRecord | NodeRecord) -> list[str]:
     """What this home needs the subject for."""
-    if subject.inception == node.peer.core.own.inception:
+    if subject.inception == node.own.inception:
         stops = ["writes on this node, by any agent"]
         if node.issuer_service.is_open:
             stops.append(
@@ -234,7 +232,7 @@ def propose(
     seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject), collected)
     seal += keeping(own_if_copy(node, subject, reason))
     revocation = _revocation(subject, voice.record, reason, seal)
-    evidence = what_rests_under(node.peer.core.trust, [voice.record, _record_of(subject)])
+    evidence = what_rests_under(node.trust, [voice.record, _record_of(subject)])
     return {
         "proposal": propose_revocation(revocation, voice.keys, evidence).decode("ascii"),
         "signatures_needed": voice.threshold,
@@ -247,9 +245,9 @@ def _previous(node: Node, current: Ended, reason: str) -> Ended:
     """The generation before a rotation, once no valid node or agent depends on it."""
     if reason == "retired":
         raise ConfigError("retiring ends every generation", hint="omit --reason")
-    core, now = node.peer.core, clocks.read()
-    records: list[Ended] = [each.record for each in orgs_of(core.trust)]
-    records += [each.record for each in issuers_of(core.trust)]
+    now = clocks.read()
+    records: list[Ended] = [each.record for each in orgs_of(node.trust)]
+    records += [each.record for each in issuers_of(node.trust)]
     wanted = current.inception, current.generation - 1
     found = next((each for each in records if (each.inception, each.generation) == wanted), None)
     if found is None:
@@ -261,12 +259,12 @@ def _previous(node: Node, current: Ended, reason: str) -> Ended:
             "this node's idle agents may still depend on the previous key",
             hint="leave the node running: it renews 256 of them a minute",
         )
-    members = [*core.trust.records_of(NodeRecord), *core.trust.records_of(AgentRecord)]
-    if stored := core.trust.stored:  # the agents of other nodes are not all in memory
+    members = [*node.trust.records_of(NodeRecord), *node.trust.records_of(AgentRecord)]
+    if stored := node.trust.stored:  # the agents of other nodes are not all in memory
         for series in stored.series_held(lambda key: True):
-            members += stored.current(series, now.wall_us // 1_000, core.trust.chain_of)
+            members += stored.current(series, now.wall_us // 1_000, node.trust.chain_of)
     old, renewed = {}, set()
-    for chain in filter(None, (core.live_chain(each.id, now) for each in members)):
+    for chain in filter(None, (node.records.live_chain(each.id, now) for each in members)):
         if any(s.inception == wanted[0] and s.generation <= wanted[1] for s in chain.subjects):
             old[chain.identity] = chain.name
         else:
@@ -282,7 +280,7 @@ def _previous(node: Node, current: Ended, reason: str) -> Ended:
 
 def own_if_copy(node: Node, subject: Ended, reason: str) -> list[bytes]:
     """This node's inception if it is a copy of the subject: a restored node revokes its past."""
-    own = node.peer.core.trust.signed(node.peer.core.own.record)
+    own = node.trust.signed(node.own.record)
     if own is None or not isinstance(own.record, NodeRecord):
         return []
     source = Source(subject.inception, subject.generation)
@@ -295,7 +293,7 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
     A revoked member counts only if no other has the name.
     A name that a node shares only with its copies means the original, unless this node is one.
     """
-    trust, own = node.peer.core.trust, node.peer.core.own
+    trust, own = node.trust, node.own
     found: dict[bytes, AgentRecord | NodeRecord] = {}
     plain, _, digits = name.partition("#")
     for signed in trust.named(plain, clocks.read().wall_us // 1_000):
@@ -318,7 +316,7 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
 
 def _issuer_named(node: Node, name: str) -> IssuerRecord:
     """An issuer of this organisation that stands: by its inception, or the only one."""
-    trust, own = node.peer.core.trust, node.peer.core.own.org
+    trust, own = node.trust, node.own.org
     names = [org.record.name for org in orgs_of(trust) if org.record.inception == own]
     standing = []
     for issuer in newest(issuers_of(trust)):
@@ -333,7 +331,7 @@ def _issuer_named(node: Node, name: str) -> IssuerRecord:
 
 def _org_named(node: Node, name: str) -> OrgRecord:
     """An organisation of the federation, by name or inception."""
-    orgs = [org.record for org in newest(orgs_of(node.peer.core.trust))]
+    orgs = [org.record for org in newest(orgs_of(node.trust))]
     found = [org for org in orgs if name in (org.name, org.inception.hex())]
     hint = f"organisations are {', '.join(org.name for org in orgs)}"
     return cast("OrgRecord", _only(found, name, hint))
@@ -366,7 +364,7 @@ def _record_of(subject: Ended) -> RecordId:
 def _voice(node: Node, subject: Ended, by: str) -> _Voice:
     if by == HOLDERS:
         return _holders(node, subject)
-    trust, own = node.peer.core.trust, node.peer.core.own.org
+    trust, own = node.trust, node.own.org
     if own not in (subject.inception, getattr(subject, "org", b"")):
         raise NotPermitted(
             "keepers can revoke only within their own organisation",
@@ -378,7 +376,7 @@ def _voice(node: Node, subject: Ended, by: str) -> _Voice:
 
 
 def _holders(node: Node, subject: Ended) -> _Voice:
-    root = node.peer.core.trust.root
+    root = node.trust.root
     if root is None or not isinstance(subject, OrgRecord):
         raise NotPermitted(
             "the root holders can revoke only whole organisations",

@@ -26,8 +26,7 @@ from hive.node import clocks, signing
 from hive.node.home import ISSUER, NODE
 from hive.node.identity.agent_table import NEVER_MS, AgentFilter
 from hive.node.issuer.head_collector import WAIT_S
-from hive.node.issuer.schedule import verified_schedule
-from hive.node.issuer.standby import STANDBY_META, require_own_issuer_key
+from hive.node.issuer.standby import STANDBY_META
 from hive.node.views import View
 from hive.protocol.ports import PutMeta
 from hive.trust.envelope import parse_untrusted
@@ -157,11 +156,11 @@ async def agent_join(call: Call, invite: str, custody: Custody = "") -> View:
 @operation(read_only=True)
 async def org_records(call: Call) -> View:
     """Return the records that a renewal starts from: roots, this organisation, its issuers."""
-    core = call.core
-    found = lineage(core.trust, core.own.org, call.now_ms)
+    node = call.node
+    found = lineage(node.trust, node.own.org, call.now_ms)
     records = [base64.b64encode(envelope).decode("ascii") for envelope in found]
-    revoked = [issuer.hex() for issuer in revoked_issuers(core.trust)]
-    return {"federation": core.federation.hex(), "records": records, "revoked": revoked}
+    revoked = [issuer.hex() for issuer in revoked_issuers(node.trust)]
+    return {"federation": node.federation.hex(), "records": records, "revoked": revoked}
 
 
 @operation()
@@ -172,7 +171,7 @@ async def admit_records(call: Call, records: Sequence[str]) -> View:
             f"{len(records)} records", hint=f"at most {ITEM_COUNT_MAX} items per request"
         )
     envelopes = [_decoded(record, "a record") for record in records]
-    new = sum(call.core.trust.recalled(parse_untrusted(each).id) is None for each in envelopes)
+    new = sum(call.node.trust.recalled(parse_untrusted(each).id) is None for each in envelopes)
     outcomes = await call.node.admit(envelopes)
     await call.node.renew_what_is_due()
     return {"outcomes": list(outcomes), "new": new}
@@ -181,7 +180,9 @@ async def admit_records(call: Call, records: Sequence[str]) -> View:
 @operation()
 async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
     """Replace the post-dated issuer records that this node admits when they are due."""
-    write = verified_schedule(call.core, [_decoded(record, "a record") for record in records])
+    write = call.node.records.check_issuer_schedule(
+        [_decoded(record, "a record") for record in records]
+    )
     await trio.to_thread.run_sync(call.node.store.apply, [write])
     return {"scheduled": len(records)}
 
@@ -198,7 +199,7 @@ async def issuer_standby(call: Call, key: str, custody: Custody = "", label: str
         public = PublicKey(ED25519 if len(octets) == SEED_BYTES else P256, octets)
         material = DeviceKey(custody, check_label(label), public)
     async with changing_keys(call, custody):
-        public = require_own_issuer_key(call.core, material)
+        public = call.node.records.check_issuer_key(material)
         if isinstance(material, DeviceKey):
             await signing.in_thread(DeviceSigner(material, node.home.keys).check)
         node.renewal.follow_rotations()
@@ -209,7 +210,7 @@ async def issuer_standby(call: Call, key: str, custody: Custody = "", label: str
         elif public != node.keyring.signer(ISSUER).public:
             node.keyring.supplant(ISSUER, material, unused)
     await node.devices.resume()
-    return {"node": call.core.own.name, "issues": node.issuer_service.is_open}
+    return {"node": call.node.own.name, "issues": node.issuer_service.is_open}
 
 
 def _decoded(text: str, what: str) -> bytes:

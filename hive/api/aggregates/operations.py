@@ -86,7 +86,7 @@ async def aggregate(
     filter = parse_filter(
         call, {"tags": tags, "kinds": kinds, "since": since, "until": until}, is_read=True
     )
-    core, org, budgets = call.core, call.chain.org, call.node.peer.aggregates.budgets
+    node, org, budgets = call.node, call.chain.org, call.node.budgets
 
     def plan() -> tuple[Aggregate, Grant]:
         prefix, grant = _grant(call, namespace)
@@ -104,16 +104,16 @@ async def aggregate(
     answer = await call.node.driver.ask(command)
     if not isinstance(answer, Aggregated):
         raise refused(answer)
-    if not budgets.is_used(answer.voucher) and core.connected:
+    if not budgets.is_charged(answer.voucher) and node.network.connected_count:
         await _catch_up(call)
     holder, figures = next(
         ((a.holder, a.figures) for a in answer.attempts if a.figures), (None, None)
     )
-    is_charged = budgets.is_used(answer.voucher)
+    is_charged = budgets.is_charged(answer.voucher)
     if holder is None or figures is None:
         if not is_charged:
             _require_budget(call, command.prefix, grant, command.cost)
-        if not answer.attempts and call.node.peer.aggregates.keeps(command.prefix):
+        if not answer.attempts and call.node.budgets.is_held_here(command.prefix):
             problem = f"no other holder of {command.prefix} is reachable; nothing was charged"
             raise StateError(problem, hint="a node does not answer its own queries; ask on another")
         raise _failure(answer, is_charged=is_charged)
@@ -139,11 +139,11 @@ async def aggregate_budget(
     """Show the grants of aggregates, given and received, and what is left of their budgets."""
     if namespace:
         require_namespace(namespace)
-    is_current, budgets = await _catch_up(call), call.node.peer.aggregates.budgets
+    is_current, budgets = await _catch_up(call), call.node.budgets
     found = [
         _budget(name, grant, budgets.spent(org, name))
         for org, name, grant in budgets.grants()
-        if overlaps(name, namespace or name) and (org == call.core.own.org or concerns(call, name))
+        if overlaps(name, namespace or name) and (org == call.node.own.org or concerns(call, name))
     ]
     return {"budgets": found, "current": is_current}
 
@@ -151,7 +151,7 @@ async def aggregate_budget(
 async def _catch_up(call: Call) -> bool:
     """Whether this node has the whole log, after a short wait."""
     with trio.move_on_after(REFRESH_S), suppress(QuorumNotMet):
-        if call.node.peer.governance.log.is_enabled:
+        if call.node.governance.is_enabled:
             await read_index(call.node)
         return True
     return False
@@ -159,9 +159,9 @@ async def _catch_up(call: Call) -> bool:
 
 def _grant(call: Call, namespace: str) -> tuple[str, Grant]:
     """The holder decides again, knowing whether the query crosses regions."""
-    core, agent, policy = call.core, call.chain, call.core.policies.of(namespace)
-    asked = agent, namespace, call.now_ms, core.own.region
-    decisions = [core.access.decide_aggregate(*asked, cross_region=x) for x in (False, True)]
+    node, agent, policy = call.node, call.chain, call.node.access.policies.of(namespace)
+    asked = agent, namespace, call.now_ms, node.own.region
+    decisions = [node.access.decide_aggregate(*asked, cross_region=x) for x in (False, True)]
     found = policy.active.grant(agent.org)
     if found is None or all(each.effect != ALLOW for each in decisions):
         hint = "`hive budget` lists the grants; an owner adds one to a policy as [[aggregates]]"
@@ -172,11 +172,11 @@ def _grant(call: Call, namespace: str) -> tuple[str, Grant]:
 
 
 def _require_budget(call: Call, prefix: str, grant: Grant, cost: Loss) -> None:
-    left = grant.budget.minus(call.node.peer.aggregates.budgets.spent(call.chain.org, prefix))
+    left = grant.budget.minus(call.node.budgets.spent(call.chain.org, prefix))
     if left.covers(cost):
         return
     name, hint = f"{grant.org}'s privacy budget for {prefix}", "ask the owner to raise the grant"
-    if call.node.peer.governance.log.generation > 1:
+    if call.node.governance.status().generation > 1:
         hint += " (a reset of the governance log counts every budget as spent)"
     if left.rho < COST_RHO_MIN:
         raise BudgetSpent(f"{name} is spent", hint=hint)

@@ -21,7 +21,7 @@ from hive.memory.filters import RecallFilter
 from hive.memory.log import Held, State
 from hive.memory.reissue import origins_of
 from hive.node import views
-from hive.protocol.persistence.cut_off import predecessors, restored_copies
+from hive.protocol.persistence.cut_off import predecessors
 from hive.protocol.ports import CutOff, Position
 from hive.search.entries import entry_of
 from hive.trust.capability import covers_namespace
@@ -32,7 +32,7 @@ PAGE_COUNT: Final = 256
 
 def is_visible(call: Call, header: Header) -> bool:
     """Whether this node's organisation wrote the delta, in a namespace that the caller may read."""
-    is_own = call.core.trust.org_of(RecordId(header.leaf)) == call.core.own.org
+    is_own = call.node.trust.org_of(RecordId(header.leaf)) == call.node.own.org
     return is_own and call.may_read(header.namespace)
 
 
@@ -49,7 +49,7 @@ async def restorable(
     after: Position | None = None,
 ) -> list[CutOff]:
     """The wanted cut-off deltas at or below a namespace that have their text, oldest first."""
-    keeper, found = call.node.peer.write_queue.cut_off, list[CutOff]()
+    keeper, found = call.node.history, list[CutOff]()
     while len(found) < count_max and (page := call.node.store.cut_offs(PAGE_COUNT, after)):
         after = page[-1].position
         found += [
@@ -116,7 +116,7 @@ async def with_cut_off_relatives(call: Call, versions: Iterable[Held]) -> list[H
 def _is_named(call: Call, relative: Held) -> bool:
     """Raises `NotPermitted` for a version in a log that would otherwise survive."""
     try:
-        require_forgettable(call.core, call.agent, call.chain.leaf, relative)
+        require_forgettable(call.node, call.agent, call.chain.leaf, relative)
     except NotPermitted:
         if call.node.store.has(relative.delta.id) and not origins_of(relative.delta.header):
             raise
@@ -139,7 +139,7 @@ async def _relatives(call: Call, held: Held) -> list[Held]:
     earlier = predecessors(header)
     cut = [as_held(kept) for kept in map(store.cut_off, earlier) if kept]
     absent = [id for id in (held.delta.id, *earlier) if not store.has(id)]
-    in_logs = [copy for id in absent for copy in restored_copies(call.core, id, header)]
+    in_logs = [copy for id in absent for copy in call.node.history.restored_copies(id, header)]
     if not store.has(held.delta.id):
         in_logs += filter(None, map(call.get, earlier))
     ids = [id for each in in_logs for id in await version_ids(call, each)]
@@ -163,7 +163,7 @@ async def matching_cut_off(
         return False
 
     def is_candidate(delta: Delta) -> bool:
-        is_last = delta.id not in replaced and not restored_copies(call.core, delta.id)
+        is_last = delta.id not in replaced and not call.node.history.restored_copies(delta.id)
         return is_last and has_text(Held(0, delta, State.LIVE))
 
     await restorable(call, prefix, note_replaced)
@@ -178,7 +178,7 @@ async def matching_cut_off(
 
 async def _select(call: Call, page: Iterable[Held], wanted: RecallFilter) -> list[DeltaId]:
     rows = [Held(row, held.delta, State.LIVE) for row, held in enumerate(page, 1)]
-    entries = await paced_map(lambda held: entry_of(held, lambda leaf: call.core.own.org), rows)
+    entries = await paced_map(lambda held: entry_of(held, lambda leaf: call.node.own.org), rows)
     namespaces = sorted({held.delta.header.namespace for held in rows})
 
     def select() -> list[bytes]:

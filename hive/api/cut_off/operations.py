@@ -30,12 +30,10 @@ from hive.api.pacing import paced_map
 from hive.api.schema import Range
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.memory.delta import Delta, Kind
-from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.reissue import drop_target
 from hive.node import views
 from hive.node.views import View
 from hive.protocol.ports import CutOff, DropCutOff, Position
-from hive.trust.verdicts import Sealed
 from hive.wire.ids import RecordId
 
 LIST_COUNT_MAX: Final = 1_000
@@ -158,7 +156,7 @@ async def _drop_everywhere(call: Call, selected: Sequence[CutOff], dry_run: bool
         for kept in selected:
             header = replace(kept.delta.header, kind=Kind.MEMORY)  # a cut-off forget may go too
             held = replace(as_held(kept), delta=replace(kept.delta, header=header))
-            require_forgettable(call.core, call.agent, call.chain.leaf, held)
+            require_forgettable(call.node, call.agent, call.chain.leaf, held)
     except (NotPermitted, Refused) as error:
         error.hint += " Choose another agent with --agent, or run this with --local on each holder."
         raise
@@ -189,7 +187,7 @@ async def _select(
 
 
 def _require_text(call: Call, kept: CutOff) -> CutOff:
-    if not call.node.peer.write_queue.cut_off.is_restorable(kept):
+    if not call.node.history.is_restorable(kept):
         raise NotFound(
             f"the text of {kept.delta.id.hex()[:12]} was forgotten, dropped or has expired",
             hint="`hive cut-off list` shows what is still kept",
@@ -207,7 +205,7 @@ async def _matching(
     with_restored: bool,
 ) -> list[CutOff]:
     def is_wanted(delta: Delta) -> bool:
-        leaf = call.core.trust.chain_of(RecordId(delta.header.leaf))
+        leaf = call.node.trust.chain_of(RecordId(delta.header.leaf))
         is_author = author in ("", delta.header.author.hex(), leaf.name if leaf else "")
         return is_author and (with_restored or not restored_as(call, delta))
 
@@ -218,7 +216,7 @@ async def _matching(
 
 def _entry(call: Call, kept: CutOff) -> CutOffEntry:
     delta, header = kept.delta, kept.delta.header
-    leaf, copy = call.core.trust.chain_of(RecordId(header.leaf)), restored_as(call, delta)
+    leaf, copy = call.node.trust.chain_of(RecordId(header.leaf)), restored_as(call, delta)
     return {
         "id": delta.id.hex(),
         "kind": Kind(header.kind).name.lower(),
@@ -229,24 +227,8 @@ def _entry(call: Call, kept: CutOff) -> CutOffEntry:
         "hlc_ms": header.hlc >> 16,
         "text": views.text_of(delta),
         "body": views.body_view(views.body_of(delta)),
-        "cause": _cause(call, kept),
+        "cause": call.node.history.cause(kept),
         "cut_at_ms": kept.cut_at_ms,
-        "kept_until_ms": call.node.peer.write_queue.cut_off.kept_until_ms(kept),
+        "kept_until_ms": call.node.history.kept_until_ms(kept),
         "restored_as": copy.hex() if copy else None,
     }
-
-
-def _cause(call: Call, kept: CutOff) -> str:
-    core, delta, header = call.core, kept.delta, kept.delta.header
-    writer = parse_receipt_untrusted(delta.receipt).receipt.node_record
-    chains = [core.trust.chain_of(RecordId(id)) for id in (header.leaf, writer)]
-    for chain in filter(None, chains):
-        standing = core.trust.standing(chain, header.chain, header.sequence, delta.id)
-        if isinstance(standing, Sealed):
-            return standing.reason
-    generation = chains[0].generation if chains[0] else 0
-    return (
-        "fork"
-        if core.quarantine.excludes(header.chain, header.sequence, generation)
-        else "replaced"
-    )

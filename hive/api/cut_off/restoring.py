@@ -19,7 +19,6 @@ from hive.memory.expiry import markers_of
 from hive.memory.log import Held
 from hive.memory.reissue import first_signed_ms, origins_of, references, reissue_draft
 from hive.node import clocks, views
-from hive.protocol.persistence.cut_off import current_id, header_of, restored_copies
 from hive.protocol.ports import CutOff
 from hive.wire.ids import DeltaId
 
@@ -31,7 +30,7 @@ def restored_as(call: Call, delta: Delta) -> DeltaId | None:
     for id in (delta.id, *(origin.id for origin in origins_of(delta.header))):
         if id != delta.id and call.node.store.has(id):
             return id
-        if copies := restored_copies(call.core, id, delta.header):
+        if copies := call.node.history.restored_copies(id, delta.header):
             return copies[0].delta.id
     return None
 
@@ -45,7 +44,7 @@ def with_targets(call: Call, selected: Iterable[CutOff]) -> list[CutOff]:
         id = _target_of(kept.delta)
         target = call.node.store.cut_off(id) if id and id not in found else None
         if target and is_visible(call, target.delta.header) and not restored_as(call, target.delta):
-            pending += [target] if call.node.peer.write_queue.cut_off.is_restorable(target) else []
+            pending += [target] if call.node.history.is_restorable(target) else []
     return sorted(found.values(), key=lambda kept: kept.position)
 
 
@@ -80,7 +79,7 @@ class Restoration:
         if restored_as(call, delta):
             return
         self._namespace = header.namespace
-        draft = reissue_draft(delta, partial(current_id, call.core, like=header))
+        draft = reissue_draft(delta, partial(call.node.history.current_id, like=header))
         if isinstance(draft.body, ForgetBody):
             self._queue_forget(delta, draft, draft.body)
         elif newer := await self._newer_version(delta, draft):
@@ -97,12 +96,12 @@ class Restoration:
 
     def _queue_forget(self, delta: Delta, draft: Draft, body: ForgetBody) -> None:
         """Only targets that the original erased: the restoring agent may have more rights."""
-        core = self._call.core
+        node = self._call.node
         targets = tuple(
             id
             for id in map(DeltaId, body.targets)
-            if (target := header_of(core, id))
-            if any(each.binds(target, core.trust.org_of) for each in core.reader.forgets_of(id))
+            if (target := node.history.header_of(id))
+            if any(each.binds(target, node.trust.org_of) for each in node.store.forgets_of(id))
         )
         if targets:
             self._batch[delta.id] = replace(draft, body=replace(body, targets=targets))

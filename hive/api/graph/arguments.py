@@ -47,7 +47,7 @@ def scope_of(
     include_invalidated: bool = False,
 ) -> Scope:
     """The scope of a query over those of the namespaces that the caller may read."""
-    expiry = call.node.peer.write_queue.expiry
+    expiry = call.node.retention
     return Scope(
         tuple((name, expiry.expired_up_to_ms(name)) for name in namespaces if call.may_read(name)),
         as_of_ms,
@@ -76,7 +76,7 @@ def require_citable(call: Call, namespace: str, names: Iterable[str]) -> None:
         if held is None:
             continue
         probe = Draft(Kind.ENTITY, EntityBody(b"", "", "", ()), (held.delta.id,))
-        if call.node.peer.authoring.citing(probe, namespace).parents != probe.parents:
+        if call.node.writes.as_signed(probe, namespace).parents != probe.parents:
             home = held.delta.header.namespace
             raise NotPermitted(
                 f"memory {name[:12]} is in {home}, and {namespace} is replicated more widely",

@@ -146,7 +146,7 @@ async def get_everywhere(call: Call, id: str, timeout_s: float) -> Memory:
     held, content, evidence = await everywhere.read(read, [named.delta])
     if content is None:
         raise NotFound(f"{id[:12]} is not a live memory", hint="see `hive lineage` for its state")
-    memory = cast("Memory", views.memory_view(call.core, held.delta, content))
+    memory = cast("Memory", call.node.render.memory(held.delta, content))
     describe(call, memory, held, evidence, call.now_ms)
     if everywhere.gap:
         memory["evidence_incomplete"] = everywhere.gap
@@ -184,7 +184,7 @@ def _readable(call: Call, asked: Recall) -> Sequence[str]:
 
 
 def _scope(call: Call, readable: Iterable[str], filter: RecallFilter) -> Scope:
-    expired_ms = call.node.peer.write_queue.expiry.expired_up_to_ms
+    expired_ms = call.node.retention.expired_up_to_ms
     namespaces = tuple((name, expired_ms(name)) for name in readable)
     return Scope(namespaces, filter.as_of_ms, filter.valid_at_ms, hidden=filter.hidden)
 
@@ -271,7 +271,7 @@ def stance(call: Call, mark: Mark, about: Held, standing: Standing) -> Stance:
         "author_name": origin.author_name,
         "org": origin.org,
         "org_name": origin.org_name,
-        "foreign": origin.org != call.core.own.org.hex(),
+        "foreign": origin.org != call.node.own.org.hex(),
         "hlc_ms": mark.hlc >> 16,
         "reason": mark.text,
     }
@@ -284,7 +284,7 @@ def stance(call: Call, mark: Mark, about: Held, standing: Standing) -> Stance:
 
 def _citing(call: Call, citation: Citation) -> Citing:
     header, text = citation.held.delta.header, citation.content.text
-    leaf = call.core.trust.chain_of(RecordId(header.leaf))
+    leaf = call.node.trust.chain_of(RecordId(header.leaf))
     return {
         "id": citation.held.delta.id.hex(),
         "target": citation.target,
@@ -292,7 +292,7 @@ def _citing(call: Call, citation: Citation) -> Citing:
         "author_name": leaf.name if leaf else "",
         "org": leaf.org.hex() if leaf else "",
         "org_name": leaf.org_name if leaf else "",
-        "foreign": leaf is None or leaf.org != call.core.own.org,
+        "foreign": leaf is None or leaf.org != call.node.own.org,
         "hlc_ms": header.hlc >> 16,
         "text": text[:CITED_TEXT_MAX],
         "is_cut": len(text) > CITED_TEXT_MAX,
@@ -310,7 +310,7 @@ def _flawed(call: Call, ancestor: Ancestor, now_ms: int) -> FlawedSource | None:
         "state": state,
         "reason": reason,
         "depth": ancestor.depth,
-        "foreign": org not in ("", call.core.own.org.hex()),
+        "foreign": org not in ("", call.node.own.org.hex()),
     }
 
 
@@ -328,7 +328,7 @@ def with_revocation(
 
 def revocation_reason(call: Call, held: Held, now_ms: int) -> str:
     """Why its author's key had been revoked by a time; "" if it was not, or only rotated."""
-    trust = call.core.trust
+    trust = call.node.trust
     chain = trust.chain_of(RecordId(held.delta.header.leaf)) if trust.revocation_index else None
     signed = map(trust.recalled, trust.revocations_of(chain) if chain else ())
     records = [x.record for x in signed if x and isinstance(x.record, RevocationRecord)]

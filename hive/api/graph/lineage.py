@@ -138,7 +138,7 @@ async def dependents(
         hint = "give a memory's `id`, or add the author's namespaces to this node's `interest`"
         raise ConfigError("an author's dependents are found on this node only", hint=hint)
     else:
-        authors, names = views.authors(call.core.trust, author or ""), call.namespaces()
+        authors, names = views.authors(call.node.trust, author or ""), call.namespaces()
         written, is_cut = await trio.to_thread.run_sync(_written, call.node.store, authors, names)
 
     def walk(reader: EvidenceReader) -> tuple[list[Traced], bool]:
@@ -249,8 +249,8 @@ def _item(call: Call, relative: Relative, parents: list[str]) -> LineageItem:
     id, depth, held = relative
     if held is None:
         return {"id": id.hex(), "depth": depth, "state": "unavailable", "parents": []}
-    line, text = views.log_view(call.core, held), ""
-    if views.as_of_now(call.node.peer.write_queue.expiry, held) is not held:
+    line, text = call.node.render.log_entry(held), ""
+    if call.node.retention.as_of_now(held) is not held:
         line["state"] = "expired"
     if line["state"] == "live" and (body := views.body_of(held.delta)):
         text = body.reason if isinstance(body, InvalidateBody) else searchable_text(body)

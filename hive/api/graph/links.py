@@ -141,7 +141,7 @@ async def kg_invalidate(
     """Record that a link or memory of your organisation is no longer true. Nothing is erased."""
     target = call.find(id).delta
     namespace, body = target.header.namespace, views.body_of(target)
-    if not has_authority(call.core.trust, call.chain.leaf, namespace, target.header):
+    if not has_authority(call.node.trust, call.chain.leaf, namespace, target.header):
         raise NotPermitted(
             f"{id} is not a link or memory of this organisation",
             hint="to dispute it, use `hive dispute`: a link with the relation `contradicts`",

@@ -21,7 +21,7 @@ from hive.graph.words import ID
 from hive.memory.authoring import Draft
 from hive.memory.delta import SALT_BYTES, Kind
 from hive.memory.log import Held
-from hive.node import clocks, views
+from hive.node import clocks
 from hive.trust.capability import LINK
 
 Because = Annotated[str, "Why, in up to 1,024 bytes. Every reader of the memory sees it."]
@@ -92,16 +92,16 @@ async def _write(
     id, header = target.delta.id.hex(), target.delta.header
     if header.kind not in (Kind.MEMORY, Kind.SUPERSEDE, Kind.LINK):
         raise ConfigError(f"{id[:12]} is not a memory or link", hint=f"see `hive show {id[:12]}`")
-    if not views.as_of_now(call.node.peer.write_queue.expiry, target).delta.body:
+    if not call.node.retention.as_of_now(target).delta.body:
         raise StateError(f"the content of {id[:12]} is gone", hint=f"see `hive show {id[:12]}`")
-    home, core = header.namespace, call.core
+    home, node = header.namespace, call.node
     where = call.namespace(namespace or (home if call.allows(LINK, home) else None))
-    if not core.access.may_cite(where, home):
+    if not node.access.may_cite(where, home):
         raise NotPermitted(
             f"{id[:12]} is in {home}, and {where} is replicated more widely",
             hint=f"give a namespace that only holders of {home} hold, such as {home}",
         )
-    if not set(core.access.holders.of(home)) <= set(core.access.holders.of(where)):
+    if not set(node.access.holders.of(home)) <= set(node.access.holders.of(where)):
         call.warnings.append(f"written in {where}, which not every holder of {home} can read")
     fact = checked_fact(reason or id, relation, id, observed_by=call.chain.name)
     cited = tuple(call.find(parent).delta.id for parent in parents)

@@ -103,7 +103,7 @@ class Watch:
 
     def _event(self, held: Held) -> Event | None:
         header = held.delta.header
-        body = views.body_of(views.as_of_now(self._call.node.peer.write_queue.expiry, held).delta)
+        body = views.body_of(self._call.node.retention.as_of_now(held).delta)
         match body if held.state is State.LIVE else None:
             case ForgetBody(targets=targets, reason=reason):
                 erased = [id for id in targets if self._erased(held, id)]
@@ -131,7 +131,7 @@ class Watch:
         return self._call.get(id) or (Held(0, remote, State.LIVE) if remote else None)
 
     def _may_amend(self, held: Held, id: bytes) -> bool:
-        target, header, trust = self._find(id), held.delta.header, self._call.core.trust
+        target, header, trust = self._find(id), held.delta.header, self._call.node.trust
         if target is None:
             return False
         return has_authority(trust, header.leaf, header.namespace, target.delta.header)

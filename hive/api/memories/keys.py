@@ -20,7 +20,7 @@ async def versions_by_key(
     call: Call, namespace: str, keys: Sequence[str], org: str | None = None
 ) -> list[list[DeltaId]]:
     """The versions of each key, oldest first. Callers that may not read the namespace get none."""
-    owner = orgs_named(call, org)[0] if org else call.core.own.org
+    owner = orgs_named(call, org)[0] if org else call.node.own.org
     if not keys or not call.may_read(namespace):
         return [[] for _ in keys]
     return await call.node.indexer.keyed(namespace, owner, [*map(checked_key, keys)])
@@ -29,7 +29,7 @@ async def versions_by_key(
 def current_of(call: Call, versions: Sequence[DeltaId]) -> Held | None:
     """The last version that has content; None if the memory has expired."""
     for held in filter(None, map(call.get, reversed(versions))):
-        if views.has_ended(call.node.peer.write_queue.expiry, held.delta.header):
+        if call.node.retention.has_ended(held.delta.header):
             return None
         if views.content_in(held.delta):
             return held

@@ -19,7 +19,7 @@ from hive.memory.expiry import expires_at_ms, replaced_by
 from hive.memory.log import Held, State
 from hive.node import views
 from hive.policy.decisions import ALLOW, DENY
-from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX, may_expire
+from hive.protocol.persistence.deadlines import VERSION_COUNT_MAX
 from hive.protocol.ports import is_dropped
 from hive.wire.ids import DeltaId
 
@@ -82,11 +82,11 @@ async def next_version(
 
 def require_expirable(call: Call, namespace: str) -> None:
     """An expiry is a forget in advance, so a policy that restricts forgets refuses it."""
-    if not call.core.policies.of(namespace):
+    if not call.node.access.policies.of(namespace):
         return
     write, forget = (
-        call.core.access.decide_write(
-            call.chain, kind, namespace, call.core.own.region, call.now_ms
+        call.node.access.decide_write(
+            call.chain, kind, namespace, call.node.own.region, call.now_ms
         )
         for kind in (Kind.MEMORY, Kind.FORGET)
     )
@@ -112,7 +112,7 @@ async def _expiring_with(
         )
     for each in {each.delta.header.author: each for each in outliving}.values():
         header = each.delta.header
-        if not may_expire(call.core, call.chain, call.core.own.region, call.now_ms, header):
+        if not call.node.retention.may_expire(call.chain, header, call.now_ms):
             raise NotPermitted(
                 f"this expiry would erase version {each.delta.id.hex()[:12]}, "
                 "which this agent may not forget",

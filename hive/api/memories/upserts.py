@@ -59,7 +59,7 @@ class Batch:
         call = self._call
         puts = await paced_map(lambda at: self._checked(at, items[at]), range(len(items)))
         has_keys = any(put.content.key is not None for put in puts)
-        log = chain_digest(call.agent, call.core.own.inception, self._namespace)
+        log = chain_digest(call.agent, call.node.own.inception, self._namespace)
         async with AsyncExitStack() as locks:
             if has_keys:
                 await locks.enter_async_context(call.shared.editing)
@@ -70,7 +70,7 @@ class Batch:
             if has_keys:
                 await self._apply_keys(puts)
             if self._once and (unkeyed := [put for put in puts if put.content.key is None]):
-                store, expiry = call.node.store, call.node.peer.write_queue.expiry
+                store, expiry = call.node.store, call.node.retention
                 stored = await trio.to_thread.run_sync(
                     recent_memories, store, expiry, log, look_back_count
                 )
@@ -149,7 +149,7 @@ class Batch:
         for put in puts:
             await trio.lowlevel.checkpoint()
             assert put.draft is not None
-            signed = node.peer.authoring.citing(put.draft, self._namespace)
+            signed = node.writes.as_signed(put.draft, self._namespace)
             said = statement_of(put.content, signed.parents)
             expiry = put.item.get("ttl_s") or put.content.expires_at_ms
             if (earlier := first.setdefault((said, expiry), put)) is not put:

@@ -16,7 +16,7 @@ from hive.api.operation import operation
 from hive.api.policy.changes import Changes, changes
 from hive.api.schema import Range
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
-from hive.node import clocks, views
+from hive.node import views
 from hive.node.labels import NodeLabels
 from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, WriteRef, approver_of
 from hive.policy.model import ACTION_NAMES
@@ -127,11 +127,10 @@ async def policy_approve(
 ) -> ActionView:
     """Sign an approval as the agent; without an agent, the operator signs for the organisation."""
     action = await _vote(call, id, comment, approves=True)
-    state = call.node.peer.policy.approvals
     with trio.move_on_after(wait_s):
         while action.state in ("prepared", "approved"):
             await trio.sleep(POLL_S)
-            action = state.actions.get(action.id, action)
+            action = call.node.approvals.refreshed(action)
     return await _view_with_ids(call, action)
 
 
@@ -160,7 +159,7 @@ async def _vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
         raise StateError("the approver's key is not on this node", hint="see `hive doctor`")
     sign = partial(signed_vote, action.id, chain, key.signer, approves=approves, comment=comment)
     vote = await trio.to_thread.run_sync(sign)
-    node.peer.policy.approvals.check_vote(vote, call.now_ms)
+    node.approvals.check_vote(vote, call.now_ms)
     await propose(node, VOTE, vote.to_body())
     return _find(call, action.id.hex())
 
@@ -170,7 +169,7 @@ def signing_chain(call: Call) -> Chain:
     if call.acts_as_agent:
         return call.chain
     issuer = call.node.issuer_service.issuer()
-    chain = call.core.trust.chain_of(issuer[0].id) if issuer else None
+    chain = call.node.trust.chain_of(issuer[0].id) if issuer else None
     if chain is None:
         raise NotPermitted(
             "this node has no issuer key, so it cannot vote for the organisation",
@@ -182,7 +181,7 @@ def signing_chain(call: Call) -> Chain:
 
 async def refresh(call: Call) -> None:
     """Catches up with the log if that is quick. Without a quorum, the local state is shown."""
-    if call.node.peer.governance.log.is_enabled:
+    if call.node.governance.is_enabled:
         with trio.move_on_after(REFRESH_S), suppress(QuorumNotMet):
             await read_index(call.node)
 
@@ -203,7 +202,7 @@ def _visible(call: Call) -> list[Action]:
             concerns(call, proposal.namespace) if proposal.source else proposal.author == call.agent
         )
 
-    return list(filter(is_visible, call.node.peer.policy.approvals.actions.values()))
+    return list(filter(is_visible, call.node.approvals.actions()))
 
 
 def _find(call: Call, prefix: str) -> Action:
@@ -235,13 +234,11 @@ async def _view_with_ids(call: Call, action: Action) -> ActionView:
 
 def view(call: Call, action: Action) -> ActionView:
     """An action as JSON, without its content."""
-    proposal, activation = action.proposal, call.node.peer.policy.activation
-    check = activation.local_check(clocks.read())
-    awaited = activation.awaited(action, check) if action.state == "prepared" else []
-    labels = NodeLabels(call.core.trust) if awaited else None
+    proposal, awaited = action.proposal, call.node.approvals.awaited(action)
+    labels = NodeLabels(call.node.trust) if awaited else None
     is_replaced = any(
         each.epoch > action.epoch and each.activated_at_ms
-        for each in call.core.policies.versions
+        for each in call.node.access.policies.versions
         if each.policy.namespace == proposal.namespace
     )
     kinds = dict.fromkeys(ACTION_NAMES[each.kind] for each in proposal.writes)

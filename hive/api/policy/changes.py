@@ -42,7 +42,7 @@ class Changes(TypedDict):
 def changes(call: Call, proposal: Proposal) -> Changes:
     """Compares a proposal with the active policy of the same namespace."""
     new, name = policy_of(proposal), proposal.namespace
-    active = call.core.policies.of(name).active.policies
+    active = call.node.access.policies.of(name).active.policies
     old = next((each for each in active if each.namespace == name), Policy(namespace=name))
     before, after = old.settings(), new.settings()
     lines = old.source.splitlines(), new.source.splitlines()
@@ -65,18 +65,16 @@ def changes(call: Call, proposal: Proposal) -> Changes:
 
 
 def _warnings(call: Call, new: Policy) -> Iterator[str]:
-    core, name = call.core, new.namespace
-    table = core.policies.with_policy(new)
-    before, after = core.policies.of(name), table.of(name)
-    nodes = [
-        (m.name, m.org, m.region) for m in call.node.peer.governance.log.members.nodes.values()
-    ]
-    nodes.append((core.own.name, core.own.org, core.own.region))
+    node, name = call.node, new.namespace
+    table = node.access.policies.with_policy(new)
+    before, after = node.access.policies.of(name), table.of(name)
+    nodes = [(m.name, m.org, m.region) for m in call.node.governance.members()]
+    nodes.append((node.own.name, node.own.org, node.own.region))
     holding, remaining = (
         {
-            node
-            for node, org, region in nodes
-            if org in (*core.access.holders.owners(name), *each.holders)
+            label
+            for label, org, region in nodes
+            if org in (*node.access.holders.owners(name), *each.holders)
             and admits(each.regions, region)
         }
         for each in (before, after)
@@ -88,32 +86,32 @@ def _warnings(call: Call, new: Policy) -> Iterator[str]:
     for durability in after.active.durability:
         if 0 < len(remaining) < (needed := copies_needed(durability)):
             yield f"{durability} needs {needed} nodes, but only {len(remaining)} may hold {name}"
-    signed = (each for each in core.access.rules.signed_regions if covers_namespace(name, each))
+    signed = (each for each in node.access.rules.signed_regions if covers_namespace(name, each))
     for each in dict.fromkeys((name, *filter(call.may_read, signed))):
-        if table.of(each).sets_residency and not core.access.may_be_in(
+        if table.of(each).sets_residency and not node.access.may_be_in(
             table.of(each).regions, each
         ):
-            regions = ", ".join(core.access.rules.regions(each))
+            regions = ", ".join(node.access.rules.regions(each))
             yield f"existing memories of {each} may leave {regions}"
-    life_ms, former_ms = after.active.retention_ms, core.access.rules.retention_ms(name)
+    life_ms, former_ms = after.active.retention_ms, node.access.rules.retention_ms(name)
     if life_ms and (not former_ms or life_ms < former_ms):
         yield f"memories older than {life_ms // DAY_MS} days will be erased permanently"
 
 
 def _grants(call: Call, new: Policy) -> Iterator[str]:
-    core, peer, name = call.core, call.node.peer, new.namespace
-    after = core.policies.with_policy(new).of(name).active
+    node, name = call.node, new.namespace
+    after = node.access.policies.with_policy(new).of(name).active
     for grant in new.aggregates:
         org, loss = (
             new.org_ids[grant.org],
             f"epsilon {epsilon_of(grant.rho):g} at delta {REPORTED_DELTA + grant.delta:g}",
         )
         yield f"{grant.org} gets aggregates in any region, up to {loss} for each {grant.unit!r}"
-        if spent := peer.aggregates.budgets.spent(org, name).rho / RHO_UNITS:
+        if spent := node.budgets.spent(org, name).rho / RHO_UNITS:
             yield f"{grant.org} has already spent rho {spent}, under the unit of its earlier grant"
-        if org in (*core.access.holders.owners(name), *after.holders, *after.readers):
+        if org in (*node.access.holders.owners(name), *after.holders, *after.readers):
             yield f"{grant.org} may read or hold {name}, so noise hides nothing from it"
-    if new.aggregates and peer.governance.log.generation > 1:
+    if new.aggregates and node.governance.status().generation > 1:
         yield "the log was reset: if that dropped a grant or a raise, subtract it from this budget"
     if new.aggregates and not has_opendp():
         yield f"this node cannot answer aggregate queries without OpenDP: {INSTALL_HINT}"
@@ -123,7 +121,7 @@ def _asserted(call: Call, new: Policy) -> Iterator[str]:
     """Release 0.1.0 gave assertions by default, so an agent may pass a rule by accident."""
     holders: dict[str, set[str]] = {}
     for name, signed in call.node.renewal.agents().items() if call.caller.is_operator else ():
-        if call.core.is_known_revoked(signed.id):
+        if call.node.records.is_revoked(signed.id):
             continue
         for capability in signed.record.capabilities:
             for assertion in capability.assertions:
@@ -137,7 +135,7 @@ def _unknown_approvers(call: Call, new: Policy) -> Iterator[str]:
     """A misspelt approver can block every later change, including its own correction."""
     if new.approval is None or not call.caller.is_operator:
         return
-    trust = call.core.trust
+    trust = call.node.trust
     now_ms = clocks.read().wall_us // 1_000
     names = (name.partition("/")[2] for name in new.approval.approvers)
     named = (each for name in names for each in trust.named(name, now_ms))

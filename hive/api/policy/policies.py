@@ -13,12 +13,10 @@ from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
 from hive.api.policy.changes import Changes, changes
 from hive.errors import ConfigError, NotPermitted
 from hive.memory.delta import ACTION_OF
-from hive.node import clocks
 from hive.policy import dead_rules, document
 from hive.policy.actions import PROPOSE, Action, approver_of
 from hive.policy.decisions import DENY, Decision
 from hive.policy.model import ACTION_NAMES, AGENT_ACTIONS, AGGREGATE, Policy, PolicyError
-from hive.protocol.policy.proposals import policy_proposal
 from hive.trust.capability import covers_namespace
 from hive.trust.records import DAY_MS
 
@@ -69,7 +67,7 @@ async def policy_show(
     if namespace:
         require_namespace(namespace)
     await refresh(call)
-    table = call.core.policies
+    table = call.node.access.policies
     newest = {(v.policy.namespace, not v.activated_at_ms): v for v in table.versions}
     shown: list[PolicyView] = [
         {
@@ -107,18 +105,18 @@ async def policy_explain(
     require_namespace(namespace)
     if action not in AGENT_ACTIONS:
         raise ConfigError("unknown action", hint=f"use one of {', '.join(AGENT_ACTIONS)}")
-    core, agent, at_ms = call.core, call.chain, call.now_ms
-    policy, region = core.policies.of(namespace), region or core.own.region
+    node, agent, at_ms = call.node, call.chain, call.now_ms
+    policy, region = node.access.policies.of(namespace), region or node.own.region
     kind = next((kind for kind, name in ACTION_NAMES.items() if name == action), None)
     if action == AGGREGATE:
-        is_remote = region != core.own.region
-        decision = core.access.decide_aggregate(
+        is_remote = region != node.own.region
+        decision = node.access.decide_aggregate(
             agent, namespace, at_ms, region, cross_region=is_remote
         )
     elif kind is None:
-        decision = core.access.decide_recall(agent, namespace, at_ms, region)
+        decision = node.access.decide_recall(agent, namespace, at_ms, region)
     elif agent.allows(ACTION_OF[kind], namespace, region, at_ms):
-        decision = core.access.decide_write(agent, kind, namespace, region, at_ms)
+        decision = node.access.decide_write(agent, kind, namespace, region, at_ms)
     else:
         decision = Decision(DENY, f"no capability covers {action} in {namespace}")
     is_shown = concerns(call, namespace)
@@ -170,7 +168,7 @@ async def policy_propose(
 @operation(read_only=True)
 async def policy_from_settings(call: Call) -> Sources:
     """Convert this node's `residency` and `retention` settings, where no policy exists yet."""
-    settings, existing = call.node.settings, call.core.policies.prefixes
+    settings, existing = call.node.settings, call.node.access.policies.prefixes
     rules = settings.rules()
     names = [name for name in (*settings.residencies, *settings.lives_ms) if name not in existing]
     residency = {name: rules.regions(name) for name in names}
@@ -179,18 +177,18 @@ async def policy_from_settings(call: Call) -> Sources:
 
 
 def _checked(call: Call, source: str) -> Action:
-    proposal = policy_proposal(call.core, source, clocks.read())
+    proposal = call.node.approvals.draft_policy(source)
     if not concerns(call, proposal.namespace):
         hint = "see `hive capabilities`"
         raise NotPermitted(f"this agent has no rights in {proposal.namespace}", hint=hint)
     policy = document.parse(proposal.source)
     _require_converted(call, policy)
     # A faulty rule that is already in force gets a warning, so that the rest can still be changed.
-    active = call.core.policies.of(policy.namespace).active.policies
+    active = call.node.access.policies.of(policy.namespace).active.policies
     dead_rules.require_none(
         policy, next((p for p in active if p.namespace == policy.namespace), None)
     )
-    return call.node.peer.policy.approvals.check_proposal(proposal, proposal.at_ms)
+    return call.node.approvals.check_proposal(proposal)
 
 
 def _require_converted(call: Call, policy: Policy) -> None:
@@ -199,7 +197,7 @@ def _require_converted(call: Call, policy: Policy) -> None:
     for key, prefixes in (("regions", settings.residencies), ("retention_days", settings.lives_ms)):
         for name in prefixes if getattr(policy, key) else ():
             is_below = name != policy.namespace and covers_namespace(policy.namespace, name)
-            if is_below and not call.core.policies.of(name).active.values(key):
+            if is_below and not call.node.access.policies.of(name).active.values(key):
                 raise PolicyError(
                     f"`{key}` would replace this node's setting for {name}",
                     policy.line_of(key),

@@ -73,12 +73,12 @@ class RemoteEvidence:
     async def _fetch(self, graph: PartialGraph, missing: Mapping[Lookup, str]) -> None:
         """Asks the lookups that the same nodes may see. Those that fewest may see come last,
         because a gathering does not return to a prefix whose holder was not allowed a question."""
-        core, scope = self._call.core, self._scope
+        node, scope = self._call.node, self._scope
         audiences = {
-            name: (core.access.holders.of(name), core.access.rules.regions(name)) if name else None
+            name: (node.access.holders.of(name), node.access.rules.regions(name)) if name else None
             for name in missing.values()
         }
-        source = max(audiences, key=lambda name: (not name, len(core.access.holders.of(name))))
+        source = max(audiences, key=lambda name: (not name, len(node.access.holders.of(name))))
         lookups = [each for each, name in missing.items() if audiences[name] == audiences[source]]
         question = GraphQuestion(
             lookups=tuple(lookups[:LOOKUP_COUNT_MAX]),
@@ -100,7 +100,7 @@ class RemoteEvidence:
     async def _add(
         self, graph: PartialGraph, lookups: Sequence[Lookup], deltas: Iterable[Delta]
     ) -> None:
-        trust = self._call.core.trust
+        trust = self._call.node.trust
         found = await paced_map(lambda delta: (delta, delta_origin(trust, delta)), deltas)
         for delta, _ in found:
             self.fetched[delta.id] = delta

@@ -75,14 +75,14 @@ class Gathering:
         self._deadline += trio.current_time() - began  # a first query builds the local index
         found += [each.findings for each in gathered.outcomes if STATUS_OF[each.reason] == ANSWERED]
         self.is_truncated |= any(each.is_truncated for each in found)
-        has_ended = node.peer.write_queue.expiry.is_hidden
+        has_ended = node.retention.has_ended
         return [
             replace(each, deltas=tuple(one for one in each.deltas if not has_ended(one.header)))
             for each in found
         ]
 
     def _note(self, gathered: Gathered) -> None:
-        own, labels = self._call.core.own, NodeLabels(self._call.core.trust)
+        own, labels = self._call.node.own, NodeLabels(self._call.node.trust)
         names = {own.peer: own.name} | {each.peer: each.chain.name for each in gathered.outcomes}
         self.local_namespaces = gathered.local_namespaces
         self._selection, before = {}, dict(self._prefixes)

@@ -57,7 +57,7 @@ async def page_everywhere(
             )
             findings = await gathering.ask(question, ROUND_TIME_SHARE, sources)
             found = await paced_map(
-                lambda delta: (delta, delta_origin(call.core.trust, delta)),
+                lambda delta: (delta, delta_origin(call.node.trust, delta)),
                 (delta for each in findings for delta in each.deltas),
             )
             await trio.to_thread.run_sync(graph.add, question.lookups, found)
@@ -81,7 +81,7 @@ def _next_batch(
 
     def audience(name: str) -> set[object]:
         return {
-            (call.core.access.holders.of(x), call.core.access.rules.regions(x))
+            (call.node.access.holders.of(x), call.node.access.rules.regions(x))
             for x in sources(name)
         }
 

@@ -32,7 +32,7 @@ async def recall_everywhere(
         some = [Held(0, delta, State.LIVE) for delta in deltas]
         held.update((each.delta.id, each) for each in some)
         entries = await paced_map(
-            lambda each: entry_of(each, lambda leaf: call.core.trust.org_of(RecordId(leaf))), some
+            lambda each: entry_of(each, lambda leaf: call.node.trust.org_of(RecordId(leaf))), some
         )
         lists.append([entry for entry in entries if entry])
     query = Query(text, (), command.count, False, filter, is_keyword, command.folds, command.now_ms)

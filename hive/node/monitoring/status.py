@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from hive.errors import StoreError
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_issuers
-from hive.memory.delta import DELTA_BYTES_MAX, Kind
-from hive.memory.fork import ForkProof
+from hive.memory.delta import DELTA_BYTES_MAX
 from hive.node import clocks
+from hive.node.facades.network import freshness_age_ms
 from hive.node.labels import NodeLabels
 from hive.node.monitoring import (
     copies,
@@ -34,7 +34,6 @@ from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.ports import PutMeta
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.protocol.refusals import Reason, Refusal
-from hive.protocol.state.freshness import NEVER_US
 from hive.store.lmdb import read_only
 from hive.store.lmdb.consistency import Finding, check
 from hive.store.lmdb.reindex import UNREADABLE
@@ -49,12 +48,6 @@ SHARES_SHOWN_MAX: Final = 64
 TRIAL_META: Final = "trial"
 NO_AGENT: Final = "This node has no agent, so it cannot write or recall memories."
 _SEVERITIES: Final = ("error", "warning", "info")
-
-
-def freshness_age_ms(core: Core) -> int | None:
-    """How old the knowledge of revocations is; None where nothing was heard since the start."""
-    age_us = core.freshness.age_us(clocks.read())
-    return None if age_us >= NEVER_US else age_us // 1_000
 
 
 def held(node: Node) -> Digest:
@@ -228,22 +221,6 @@ def metrics(node: Node) -> View:
         found["datagram_drops"] = {reason.value: count for reason, count in drops.items()}
     found["stream_ends"] = {end.value: count for end, count in node.streams.ends.items()}
     return found
-
-
-def fork_view(core: Core, proof: ForkProof) -> View:
-    """A proven fork, for people."""
-    header = proof.first.header
-    leaf = core.trust.chain_of(RecordId(header.leaf))
-    return {
-        "author": header.author.hex(),
-        "author_name": leaf.name if leaf else "",
-        "org_name": leaf.org_name if leaf else "",
-        "namespace": header.namespace,
-        "sequence": header.sequence,
-        "first": proof.first.id.hex(),
-        "second": proof.second.id.hex(),
-        "kind": Kind(header.kind).name.lower(),
-    }
 
 
 def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:

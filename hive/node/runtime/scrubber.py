@@ -21,6 +21,7 @@ from hive.protocol.recovery.repair import Repair, RepairProgress
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.store.lmdb.store import LmdbStore
 from hive.wire.clock import SECOND_US
+from hive.wire.ids import DeltaId
 
 POLL_S: Final = 2
 RETRY_S: Final = 60
@@ -109,6 +110,10 @@ class Scrubber:
             rows = await trio.to_thread.run_sync(self._store.erase_unlisted_rows)
             self._driver.followers.store_changed(rows)
             await self._driver.indexer.apply_erasures()
+
+    def damaged_ids(self) -> list[DeltaId]:
+        """The deltas for which a good copy is wanted."""
+        return [id for id, _ in self._driver.peer.core.pending.damaged.items()]
 
     async def progress(self) -> RepairProgress:
         """What is still being fetched."""

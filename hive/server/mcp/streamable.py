@@ -54,7 +54,7 @@ class McpEndpoint:
     ) -> tuple[dict[str, Any], str]:
         assert context.request is not None
         result = await self._api.call(name, arguments, context.request.auth)
-        return result, self._api.node.peer.core.own.org.hex()
+        return result, self._api.node.own.org.hex()
 
 
 def _namespace_of(context: Context) -> str:

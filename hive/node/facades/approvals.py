@@ -1,0 +1,41 @@
+"""Policy changes and writes that need approval."""
+
+from __future__ import annotations
+
+from hive.node import clocks
+from hive.policy.actions import Action, Proposal, Vote
+from hive.protocol.consensus.members import Member
+from hive.protocol.peer import Peer
+from hive.protocol.policy.proposals import policy_proposal
+
+
+class Approvals:
+    def __init__(self, peer: Peer) -> None:
+        self._core, self._service = peer.core, peer.policy
+
+    def actions(self) -> list[Action]:
+        """The open actions, every approved policy and the recent other actions."""
+        return list(self._service.approvals.actions.values())
+
+    def refreshed(self, action: Action) -> Action:
+        """The latest state of an action."""
+        return self._service.approvals.actions.get(action.id, action)
+
+    def draft_policy(self, source: str) -> Proposal:
+        """This node's proposal of a policy text. Raises `PolicyError`."""
+        return policy_proposal(self._core, source, clocks.read())
+
+    def check_proposal(self, proposal: Proposal) -> Action:
+        """The action that the log would make of a proposal. Raises if it would refuse it."""
+        return self._service.approvals.check_proposal(proposal, proposal.at_ms)
+
+    def check_vote(self, vote: Vote, now_ms: int) -> None:
+        """Raises if the log would refuse the vote."""
+        self._service.approvals.check_vote(vote, now_ms)
+
+    def awaited(self, action: Action) -> list[Member]:
+        """The nodes that must confirm a prepared policy before it takes effect."""
+        if action.state != "prepared":
+            return []
+        activation = self._service.activation
+        return activation.awaited(action, activation.local_check(clocks.read()))

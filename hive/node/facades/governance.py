@@ -1,0 +1,128 @@
+"""The governance log as this node has it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Final
+
+import trio
+
+from hive.node import clocks
+from hive.node.runtime.driver import Driver
+from hive.protocol.consensus.entries import Certified, Voter
+from hive.protocol.consensus.finality import Past
+from hive.protocol.consensus.members import Member
+from hive.protocol.consensus.quorum import Configuration
+from hive.protocol.consensus.reconfiguration import Target
+from hive.protocol.consensus.service import RequestClose
+from hive.protocol.recovery.head_collection import known_nodes
+from hive.wire.ids import PeerId
+
+CLOSE_WAIT_S: Final = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class LogStatus:
+    """A snapshot of the log's position and voters."""
+
+    generation: int
+    charter_generation: int
+    index: int
+    head: bytes
+    term: int
+    protocol: int
+    frontier_ms: int
+    voters: tuple[Voter, ...]
+    """Includes learners and voters that are leaving; `configuration` tells them apart."""
+    configuration: Configuration
+    target: Target
+    """The voters and issuers that the latest charter asks for."""
+    leader: PeerId | None
+    is_voting: bool
+    is_changing: bool
+    is_catching_up: bool
+    has_first_entry: bool
+
+
+class Governance:
+    def __init__(self, driver: Driver) -> None:
+        self._driver, self._core = driver, driver.peer.core
+        self._log, self._anchoring = driver.peer.governance.log, driver.peer.governance.anchoring
+
+    @property
+    def is_enabled(self) -> bool:
+        return self._log.is_enabled
+
+    def status(self) -> LogStatus:
+        log, ledger = self._log, self._log.ledger
+        return LogStatus(
+            generation=log.generation,
+            charter_generation=ledger.charter.generation if ledger.charter else 0,
+            index=log.index,
+            head=ledger.head,
+            term=ledger.last.term if ledger.last else 0,
+            protocol=ledger.protocol,
+            frontier_ms=self._anchoring.frontier_ms,
+            voters=ledger.voters.members,
+            configuration=ledger.voters.configuration,
+            target=log.reconfiguration.target,
+            leader=log.voter.raft.leader if log.voter else log.requests.reported_leader,
+            is_voting=log.voter is not None,
+            is_changing=log.reconfiguration.next_step(ledger.voters) is not None,
+            is_catching_up=log.is_catching_up,
+            has_first_entry=ledger.position.first <= 1,
+        )
+
+    def warnings(self) -> list[str]:
+        """Problems that the operator should act on."""
+        log, trust, warnings = self._log, self._core.trust, []
+        if log.has_lost_votes:
+            warnings.append(
+                "this node is listed as a voter but lost its store, so it does not vote: "
+                "remove it with `hive governance voters`"
+            )
+        if outdated := ", ".join(self.outdated(log.ledger.protocol)):
+            warnings.append(f"these nodes are excluded from the log until upgraded: {outdated}")
+        if log.is_catching_up or log.ledger.position.first > 1:
+            warnings.append("this node is still fetching the log")
+        for voter in log.ledger.voters.members:
+            if (chain := trust.node_chain(voter.node)) and trust.is_revoked(chain):
+                warnings.append(f"voter {voter.name!r} is revoked: replace it")
+        if awaited := [repr(each.name) for each in self._anchoring.awaited(clocks.read())]:
+            names = ", ".join(awaited[:10])
+            warnings.append(f"nothing is final until these nodes anchor their history: {names}")
+        if log.sync.last_refusal:
+            warnings.append(f"last refused message {log.sync.last_refusal}")
+        return warnings
+
+    def outdated(self, protocol: int) -> list[str]:
+        """The names of the log's nodes that are known to run an older protocol."""
+        return self._log.upgrades.outdated(protocol, clocks.read())
+
+    def members(self) -> list[Member]:
+        """The nodes that have registered in the log."""
+        return list(self._log.members.nodes.values())
+
+    def known_nodes(self) -> list[Member]:
+        """The log's members, and the nodes that are known only from their trust records."""
+        return known_nodes(self._core, self._log.members)
+
+    def entry(self, index: int) -> Certified | None:
+        return self._log.entry(index)
+
+    def page(self, indexes: Iterable[int]) -> tuple[Certified, ...]:
+        """The first of these entries, as many as fit into one frame."""
+        return self._log.sync.page(indexes)
+
+    def past(self, prefix: str, as_of_ms: int, may_read: Callable[[str], bool]) -> Past:
+        """Whether the history up to a time is final, and the deltas that it excludes."""
+        return self._anchoring.finality.past(prefix, as_of_ms, may_read)
+
+    async def close_past(self, as_of_ms: int) -> None:
+        """Asks an idle log to close the history up to a time, and waits briefly for that."""
+        if self.is_enabled and self._anchoring.is_closable(as_of_ms, clocks.read()):
+            with trio.move_on_after(CLOSE_WAIT_S):
+                while self._anchoring.index.cursor.frontier_ms < as_of_ms:
+                    await self._driver.ask(RequestClose(as_of_ms))
+                    await trio.sleep(CLOSE_WAIT_S / 10)

@@ -1,0 +1,62 @@
+"""What has left the logs or must leave them: forks, cut-off deltas and foreign data."""
+
+from __future__ import annotations
+
+from hive.memory.delta import Header
+from hive.memory.fork import ForkProof
+from hive.memory.log import Held
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.node.monitoring.holder_checks import foreign_data
+from hive.protocol.peer import Peer
+from hive.protocol.persistence import cut_off
+from hive.protocol.ports import CutOff
+from hive.trust.verdicts import Sealed
+from hive.wire.ids import DeltaId, RecordId
+
+
+class History:
+    def __init__(self, peer: Peer) -> None:
+        self._core, self._keeper = peer.core, peer.write_queue.cut_off
+
+    def forks(self) -> list[ForkProof]:
+        """The proofs of forks that are not healed."""
+        return list(self._core.quarantine.proofs())
+
+    def healed_forks(self) -> list[ForkProof]:
+        return [each.proof for each in self._core.quarantine.withdrawn.by_id.values()]
+
+    def is_restorable(self, kept: CutOff) -> bool:
+        """True if a cut-off delta has its body and no erasure of it is due."""
+        return self._keeper.is_restorable(kept)
+
+    def kept_until_ms(self, kept: CutOff) -> int:
+        return self._keeper.kept_until_ms(kept)
+
+    def cause(self, kept: CutOff) -> str:
+        """Why a delta was cut off: a revocation's reason, `fork` or `replaced`."""
+        core, delta, header = self._core, kept.delta, kept.delta.header
+        writer = parse_receipt_untrusted(delta.receipt).receipt.node_record
+        chains = [core.trust.chain_of(RecordId(id)) for id in (header.leaf, writer)]
+        for chain in filter(None, chains):
+            standing = core.trust.standing(chain, header.chain, header.sequence, delta.id)
+            if isinstance(standing, Sealed):
+                return standing.reason
+        generation = chains[0].generation if chains[0] else 0
+        is_forked = core.quarantine.excludes(header.chain, header.sequence, generation)
+        return "fork" if is_forked else "replaced"
+
+    def header_of(self, id: DeltaId) -> Header | None:
+        """The header of a delta, whether it is in a log or cut off."""
+        return cut_off.header_of(self._core, id)
+
+    def restored_copies(self, origin: DeltaId, like: Header | None = None) -> list[Held]:
+        """The copies of a cut-off delta, oldest first, by the organisation of it or of `like`."""
+        return cut_off.restored_copies(self._core, origin, like)
+
+    def current_id(self, id: DeltaId, like: Header | None = None) -> DeltaId:
+        """The id itself if it is in a log or was never restored, else that of its oldest copy."""
+        return cut_off.current_id(self._core, id, like)
+
+    def foreign_data(self) -> dict[str, int]:
+        """The number of deltas in each namespace that must leave this node. It reads the store."""
+        return foreign_data(self._core)

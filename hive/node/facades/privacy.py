@@ -1,0 +1,28 @@
+"""Grants of aggregates and their privacy budgets, as the governance log records them."""
+
+from __future__ import annotations
+
+from hive.policy.grants import Grant, Loss
+from hive.protocol.aggregates.messages import Voucher
+from hive.protocol.peer import Peer
+from hive.wire.ids import Inception
+
+
+class PrivacyBudgets:
+    def __init__(self, peer: Peer) -> None:
+        self._aggregates = peer.aggregates
+
+    def grants(self) -> list[tuple[Inception, str, Grant]]:
+        """Each active grant, with the organisation that may ask and the namespace."""
+        return self._aggregates.budgets.grants()
+
+    def spent(self, org: Inception, namespace: str) -> Loss:
+        return self._aggregates.budgets.spent(org, namespace)
+
+    def is_charged(self, voucher: Voucher) -> bool:
+        """True once the log has charged the query of this voucher."""
+        return self._aggregates.budgets.is_used(voucher)
+
+    def is_held_here(self, prefix: str) -> bool:
+        """True if this node holds the data that queries under the prefix count."""
+        return self._aggregates.keeps(prefix)

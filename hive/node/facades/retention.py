@@ -1,0 +1,35 @@
+"""What has expired. Reads must hide such deltas before the sweep has removed their bodies."""
+
+from __future__ import annotations
+
+from hive.memory.delta import Header
+from hive.memory.log import Held
+from hive.node import views
+from hive.protocol.peer import Peer
+from hive.protocol.persistence.deadlines import may_expire
+from hive.trust.chain import Chain
+
+
+class Retention:
+    def __init__(self, peer: Peer) -> None:
+        self._core, self._expiry = peer.core, peer.write_queue.expiry
+
+    def has_ended(self, header: Header) -> bool:
+        """True if the delta's own expiry or its namespace's retention period has passed."""
+        return views.has_ended(self._expiry, header)
+
+    def as_of_now(self, held: Held) -> Held:
+        """The same object, or a copy without the body if it has expired."""
+        return views.as_of_now(self._expiry, held)
+
+    def expired_up_to_ms(self, namespace: str) -> int:
+        """The newest write time in a namespace that is past the retention period; 0 if none."""
+        return self._expiry.expired_up_to_ms(namespace)
+
+    def may_hold_expired(self, now_ms: int) -> bool:
+        """False if no memory can have passed its own expiry and still be in the indexes."""
+        return self._expiry.deadlines.may_hold_expired(now_ms)
+
+    def may_expire(self, agent: Chain, earlier: Header, now_ms: int) -> bool:
+        """True if the agent's expiring version may take an earlier version with it."""
+        return may_expire(self._core, agent, self._core.own.region, now_ms, earlier)

@@ -1,0 +1,25 @@
+"""What applies to a write before it is made."""
+
+from __future__ import annotations
+
+from hive.memory.authoring import Draft
+from hive.protocol.durability.placement import lag_bound_s, required_classes
+from hive.protocol.peer import Peer
+
+
+class Writes:
+    def __init__(self, peer: Peer) -> None:
+        self._core, self._authoring = peer.core, peer.authoring
+
+    def durability_classes(self, namespace: str, requested: str = "") -> tuple[str, ...]:
+        """The classes above `local` that the policy and the caller require."""
+        return required_classes(self._core, namespace, requested)
+
+    def depends_on_replicas(self, namespace: str, requested: str = "") -> bool:
+        """True if a durability class or a bound on replication lag can refuse the write."""
+        classes = self.durability_classes(namespace, requested)
+        return bool(classes or lag_bound_s(self._core, namespace))
+
+    def as_signed(self, draft: Draft, namespace: str) -> Draft:
+        """The draft with blinded ids for the parents that this namespace may not name."""
+        return self._authoring.citing(draft, namespace)
