@@ -10,6 +10,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
+from functools import cache
 
 from tests.architecture.source_tree import Source
 
@@ -26,6 +27,7 @@ DEFINERS = ("hive/protocol/ingress/checks.py", "hive/trust/chain.py")
 ENVIRONMENT_READERS = re.compile(r"cli/|hive/node/config")
 
 
+@cache
 def suggests_bypass(name: str) -> bool:
     """Whether a name says that something may be left out."""
     plain = name.lower().strip("-_").replace("-", "_")
