@@ -6,6 +6,7 @@ checking it: then read the diff.
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
@@ -40,6 +41,24 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--rewrite", action="store_true", help="write the output of scripts instead of checking it"
     )
+
+
+LONGEST_FILES = (
+    "test_install.py",
+    "test_simulation_twins.py",
+    "test_simulation_trees.py",
+    "test_simulation_mutants.py",
+    "test_docs_examples.py",
+)
+"""A file runs on one worker, so these start first instead of keeping one worker busy at the end."""
+
+
+def pytest_collection_modifyitems(items):
+    items.sort(key=lambda item: item.path.name not in LONGEST_FILES)
+
+
+def pytest_collection_finish():
+    gc.freeze()  # or every full collection walks all imported modules and collected tests
 
 
 def _commands(text: str) -> list[tuple[str, str]]:

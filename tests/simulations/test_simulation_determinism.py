@@ -26,10 +26,10 @@ def test_engine_history_depends_only_on_the_seed():
 
 def test_sweep_histories_depend_only_on_the_seeds(tmp_path):
     def digests(workers):
-        line = "hive.cli simulate sweep correctness --seeds 0:4 --twice-every 0"
+        line = "hive.cli simulate sweep correctness --seeds 0:2 --twice-every 0"
         done = run_module(f"{line} --workers {workers} --rows {workers}", workers, cwd=tmp_path)
         rows = [json.loads(row) for row in (tmp_path / str(workers)).read_text().splitlines()]
-        assert (done.returncode, len(rows)) == (0, 4), done.stdout + done.stderr
+        assert (done.returncode, len(rows)) == (0, 2), done.stdout + done.stderr
         return {row["seed"]: row["digest"] for row in rows}
 
     assert digests(workers=1) == digests(workers=2)

@@ -84,20 +84,7 @@ quick = settings(
 @pytest.mark.parametrize("cls", RECORDS, ids=lambda cls: cls.LABEL)
 @quick
 @given(data=st.data())
-def test_record_decodes_to_what_was_encoded(cls: type[Record], data: st.DataObject) -> None:
-    drawn = data.draw(of_record(cls))
-    try:
-        body = drawn.to_body()
-    except MalformedFrame:
-        assume(False)
-    assert cls.from_body_untrusted(body) == drawn
-    assert cls.from_body_untrusted(body).to_body() == body
-
-
-@pytest.mark.parametrize("cls", RECORDS, ids=lambda cls: cls.LABEL)
-@quick
-@given(data=st.data())
-def test_one_changed_byte_is_refused_or_is_another_content(
+def test_a_record_round_trips_and_one_changed_bit_is_refused_or_gives_another(
     cls: type[Record], data: st.DataObject
 ) -> None:
     drawn = data.draw(of_record(cls))
@@ -105,9 +92,12 @@ def test_one_changed_byte_is_refused_or_is_another_content(
         body = drawn.to_body()
     except MalformedFrame:
         assume(False)
+    assert cls.from_body_untrusted(body) == drawn
+    assert cls.from_body_untrusted(body).to_body() == body
+    first_bit = data.draw(st.integers(0, 7))
     for at in range(0, len(body), max(1, len(body) // 60)):
         mutated = bytearray(body)
-        mutated[at] ^= 1 << data.draw(st.integers(0, 7))
+        mutated[at] ^= 1 << (first_bit + at) % 8
         try:
             decoded = cls.from_body_untrusted(bytes(mutated))
         except MalformedFrame:

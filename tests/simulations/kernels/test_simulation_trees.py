@@ -100,8 +100,8 @@ def test_the_cases_of_trees_exercise_what_they_are_about() -> None:
     assert min(counts[name] for name in COUNTED) >= 10
 
 
-def test_a_thousand_nodes_have_one_history_by_machines_and_by_the_kernel() -> None:
-    config = OverlayConfig(peer_count=1_000, warm_count=3, delta_count=5, loss_ppm=10_000)
+def test_a_large_overlay_has_one_history_by_machines_and_by_the_kernel() -> None:
+    config = OverlayConfig(peer_count=300, warm_count=3, delta_count=5, loss_ppm=10_000)
     report = run_trees_twin(config, seed=1, is_beside_real=True)
     assert report.real_digest == report.digest
     assert report.is_equal

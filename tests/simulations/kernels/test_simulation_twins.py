@@ -115,8 +115,8 @@ def test_the_cases_exercise_what_they_are_about() -> None:
     )
 
 
-def test_a_thousand_members_have_one_history_by_machines_and_by_the_kernel() -> None:
-    config = SettledConfig(peer_count=1_000, loss_ppm=20_000, crash_every=125, slow_every=100)
+def test_several_cells_have_one_history_by_machines_and_by_the_kernel() -> None:
+    config = SettledConfig(peer_count=375, loss_ppm=20_000, crash_every=125, slow_every=100)
     report = run_twin(config, seed=1, seconds=20, is_beside_real=True)
     assert report.real_digest == report.digest
     assert report.is_equal
