@@ -9,8 +9,7 @@ from weakref import WeakValueDictionary
 
 import trio
 
-from hive.memory.authoring import Draft
-from hive.memory.bodies import Content, content_of
+from hive.memory.bodies import Content
 from hive.memory.expiry import without_marker
 from hive.memory.log import Held, State
 from hive.node.views import Expiries, as_of_now, content_in
@@ -52,9 +51,3 @@ def recent_memories(
         for held in newest
         if held.state is State.LIVE and (content := content_in(as_of_now(expiry, held).delta))
     }
-
-
-def said_before(reader: StoreReader, expiry: Expiries, log: Digest, draft: Draft) -> Held | None:
-    """The memory among the newest of a log that equals the draft, superseded or not."""
-    content, recent = content_of(draft.body), recent_memories(reader, expiry, log, LOOK_BACK_COUNT)
-    return recent.get(statement_of(content, draft.parents)) if content else None

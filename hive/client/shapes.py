@@ -10,12 +10,6 @@ from collections.abc import Sequence
 from typing import Literal, TypedDict
 
 from hive.api.arguments import Filters, HistoryFilters, MemoryChanges, MemoryFields
-from hive.api.results import ChainRecord as ChainRecord
-from hive.api.results import Entry as Entry
-from hive.api.results import Forgotten as Forgotten
-from hive.api.results import Hit as Hit
-from hive.api.results import Recollection as Recollection
-from hive.api.results import Written as Written
 
 
 class Acting(TypedDict, total=False):

@@ -1,4 +1,4 @@
-"""Helpers of the API that release 0.1 exported and hive no longer uses."""
+"""Helpers of the API that earlier releases exported and hive no longer uses."""
 
 from __future__ import annotations
 
@@ -8,11 +8,16 @@ from typing import Any, Final, cast, get_type_hints
 
 from hive.api.arguments import Item
 from hive.api.drafts import checked_content, memory_draft
+from hive.api.idempotency import LOOK_BACK_COUNT, recent_memories, statement_of
 from hive.api.registry import operations
 from hive.api.schema import Invalid, compile_type, object_type
 from hive.errors import ConfigError
 from hive.memory.authoring import Draft
-from hive.memory.bodies import Body
+from hive.memory.bodies import Body, content_of
+from hive.memory.log import Held
+from hive.node.views import Expiries
+from hive.protocol.ports import StoreReader
+from hive.wire.ids import Digest
 
 HINT: Final = "see `hive --help`"
 
@@ -50,3 +55,9 @@ def memory(
     """A validated version 1 memory body."""
     validity = {"valid_from_ms": valid_from_ms, "valid_until_ms": valid_until_ms}
     return memories([{"text": text, "source": source, "tags": tags, **validity}])[0].body
+
+
+def said_before(reader: StoreReader, expiry: Expiries, log: Digest, draft: Draft) -> Held | None:
+    """The memory among the newest of a log that equals the draft, superseded or not."""
+    content, recent = content_of(draft.body), recent_memories(reader, expiry, log, LOOK_BACK_COUNT)
+    return recent.get(statement_of(content, draft.parents)) if content else None

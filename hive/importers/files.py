@@ -129,10 +129,3 @@ def read_bytes(path: Path) -> bytes:
 def items_of(path: Path, name: str) -> Iterator[Item]:
     """The memories of one file."""
     yield from read(path, name).items
-
-
-def items_of_all(files: Mapping[Path, str]) -> list[Item]:
-    """The memories of several files, except `DATA` files in an unknown format."""
-    return [
-        item for document in read_all(files, returns_unknown=True)[0] for item in document.items
-    ]

@@ -11,9 +11,7 @@ from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError
 from hive.importers.dates import MISSING as MISSING
-from hive.importers.dates import SECONDS_MAX as SECONDS_MAX
 from hive.importers.dates import DateReader
-from hive.importers.dates import iso_date as iso_date
 
 T = TypeVar("T")
 

@@ -291,14 +291,6 @@ def _decode_joined(untrusted: bytes, ids: tuple[DeltaId, ...] | None = None) -> 
     return UndecodedRun(run, None, plain)
 
 
-def parse_run_untrusted(untrusted: bytes) -> Run:
-    """Steps 1 to 3 at once, for stores; raises `MalformedFrame`."""
-    undecoded = decode_run_typed(untrusted)
-    if not undecoded.is_canonical or not undecoded.is_ours:
-        raise MalformedFrame("a run is not canonically encoded, or has an unsupported version")
-    return undecoded.run
-
-
 def parse_own_joined(envelope: bytes, ids: tuple[DeltaId, ...]) -> Joined:
     """A run that was judged before it was kept, with the ids found then."""
     run = _decode_joined(envelope, ids).run

@@ -48,7 +48,7 @@ from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import load_counters
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig, open_environment
 from hive.store.lock import LOCK_FILE, StoreLock
-from hive.wire.codec import Fields, Integer, decode_untrusted, encode
+from hive.wire.codec import Fields, Integer, encode
 from hive.wire.ids import DeltaId, Digest
 
 RESTORED: Final = "restored"
@@ -264,12 +264,6 @@ def _require_of(federation: str, restored: LmdbReader, backup: Path) -> None:
             f"{backup} and this home belong to different federations",
             hint="use a backup of this home, or restore into an empty --home",
         )
-
-
-def restored_mark(value: bytes) -> tuple[int, int]:
-    """Last row and newest stamp of the backup that a store was restored from."""
-    last_row, newest_hlc = decode_untrusted(value, _MARK, bytes_max=32)
-    return last_row, newest_hlc
 
 
 def _what_stays(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:

@@ -33,7 +33,6 @@ from hive.wire.schema import Record
 ROTATED: Final = "rotated"
 COMPROMISED: Final = "compromised"
 RETIRED: Final = "retired"
-FORKED: Final = "forked"
 
 _SUBJECTS: Final[dict[type[Record], tuple[str, ...]]] = {
     RootRecord: (OrgRecord.LABEL,),

@@ -20,7 +20,7 @@ def test_replication_counts_both_nodes_in_every_phase():
     assert "not checked" in report.text()
 
 
-@pytest.mark.parametrize(("client_us", "is_met"), [(10, True), (30, False)])
+@pytest.mark.parametrize(("client_us", "is_met"), [(10, True), (50, False)])
 def test_the_clients_time_counts_against_the_goal(client_us, is_met):
     costs = {"hive": Cost(client_us, 40, 40), "hypercore": Cost(0, 30, 30)}
     assert ReplicationReport({"single": costs}).as_dict()["goal_met"] is is_met

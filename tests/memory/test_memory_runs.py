@@ -9,21 +9,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from hive.compat.functions import parse_run_untrusted
 from hive.errors import MalformedFrame
 from hive.memory.authoring import Draft, Pen, compose, sign_off
 from hive.memory.bodies import ForgetBody, MemoryBody
 from hive.memory.delta import Kind, parse_delta_untrusted
 from hive.memory.joined import RUN_BYTES_MAX, Joined
 from hive.memory.receipt import Receipt, ReceiptProof
-from hive.memory.run import (
-    Run,
-    alone,
-    decode_run_typed,
-    head_after_run,
-    joined,
-    name_in_untrusted,
-    parse_run_untrusted,
-)
+from hive.memory.run import Run, alone, decode_run_typed, head_after_run, joined, name_in_untrusted
 from hive.trust.keys import Ed25519Key, verify
 from hive.wire import merkle
 from hive.wire.clock import Hlc

@@ -10,8 +10,9 @@ from contextlib import closing
 import numpy as np
 import pytest
 
+from hive.compat.ranking import fair_page
 from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.ranking import Candidate, fair_page
+from hive.memory.ranking import Candidate
 from hive.memory.where import compile_where, flatten
 from hive.search import index as index_module
 from hive.search import postings, vectors

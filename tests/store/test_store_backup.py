@@ -12,6 +12,7 @@ import lmdb
 import pytest
 from store_deltas import chain_name, chain_of, forget_draft, inception, memory, put, signed
 
+from hive.compat.functions import restored_mark
 from hive.errors import StateError, StoreError
 from hive.memory.log import State, head_after
 from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
@@ -29,7 +30,7 @@ from hive.protocol.ports import (
 )
 from hive.protocol.state.rule_table import REGIONS_META
 from hive.store import backup
-from hive.store.backup import RESTORED, back_up, compact, restore, restored_mark, verify_backup
+from hive.store.backup import RESTORED, back_up, compact, restore, verify_backup
 from hive.store.lmdb import store as lmdb_store
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig

@@ -18,7 +18,6 @@ from hive.server.mcp import lean
 from hive.server.mcp.catalogue import Declaration
 from hive.server.mcp.fitting import Result, excerpt, to_json
 from hive.server.mcp.hints import for_model
-from hive.server.mcp.tools import RESULT_BYTES_MAX as RESULT_BYTES_MAX
 from hive.server.mcp.tools import Tool, full_namespace, tools
 from hive.system import version
 

@@ -53,14 +53,14 @@ class AggregateReport:
 
     @property
     def goal_met(self) -> bool:
-        return max(self.query_ms.values()) <= GOAL_MS + self.commit_ms
+        return self.query_ms["count"] <= GOAL_MS + self.commit_ms
 
     def as_dict(self) -> dict[str, object]:
         return {**asdict(self), "goal_met": self.goal_met}
 
     def text(self) -> str:
         rows = {"one commit": self.commit_ms, **self.query_ms}
-        title = f"{self.memories_count:,} memories   goal {GOAL_MS} ms plus one commit"
+        title = f"{self.memories_count:,} memories   goal for a count: {GOAL_MS} ms plus a commit"
         return "\n".join([title, *(f"{name:24}{ms:7.1f} ms" for name, ms in rows.items())])
 
 

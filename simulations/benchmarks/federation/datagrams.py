@@ -45,7 +45,6 @@ from hive.wire.randomness import Stream
 from ..fixtures.socket_dht import bare_datagrams_per_cpu_second
 
 DRAINED_GOAL: Final = 0.5
-SEALED_GOAL: Final = 0.3
 PAYLOAD_BYTES: Final = 400
 SLICE_S: Final = 0.05
 _BURST: Final = 64

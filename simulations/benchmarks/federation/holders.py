@@ -20,8 +20,9 @@ class HoldersReport:
 
     @property
     def goal_met(self) -> bool:
-        """Whether shared writes take at most 10% longer on average."""
-        return self.ratio <= RATIO_GOAL
+        """True if the p50 and p99 of shared writes are at most 10% above the baseline's."""
+        pairs = zip(self.times_ms["shared"][1:], self.times_ms["baseline"][1:], strict=True)
+        return all(shared <= RATIO_GOAL * baseline for shared, baseline in pairs)
 
     def as_dict(self) -> dict[str, object]:
         """The report for `--json`."""
@@ -33,7 +34,8 @@ class HoldersReport:
             f"{name:10}mean {mean:.0f} ms, p50 {p50:.0f} ms, p99 {p99:.0f} ms"
             for name, (mean, p50, p99) in self.times_ms.items()
         ]
-        return "\n".join([*lines, f"shared / baseline: {self.ratio:.2f} (goal <= {RATIO_GOAL})"])
+        goal = f"goal for p50 and p99: <= {RATIO_GOAL}"
+        return "\n".join([*lines, f"shared / baseline, mean: {self.ratio:.2f} ({goal})"])
 
 
 def measure(seed_count: int = 6, node_count: int = 20) -> HoldersReport:

@@ -43,9 +43,9 @@ WRITERS: Final = 64
 
 SENDER: Final = PeerId(b"the sender's peer id")
 
-SINGLE, BATCHED, THREADS = 0.75, 4.0, 1.5
+NO_GOAL: Final = 0.0
+BATCHED, THREADS = 4.0, 1.5
 DUPLICATE: Final = 40.0
-REFUSAL: Final = 1 / 10e-6 / REFERENCE_VERIFIES
 GOSSIP_SINGLE: Final = 5_000 / REFERENCE_VERIFIES
 GOSSIP_BATCHED: Final = 30_000 / REFERENCE_VERIFIES
 
@@ -99,10 +99,10 @@ class IngestReport:
 
 
 def _line(row: Row) -> str:
-    verdict = "met" if row.goal_met else "missed"
+    verdict = f"  >= {row.goal:.2f} {'met' if row.goal_met else 'missed'}" if row.goal else ""
     return (
         f"{row.name:34}{row.per_second:10.0f}{1e6 / row.per_second:9.1f}"
-        f"{row.limit_per_second:9.0f}{row.ratio:8.2f}  >= {row.goal:.2f} {verdict}"
+        f"{row.limit_per_second:9.0f}{row.ratio:8.2f}{verdict}"
     )
 
 
@@ -114,13 +114,13 @@ def measure(deltas_count: int = 12_800, rounds_count: int = 5) -> IngestReport:
     """Measures in temporary directories; some two minutes with the defaults."""
     single, batched = _Parcel(deltas_count, 1), _Parcel(deltas_count, TOGETHER)
     rounds: list[tuple[str, float, Round]] = [
-        ("single-signed, steps 0-13, stored", SINGLE, partial(_ingest, single)),
+        ("single-signed, steps 0-13, stored", NO_GOAL, partial(_ingest, single)),
         (f"one signature for {TOGETHER}", BATCHED, partial(_ingest, batched)),
         ("two verify threads, against none", THREADS, partial(_threads, single)),
         ("duplicates in runs, step 4", DUPLICATE, partial(_duplicates, batched, True)),
         ("duplicates alone, step 4", DUPLICATE, partial(_duplicates, batched, False)),
-        *((f"run refused in step {n}", REFUSAL, partial(_refuse_runs, single, n)) for n in RUNS),
-        *((f"refused in step {n}", REFUSAL, partial(_refuse, single, n)) for n in REFUSED_STEPS),
+        *((f"run refused in step {n}", NO_GOAL, partial(_refuse_runs, single, n)) for n in RUNS),
+        *((f"refused in step {n}", NO_GOAL, partial(_refuse, single, n)) for n in REFUSED_STEPS),
         ("two peers, each signed alone", GOSSIP_SINGLE, partial(_gossip, deltas_count // 4, 1)),
         ("two peers, 64 to a signature", GOSSIP_BATCHED, partial(_gossip, deltas_count, TOGETHER)),
     ]

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from hive.compat.functions import parse_run_untrusted
 from hive.memory.delta import Delta
 from hive.memory.log import Held, State
-from hive.memory.run import joined, parse_run_untrusted
+from hive.memory.run import joined
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.parcel import Parcel
 from simulations.benchmarks.fixtures.federation import DeltaWriter, staffed
