@@ -24,8 +24,7 @@ def findings(node: Node) -> list[View]:
 
 
 def _alone(node: Node) -> list[View]:
-    """A node that runs, has others, and reaches none of them; not one whose own record does not
-    count now, from which the same follows."""
+    """Reports a node that reaches none of its peers, unless an invalid own record explains it."""
     core = node.peer.core
     counts = core.live_chain(core.own.record, clocks.read()) is not None
     is_online = node.driver.datagrams is not None
@@ -57,7 +56,7 @@ def _alone(node: Node) -> list[View]:
 
 
 def _knows_others(node: Node) -> bool:
-    """Whether the federation has other nodes whose records are good now."""
+    """Whether the federation has other nodes with valid records."""
     core, now = node.peer.core, clocks.read()
     nodes = [core.live_chain(each.id, now) for each in core.trust.records_of(NodeRecord)]
     return any(chain is not None and chain.identity != core.own.inception for chain in nodes)

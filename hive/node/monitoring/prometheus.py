@@ -29,7 +29,7 @@ Labels = tuple[tuple[str, str], ...]
 
 @dataclass(frozen=True, slots=True)
 class MetricFamily:
-    """One metric: `kind` is counter or gauge; samples by their labels."""
+    """One counter or gauge, with a sample for each set of labels."""
 
     name: str
     kind: str
@@ -37,7 +37,7 @@ class MetricFamily:
     samples: tuple[tuple[Labels, int | float], ...]
 
     def text(self) -> str:
-        """Its lines."""
+        """The family in the Prometheus text format."""
         lines = [f"# HELP {self.name} {_help(self.help)}", f"# TYPE {self.name} {self.kind}"]
         lines += [f"{self.name}{_labels(labels)} {value}" for labels, value in self.samples]
         return "\n".join(lines) + "\n"
@@ -60,7 +60,7 @@ def one(name: str, kind: str, help: str, value: int | float) -> MetricFamily:
 
 
 def by(name: str, kind: str, help: str, label: str, counts: Mapping[str, int]) -> MetricFamily:
-    """A metric by one label."""
+    """A metric with one label."""
     samples = (((((label, key),)), count) for key, count in sorted(counts.items()))
     return MetricFamily(name, kind, help, tuple(samples))
 
@@ -72,7 +72,7 @@ def by_both(
     labels: tuple[str, str],
     counts: Mapping[str, Mapping[str, int]],
 ) -> MetricFamily:
-    """A metric by two labels."""
+    """A metric with two labels."""
     first, second = labels
     samples = tuple(
         (((first, outer), (second, inner)), count)
@@ -83,7 +83,7 @@ def by_both(
 
 
 def exposition(node: Node) -> str:
-    """Every family of every machine."""
+    """All of the node's metrics in the Prometheus text format."""
     return "".join(family.text() for part in _PARTS for family in part(node))
 
 
@@ -367,21 +367,21 @@ def _transport(node: Node) -> Iterator[MetricFamily]:
             "counter",
             "Datagrams, by direction.",
             "direction",
-            {"in": datagrams.heard_count, "out": datagrams.sent_count},
+            {"in": datagrams.received_count, "out": datagrams.sent_count},
         )
         yield by(
             "hive_transport_datagram_bytes_total",
             "counter",
             "Bytes of datagrams, by direction.",
             "direction",
-            {"in": datagrams.heard_bytes, "out": datagrams.sent_bytes},
+            {"in": datagrams.received_bytes, "out": datagrams.sent_bytes},
         )
         yield by(
             "hive_transport_said_bytes_total",
             "counter",
             "Datagram payloads sent, by topic.",
             "kind",
-            {name: datagrams.said_bytes[kind] for kind, name in _KINDS.items()},
+            {name: datagrams.payload_bytes[kind] for kind, name in _KINDS.items()},
         )
         yield by(
             "hive_transport_datagram_drops_total",

@@ -67,7 +67,7 @@ def shared(node: Node, held: Digest) -> Digest:
 
 
 def status(node: Node, held: Digest) -> View:
-    """How the node is."""
+    """The report of `hive status`."""
     core, now = node.peer.core, clocks.read()
     usage, root = node.store.usage(), core.trust.root
     own = core.trust.signed(core.own.record)
@@ -144,7 +144,7 @@ def status(node: Node, held: Digest) -> View:
 
 
 def _provided_and_sought(node: Node) -> View:
-    """Over all directories: at how many peers each name served lies, and the names sought."""
+    """How many peers store each provider record of this node, and the namespaces being sought."""
     provided: Counter[str] = Counter()
     for each in node.peer.neighbours.providers:
         provided.update(each.provided)
@@ -157,7 +157,7 @@ def _provided_by(node: Node, peer: PeerId) -> list[str]:
 
 
 def _shares(core: Core) -> list[View]:
-    """What each organisation takes of the store, the largest first."""
+    """Each organisation's storage use, largest first."""
     names = {}
     for signed in core.trust.records_of(OrgRecord):
         assert isinstance(signed.record, OrgRecord)
@@ -205,7 +205,7 @@ def peers(node: Node) -> list[View]:
 
 
 def metrics(node: Node) -> View:
-    """Counters of every part."""
+    """The counters of all components."""
     found: dict[str, Any] = node.metrics.snapshot()
     found["reconciliation"] = dict(node.peer.replication.reconciler.counters)
     found["waiting"] = len(node.peer.ingress.waiting)
@@ -260,7 +260,7 @@ def write_findings(node: Node) -> list[View]:
     core, now = node.peer.core, clocks.read()
     found = _clock_findings(core, now.wall_us // 1_000)
     if found:
-        return found  # all else follows from it
+        return found  # the other findings would be its consequences
     if core.freshness.is_clock_ahead(now):
         found.append(_finding("error", refusals.CLOCK_AHEAD, ""))
     outcomes = writes.default_writes(node)
@@ -308,7 +308,7 @@ def _namespace_findings(
 
 
 def _clock_findings(core: Core, now_ms: int) -> list[View]:
-    """Whether the own records begin later than it is by this clock, as after a dead battery."""
+    """Reports a clock that is behind the start of the node's own records."""
     chain = core.trust.chain_of(core.own.record)
     ahead_ms = chain.not_before_ms - now_ms if chain else 0
     if ahead_ms <= HLC_AHEAD_MS_MAX:
@@ -331,7 +331,7 @@ def _clock_findings(core: Core, now_ms: int) -> list[View]:
 
 
 def _agent_findings(node: Node) -> list[View]:
-    """Whether there is nobody to write here, or not the one whom the settings name."""
+    """Reports that the node has no agent, or lacks the one that its settings name."""
     wanted = node.settings.agent
     if node.agents.find(wanted) if wanted else node.peer.record_sync.agents:
         return []
@@ -353,7 +353,7 @@ def _agent_findings(node: Node) -> list[View]:
 
 
 def agent_remedy(node: Node) -> str:
-    """How this node comes by an agent: only some may issue."""
+    """The hint for getting an agent, which depends on whether this node may issue one."""
     if node.issuer_service.agent_parent() is not None:
         return "issue one: `hive agent issue NAME`"
     return (
@@ -364,7 +364,7 @@ def agent_remedy(node: Node) -> str:
 
 
 def _ended_by(core: Core, record: RecordId, otherwise: Reason) -> Reason:
-    """Why a record counts no more: a revocation, which no renewal mends, or the reason given."""
+    """Why a record is invalid: a revocation, which renewal cannot fix, or else `otherwise`."""
     chain = core.trust.chain_of(record)
     if chain is None or not core.trust.is_revoked(chain):
         return otherwise
@@ -395,7 +395,7 @@ REMEDIES: Final[Mapping[str, str]] = {
 
 
 def ending_findings(core: Core, now_ms: int) -> list[View]:
-    """What this node rests on and has less than a quarter of its life left."""
+    """Reports the records in this node's trust chain that are in the last quarter of their life."""
     found = []
     for record, end_ms in ending(core.trust, core.own.record, now_ms):
         remedy = REMEDIES[record.LABEL].replace("NAME", getattr(record, "name", ""))
@@ -449,7 +449,7 @@ def _store_findings(node: Node) -> list[View]:
 
 
 def _damage_findings(faults: Sequence[str]) -> list[View]:
-    """What the disk changed is passed over: everything else is still read and written."""
+    """Reports corrupt entries, which are skipped while the rest of the store stays usable."""
     if not faults:
         return []
     return [
@@ -465,7 +465,7 @@ def _damage_findings(faults: Sequence[str]) -> list[View]:
 
 
 def _residency_findings(node: Node) -> list[View]:
-    """What a rule that came later forbids this node to hold: what is here does not leave alone."""
+    """Reports stored namespaces that a later residency rule forbids on this node."""
     core = node.peer.core
     outside = [n for n in node.store.namespaces() if not core.access.may_reside(core.own.peer, n)]
     if not outside:
@@ -486,7 +486,7 @@ def _residency_findings(node: Node) -> list[View]:
 
 
 def _aside_findings(node: Node) -> list[View]:
-    """Else who forgets something believes that this disk has it no more."""
+    """Reports stores that a restore set aside, since they may still hold forgotten text."""
     replaced = node.home.replaced_stores
     if not replaced:
         return []
@@ -506,7 +506,7 @@ def _aside_findings(node: Node) -> list[View]:
 
 
 def _disk_findings(node: Node) -> list[View]:
-    """What the disk says to a write as large as a delta may be; it is taken back at once."""
+    """Tests the disk by writing a value of the largest delta size and then emptying it."""
     try:
         if node.store.is_read_only:
             raise read_only.refusal()

@@ -12,7 +12,7 @@ from hive.wire.ids import PeerId
 
 
 def tree(node: Node) -> View:
-    """Every cell known, by region and cluster; members by name, super-peers marked."""
+    """All known cells by region and cluster, with their members and super-peers."""
     hierarchy = node.peer.hierarchy
     labels = NodeLabels(node.peer.core.trust)
     regions: dict[str, dict[str, list[Place]]] = {}
@@ -64,7 +64,7 @@ def _cell(node: Node, place: Place, labels: NodeLabels) -> View:
 
 
 def state_of(node: Node, peer: PeerId) -> str:
-    """How the peer stands; `contact` where no group of this node's watches it."""
+    """The peer's membership state, or `contact` if it is in none of this node's groups."""
     standing = node.peer.hierarchy.standing(peer)
     if standing is None or standing == Standing.INTRODUCED:
         return "contact"
@@ -72,7 +72,7 @@ def state_of(node: Node, peer: PeerId) -> str:
 
 
 def _members(node: Node, hierarchy: Hierarchy, place: Place) -> list[PeerId]:
-    """The members of a cell that this node knows, super-peers first, the dead among them."""
+    """The known members of a cell, dead ones included, with super-peers first."""
     known = [peer for peer, _ in node.peer.handshakes.known.items()]
     seen = dict.fromkeys((*hierarchy.super_peers(place), *hierarchy.cell_peers(place)))
     if place == hierarchy.place:

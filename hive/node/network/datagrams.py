@@ -21,8 +21,8 @@ from hive.wire.clock import MonotonicUs, Now
 
 
 class Datagrams:
-    """One machine; `transmit` sends a datagram to an address and never waits, `post` takes the
-    peer's events, `read` gives the time."""
+    """Runs one datagram machine. `transmit` sends a datagram without blocking, `post` delivers
+    events to the peer, and `read` is the clock."""
 
     def __init__(
         self,
@@ -36,38 +36,37 @@ class Datagrams:
         self._post = post
         self._read = read
         self.apart: wire.VersionsApart | None = None
-        """The last one whose protocol versions do not meet ours."""
+        """The last peer seen that has no protocol version in common with this node."""
         self.told_apart: Callable[[wire.VersionsApart], None] = lambda apart: None
         self.receive_buffer_bytes: int | None = None
         """The smallest kernel buffer of the sockets; None on a simulated network."""
         self.sent_count = self.sent_bytes = 0
-        self.said_bytes: Counter[int] = Counter()
-        """Payloads that the peer sent, by kind: who of its machines talks how much."""
-        self.heard_count = self.heard_bytes = 0
+        self.payload_bytes: Counter[int] = Counter()
+        """Payload bytes that the peer has sent, by datagram kind."""
+        self.received_count = self.received_bytes = 0
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When the machine next wants a tick."""
+        """The time of the machine's next tick."""
         return self.machine.deadline
 
     def tick(self) -> None:
-        """The machine's deadline may have passed."""
         self.feed(Ticked())
 
     def feed(self, event: wire.Event) -> None:
-        """Hands the machine an event and carries out what it asks for."""
+        """Passes an event to the machine and performs its effects."""
         self._perform(self.machine.handle(event, self._read()))
 
     def perform(self, effect: ev.Effect) -> bool:
-        """Carries out a peer's effect that is about datagrams; False where it is not."""
+        """Performs a datagram effect. Returns False if the caller must also handle it."""
         match effect:
             case ev.SendDatagram():
-                self.said_bytes[effect.kind] += len(effect.payload)
+                self.payload_bytes[effect.kind] += len(effect.payload)
                 self.feed(wire.Outgoing(effect.receiver, effect.kind, effect.payload))
             case ev.Dial() if is_numeric(effect.endpoint.host):
                 self.feed(wire.Dialled((effect.endpoint.host, effect.endpoint.port)))
             case ev.Dial():
-                pass  # a pointer of a peer's; the socket would wait for somebody's name server
+                pass  # never resolve a name that a peer supplied: DNS would block the socket
             case ev.AdmitContact():
                 address = (effect.endpoint.host, effect.endpoint.port)
                 self.feed(
@@ -117,9 +116,9 @@ class Datagrams:
                     self.told_apart(effect)
 
     def hear(self, address: Address, untrusted: bytes, now: Now) -> Address | None:
-        """One datagram arrived; gives the address at which it showed that somebody receives."""
-        self.heard_count += 1
-        self.heard_bytes += len(untrusted)
+        """Handles one datagram. Returns the sender's address if it proved reachable."""
+        self.received_count += 1
+        self.received_bytes += len(untrusted)
         effects = self.machine.handle(wire.Arrived(address, untrusted), now)
         self._perform(effects)
         first = effects[0] if effects else None
@@ -145,7 +144,7 @@ class Datagrams:
         interfaces: Interfaces,
         attend: Callable[[Callable[[], None]], None],
     ) -> None:
-        """Feeds everything that arrives at one socket, until it closes; `attend` runs what does."""
+        """Reads one socket until it closes. `attend` runs the handling of each batch."""
         while True:
             try:
                 batch = await carrier.receive()
@@ -155,7 +154,7 @@ class Datagrams:
             await trio.lowlevel.checkpoint()
 
     async def flush(self, carrier: DatagramCarrier) -> None:
-        """Sends what the kernel did not take at once, until the socket closes."""
+        """Sends the datagrams that the kernel did not accept at once, until the socket closes."""
         try:
             await carrier.flush()
         except TransportError:

@@ -38,20 +38,20 @@ DIAL_WAIT_S: Final = 5
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LinkConfig:
-    """When a link rests, and how long it is believed in meanwhile."""
+    """Timeouts of idle links. A resting link has no stream but still counts as connected."""
 
     rest_after_us: int = 30 * SECOND_US
-    """A stream over which no frame went for so long is closed and the link rests. Less saves
-    memory, some 60 kB a stream; more saves a handshake before the next word. 5–60 s: a stream's
-    own `idle_deadline_us` must be at least twice as long."""
+    """A stream that carries no frame for this long is closed. A lower value saves about 60 kB per
+    stream, and a higher one saves handshakes. 5–60 s; the stream's `idle_deadline_us` must be at
+    least twice as long."""
     rest_longest_us: int = 900 * SECOND_US
-    """A link that rested for so long is woken, to see whether the other end still knows of it.
-    Less finds sooner who is gone unnoticed, for one handshake each time. 60–3,600 s."""
+    """A link that has rested this long reconnects to check that the peer still has it. A lower
+    value detects a silent departure sooner, at one handshake each time. 60–3,600 s."""
     wake_interval_us: int = SECOND_US
-    """The other side is asked again for a stream until one is there. 0.2–5 s."""
+    """The interval between requests for a new stream. 0.2–5 s."""
     wake_deadline_us: int = 15 * SECOND_US
-    """A link whose stream did not come, or did not end, by then is gone. 5–60 s: less than a dial
-    may take gives up links over slow paths."""
+    """A link is dropped if its stream takes longer than this to open or close. 5–60 s; a value
+    below the dial time drops links on slow paths."""
 
     def __post_init__(self) -> None:
         if not 0 < self.wake_interval_us < self.wake_deadline_us:
@@ -61,28 +61,27 @@ class LinkConfig:
 
     @classmethod
     def for_lan(cls) -> Self:
-        """The defaults."""
         return cls()
 
     @classmethod
     def for_internet(cls) -> Self:
-        """A handshake takes three long ways: streams are kept for longer."""
+        """Keeps streams for longer, because a handshake costs three slow round trips."""
         return cls(rest_after_us=60 * SECOND_US)
 
 
 class Link:
-    """One peer's outbox, and the stream that it is emptied into; none while the link rests."""
+    """One peer's outbox and its stream. The stream is None while the link rests."""
 
     __slots__ = (
+        "_change",
         "_frames",
         "_last_origin",
-        "_news",
         "changed_at",
         "end",
+        "has_finished_sending",
+        "is_closing",
         "is_ours",
         "is_shut",
-        "is_silent",
-        "is_tired",
         "is_waking",
         "queued_bytes",
         "stream",
@@ -91,62 +90,61 @@ class Link:
     def __init__(self, end: StreamPeer, stream: FrameStream, *, is_ours: bool) -> None:
         self._frames: dict[bytes, list[bytes]] = {}  # by origin, in order of their turns
         self._last_origin = DIRECT
-        self._news: trio.Event | None = None
+        self._change: trio.Event | None = None
         self.queued_bytes = 0
         self.is_shut = False
-        """Nothing more is taken: what waits are its last words."""
+        """The outbox accepts no more frames; those in it are still sent."""
         self.is_waking = False
-        """Somebody sees to a new stream."""
-        self.take_up(end, stream, is_ours=is_ours)
+        """A task is reopening the stream."""
+        self.attach(end, stream, is_ours=is_ours)
 
-    # Its stream.
+    # Stream.
 
-    def take_up(self, end: StreamPeer, stream: FrameStream, *, is_ours: bool) -> None:
-        """Goes on over this stream; `is_ours`: this node opened it."""
+    def attach(self, end: StreamPeer, stream: FrameStream, *, is_ours: bool) -> None:
+        """Continues the link on a new stream. `is_ours` is true if this node dialled it."""
         self.end, self.is_ours = end, is_ours
         self.stream: FrameStream | None = stream
-        self.is_tired = self.is_silent = False
+        self.is_closing = self.has_finished_sending = False
         self._changed()
 
-    def tire(self) -> None:
-        """It is to rest: what comes from now on waits for another stream."""
-        self.is_tired = True
+    def start_closing(self) -> None:
+        """Starts closing the stream. Later frames wait for the next stream."""
+        self.is_closing = True
         self._changed()
 
-    def fall_silent(self) -> None:
-        """The last frame that this stream takes has left."""
-        self.is_silent = True
+    def finish_sending(self) -> None:
+        """Records that the stream's last frame has been sent."""
+        self.has_finished_sending = True
         self._changed()
 
     def rest(self) -> None:
-        """Neither end has anything to add."""
+        """Detaches the stream after both ends have agreed to close it."""
         self.stream = None
         self._changed()
 
     def touch(self) -> None:
-        """A frame went over it; `changed_at` is trio's time."""
+        """Records activity, in trio's time."""
         self.changed_at = trio.current_time()
 
     def _changed(self) -> None:
         self.touch()
-        self._tell()
+        self._notify()
 
-    def _tell(self) -> None:
-        if self._news is not None:
-            self._news.set()
-            self._news = None
+    def _notify(self) -> None:
+        if self._change is not None:
+            self._change.set()
+            self._change = None
 
-    async def news(self) -> None:
-        """Waits until something changes; whoever calls looked a moment ago."""
-        if self._news is None:
-            self._news = trio.Event()
-        await self._news.wait()
+    async def wait_for_change(self) -> None:
+        """Waits for the next change. Check the condition just before calling it."""
+        if self._change is None:
+            self._change = trio.Event()
+        await self._change.wait()
 
-    # Its outbox.
+    # Outbox.
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing waits."""
         return not self._frames
 
     @property
@@ -182,7 +180,7 @@ class Link:
             self._last_origin = origin
         self._frames.setdefault(self._last_origin, []).append(payload)
         self.queued_bytes += len(payload)
-        self._tell()
+        self._notify()
         return True
 
     def take(self) -> bytes:
@@ -197,12 +195,12 @@ class Link:
         return payload
 
     def shut(self) -> None:
-        """Takes nothing more."""
+        """Stops accepting frames."""
         self.is_shut = True
         self._changed()
 
-    def give_up(self) -> int:
-        """Ends, and lets go what waits: so many bytes."""
+    def discard(self) -> int:
+        """Shuts the link and discards the queued frames. Returns their size in bytes."""
         count, self.queued_bytes = self.queued_bytes, 0
         self._frames.clear()
         self.shut()
@@ -211,15 +209,15 @@ class Link:
 
 OUTBOX_BYTES_MAX = 32 * 1024 * 1024
 OUTBOXES_BYTES_MAX = 256 * 1024 * 1024
-"""All outboxes together; beyond it only who has little waiting gets more."""
+"""The limit for all outboxes together. Above it, each is limited to `FAIR_BYTES`."""
 FAIR_BYTES = 1024 * 1024
-"""What waits for one peer whatever waits for the others."""
-LAST_WORDS_S = 5
-"""How long who is retired may take to hear what was said before: its revocation, above all."""
+"""What one outbox may hold however full the others are."""
+DRAIN_S = 5
+"""How long a retired peer may take to receive its queued frames, which include its revocation."""
 _NEW: Final = b"\0"
 _HELD: Final = b"\1"
 _REST: Final = b""
-"""What ends say to each other; a peer's own frames begin with neither."""
+"""Control frames of the link. No protocol frame equals one of them."""
 
 
 class Links:
@@ -245,37 +243,37 @@ class Links:
         self._config = config
         self._links: dict[PeerId, Link] = {}
         self._dialling: dict[PeerId, None] = {}
-        self._greeting: dict[PeerId, trio.CancelScope] = {}
+        self._handshakes: dict[PeerId, trio.CancelScope] = {}
         self._nursery: trio.Nursery | None = None
         self._queued_bytes = 0
         self.drops: Counter[str] = Counter()
 
     @property
     def peers(self) -> tuple[PeerId, ...]:
-        """Everybody to whom there is a link."""
+        """The peers that have a link, resting or not."""
         return tuple(self._links)
 
     @property
     def resting_count(self) -> int:
-        """Links without a stream."""
+        """The number of links without a stream."""
         return sum(link.stream is None for link in self._links.values())
 
     async def run(
         self, addresses: Sequence[tuple[str, int]], *, task_status: trio.TaskStatus[list[int]]
     ) -> None:
-        """Accepts streams and keeps links until cancelled; starts with the ports."""
+        """Accepts streams and maintains links until cancelled. Reports the bound ports on start."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             serve, accepted = self._carrier.serve, self._accepted
             bound = [await nursery.start(serve, each, accepted, nursery) for each in addresses]
             task_status.started([port for _, port in bound])
-            del task_status  # it would keep the starter's nursery
+            del task_status  # it holds a reference to the caller's nursery
             await self._watch()
 
     # Streams.
 
     def open(self, wanted: ev.OpenStream) -> None:
-        """Dials in the background; says `StreamClosed` where nobody answers rightly."""
+        """Dials in the background, and posts `StreamClosed` if that fails."""
         if self._nursery is None or self._is_open(wanted.peer) or wanted.peer in self._dialling:
             return
         self._dialling[wanted.peer] = None
@@ -303,16 +301,16 @@ class Links:
             self.drops["dial"] += 1
             stream = None
         if stream is None:
-            self._given_up(wanted.peer)
+            self._dial_failed(wanted.peer)
             return
         try:
-            await self._hold(wanted.peer, stream, is_ours=True)
+            await self._run_stream(wanted.peer, stream, is_ours=True)
         finally:
             with trio.CancelScope(shield=True):
                 await stream.abort()
 
-    def _given_up(self, peer: PeerId) -> None:
-        """No stream could be made; meanwhile the peer may have opened one."""
+    def _dial_failed(self, peer: PeerId) -> None:
+        """Handles a failed dial. A stream that the peer opened meanwhile is kept."""
         self._dialling.pop(peer, None)
         link = self._links.get(peer)
         if link is None:
@@ -325,21 +323,21 @@ class Links:
             await self._answer_anonymous(stream)
             return
         peer = peer_id(stream.peer.inception, stream.peer.org)
-        await self._hold(peer, stream, is_ours=False)
+        await self._run_stream(peer, stream, is_ours=False)
 
     async def _answer_anonymous(self, stream: FrameStream) -> None:
-        """Enrolment and renewal; a few small frames, then goodbye."""
+        """Serves enrolment and renewal requests from a client without a certificate."""
         while (untrusted := await stream.receive()) is not None:
             if not await self._answer(stream, untrusted):
                 return
 
-    async def _hold(self, peer: PeerId, stream: FrameStream, *, is_ours: bool) -> None:
-        """Runs one stream until it ends or its link rests; both directions."""
-        link = await self._meet(peer, stream, is_ours=is_ours)
+    async def _run_stream(self, peer: PeerId, stream: FrameStream, *, is_ours: bool) -> None:
+        """Sends and receives on one stream until it ends or its link rests."""
+        link = await self._handshake(peer, stream, is_ours=is_ours)
         if link is None:
             self.drops["session"] += 1
             if is_ours:
-                self._given_up(peer)
+                self._dial_failed(peer)
             return
         self._dialling.pop(peer, None)
         try:
@@ -348,47 +346,47 @@ class Links:
                 await self._receive(peer, link, stream)
                 nursery.cancel_scope.cancel()
         except* (RemoteError, ResourceError):
-            self.drops["stream_broken"] += self._links.get(peer) is link  # else we ended it
+            self.drops["stream_broken"] += self._links.get(peer) is link  # not if we closed it
         finally:
-            self._left(peer, link, stream)
+            self._stream_ended(peer, link, stream)
 
-    async def _meet(self, peer: PeerId, stream: FrameStream, *, is_ours: bool) -> Link | None:
-        """The link that goes on over a new stream, or a new one; None where there is neither."""
+    async def _handshake(self, peer: PeerId, stream: FrameStream, *, is_ours: bool) -> Link | None:
+        """Exchanges first frames. Returns the resumed link or a new one, or None on failure."""
         held = self._resting(peer)
-        said = None
+        first = None
         try:
-            with trio.move_on_after(seconds(self._config.wake_deadline_us)) as patience:
+            with trio.move_on_after(seconds(self._config.wake_deadline_us)) as timeout:
                 if not is_ours:
-                    self._greet_only(peer, patience)
+                    self._replace_handshake(peer, timeout)
                 await stream.send(_NEW if held is None else _HELD)
-                said = await stream.receive()
+                first = await stream.receive()
         except (RemoteError, ResourceError):
             return None
         finally:
-            if self._greeting.get(peer) is patience:
-                del self._greeting[peer]
+            if self._handshakes.get(peer) is timeout:
+                del self._handshakes[peer]
         assert stream.peer is not None
-        if said not in (_NEW, _HELD):
+        if first not in (_NEW, _HELD):
             return None
-        if held is None or said == _NEW:
-            return self._begin(peer, Link(stream.peer, stream, is_ours=is_ours))
-        if self._resting(peer) is not held:  # another stream was faster
+        if held is None or first == _NEW:
+            return self._add(peer, Link(stream.peer, stream, is_ours=is_ours))
+        if self._resting(peer) is not held:  # another stream resumed it first
             return None
-        held.take_up(stream.peer, stream, is_ours=is_ours)
+        held.attach(stream.peer, stream, is_ours=is_ours)
         return held
 
-    def _greet_only(self, peer: PeerId, patience: trio.CancelScope) -> None:
-        """One stream of a peer greets at a time, the last: each holds a place and a frame."""
-        before = self._greeting.pop(peer, None)
+    def _replace_handshake(self, peer: PeerId, timeout: trio.CancelScope) -> None:
+        """Cancels the peer's earlier pending handshake, so that one peer holds at most one."""
+        before = self._handshakes.pop(peer, None)
         if before is not None:
             before.cancel()
-        self._greeting[peer] = patience
+        self._handshakes[peer] = timeout
 
     def _resting(self, peer: PeerId) -> Link | None:
         link = self._links.get(peer)
         return link if link is not None and link.stream is None else None
 
-    def _begin(self, peer: PeerId, link: Link) -> Link:
+    def _add(self, peer: PeerId, link: Link) -> Link:
         before = self._links.get(peer)
         if before is not None:
             self._end(peer, before)
@@ -397,89 +395,89 @@ class Links:
         return link
 
     def _end(self, peer: PeerId, link: Link) -> None:
-        """The link is no more, nor what waited in its outbox; the peer is told."""
+        """Removes the link, discards its outbox and posts `StreamClosed`."""
         if self._links.get(peer) is not link:
             return
         del self._links[peer]
-        self._queued_bytes -= link.give_up()
+        self._queued_bytes -= link.discard()
         if link.stream is not None and self._nursery is not None:
             self._nursery.start_soon(link.stream.abort)
         self._post(ev.StreamClosed(peer))
 
-    def _left(self, peer: PeerId, link: Link, stream: FrameStream) -> None:
-        """A stream is over: its link rests, where both ends agreed, or ends."""
+    def _stream_ended(self, peer: PeerId, link: Link, stream: FrameStream) -> None:
+        """Handles the end of a stream: the link rests if both ends agreed, and ends otherwise."""
         if link.stream is stream or link.is_shut:
             self._end(peer, link)
         elif not link.is_empty:
             self._wake(peer, link)
 
     async def _send(self, link: Link, stream: FrameStream) -> None:
-        while not link.is_tired:
+        while not link.is_closing:
             if not link.is_empty:
                 payload = link.take()
                 self._queued_bytes -= len(payload)
                 await stream.send(payload)
             elif link.is_shut:
-                link.fall_silent()
+                link.finish_sending()
                 return
             else:
-                await self._listen(link, stream)
+                await self._wait_or_keep_alive(link, stream)
         await stream.send(_REST)
-        link.fall_silent()
+        link.finish_sending()
 
-    async def _listen(self, link: Link, stream: FrameStream) -> None:
-        """Waits for something to say. Where nothing comes and the link does not rest, the other end
-        talks; it would take a stream that brings it no frame for broken."""
-        with trio.move_on_after(1.5 * seconds(self._config.rest_after_us)) as patience:
-            await link.news()
-        if patience.cancelled_caught:
+    async def _wait_or_keep_alive(self, link: Link, stream: FrameStream) -> None:
+        """Waits for a frame to send. Sends a keepalive if none comes, because the link stays open
+        while the peer is sending, and the peer would time out a silent stream."""
+        with trio.move_on_after(1.5 * seconds(self._config.rest_after_us)) as timeout:
+            await link.wait_for_change()
+        if timeout.cancelled_caught:
             await stream.send(_HELD)
 
     async def _receive(self, peer: PeerId, link: Link, stream: FrameStream) -> None:
-        """Hands on what comes. That somebody listens is free once in a while; said more often it is
-        a frame like any other, which its sender pays for."""
+        """Posts incoming frames. One keepalive per `wake_interval_us` is free; more frequent ones
+        are charged to the sender like any other frame."""
         free_at = trio.current_time()
         while (untrusted := await stream.receive()) is not None:
             if untrusted == _REST:
-                link.tire()
-                while not link.is_silent:
-                    await link.news()
+                link.start_closing()
+                while not link.has_finished_sending:
+                    await link.wait_for_change()
                 link.rest()
                 return
             if untrusted == _HELD and trio.current_time() >= free_at:
                 free_at = trio.current_time() + seconds(self._config.wake_interval_us)
                 continue
-            if not link.is_tired:  # else who talks on keeps it from resting, and what waits here
+            if not link.is_closing:  # or a peer that keeps sending could delay the close for ever
                 link.touch()
             if not await self._answer(stream, untrusted):
                 self._post(ev.FrameReceived(peer, untrusted))
             await self._has_room(peer)
 
-    # Rest.
+    # Idle links.
 
     async def _watch(self) -> None:
-        """Lets links rest over which nothing went, and wakes those that rested very long. Where all
-        rest there is little to see to, and a quiet node sleeps longer."""
+        """Closes idle streams and reconnects links that have rested too long. It checks less often
+        when all links rest."""
         while True:
             is_quiet = all(link.stream is None for link in self._links.values())
             await trio.sleep(seconds(self._config.rest_after_us) / (1 if is_quiet else 4))
             for peer, link in list(self._links.items()):
-                self._look_at(peer, link)
+                self._check_idle(peer, link)
 
-    def _look_at(self, peer: PeerId, link: Link) -> None:
+    def _check_idle(self, peer: PeerId, link: Link) -> None:
         config, quiet_s = self._config, trio.current_time() - link.changed_at
         if link.stream is None:
-            # Who dials comes first: the other asks only where that did not happen.
+            # The dialler reconnects first; the other end waits twice as long.
             if quiet_s >= seconds(config.rest_longest_us) * (1 if link.is_ours else 2):
                 self._wake(peer, link)
-        elif link.is_tired:
+        elif link.is_closing:
             if quiet_s >= seconds(config.wake_deadline_us):
                 self._end(peer, link)
         elif link.is_ours and link.is_empty and quiet_s >= seconds(config.rest_after_us):
-            link.tire()
+            link.start_closing()
 
     def attempt(self, peer: PeerId) -> None:
-        """Wakes the link to a peer that may be gone, where it rests: an open stream tells."""
+        """Reconnects a resting link to find out whether a suspected peer is alive."""
         link = self._resting(peer)
         if link is not None:
             self._wake(peer, link)
@@ -487,16 +485,16 @@ class Links:
     def _wake(self, peer: PeerId, link: Link) -> None:
         if not link.is_waking and self._nursery is not None:
             link.is_waking = True
-            self._nursery.start_soon(self._call, peer, link)
+            self._nursery.start_soon(self._reconnect, peer, link)
 
-    async def _call(self, peer: PeerId, link: Link) -> None:
-        """Asks for a stream until there is one; a link that gets none is gone."""
+    async def _reconnect(self, peer: PeerId, link: Link) -> None:
+        """Requests a stream until one opens, and drops the link at the deadline."""
         with trio.move_on_after(seconds(self._config.wake_deadline_us)):
             while self._resting(peer) is link:
                 self._post(ev.StreamMissed(peer, link.is_ours))
                 with trio.move_on_after(seconds(self._config.wake_interval_us)):
                     while self._resting(peer) is link:
-                        await link.news()
+                        await link.wait_for_change()
         link.is_waking = False
         if self._resting(peer) is link:
             self.drops["wake"] += 1
@@ -510,7 +508,7 @@ class Links:
         payload: bytes,
         origin_of: Callable[[bytes], bytes] = lambda payload: DIRECT,
     ) -> None:
-        """Puts a frame into a peer's outbox, or drops and counts it."""
+        """Queues a frame for a peer, or drops it and counts the drop."""
         link = self._links.get(receiver)
         if link is None:
             self.drops["no_stream"] += 1
@@ -538,52 +536,51 @@ class Links:
         return "outbox_full" if link.is_full else ""
 
     def ends(self) -> list[StreamPeer]:
-        """Who is at the other ends of the links, as their leaves say."""
+        """The identities at the other ends of the links, from their certificates."""
         return [link.end for link in self._links.values()]
 
     def waiting_bytes(self, peer: PeerId) -> int:
-        """What waits in a peer's outbox; 0 where there is no link."""
+        """The bytes in a peer's outbox; 0 without a link."""
         link = self._links.get(peer)
         return link.queued_bytes if link is not None else 0
 
-    # Ends.
+    # Closing.
 
     def close_ended(self, still_counts: Callable[[StreamPeer], bool]) -> None:
-        """Closes links whose node's record ended while they were there, contact or not."""
+        """Closes the links to nodes whose record is no longer valid."""
         for peer, link in list(self._links.items()):
             if not still_counts(link.end):
                 self.close(peer)
 
     def close_all(self) -> None:
-        """Closes every link: they hang on an address that is no longer ours."""
+        """Closes every link, for use when this node's address has changed."""
         for peer in self.peers:
             self.close(peer)
 
     def close(self, peer: PeerId) -> None:
-        """Closes the link to a peer at once."""
         link = self._links.get(peer)
         if link is not None:
             self._end(peer, link)
 
     def retire(self, peer: PeerId) -> None:
-        """Closes the link to a peer whose record ended or was revoked, once it was told so."""
+        """Closes the link to an expired or revoked peer after sending its queued frames."""
         link = self._links.get(peer)
         if link is not None and self._nursery is not None:
             link.shut()
-            self._nursery.start_soon(self._hear_out, peer, link)
+            self._nursery.start_soon(self._drain, peer, link)
 
-    async def _hear_out(self, peer: PeerId, link: Link) -> None:
-        """Waits for the last words to leave; over a link that rests none were said."""
-        with trio.move_on_after(LAST_WORDS_S):
-            while not link.is_silent and not (link.is_empty and link.stream is None):
-                await link.news()
+    async def _drain(self, peer: PeerId, link: Link) -> None:
+        """Waits for the outbox to drain, then ends the link."""
+        with trio.move_on_after(DRAIN_S):
+            while not link.has_finished_sending and not (link.is_empty and link.stream is None):
+                await link.wait_for_change()
             if link.stream is not None:
                 await link.stream.aclose()
         self._end(peer, link)
 
 
 def free_port_like(host: str, port: int) -> int:
-    """The same port for streams where it is free for them too, else 0: any that is free."""
+    """Returns `port` if it is free for TCP too, and otherwise 0, which means any port."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     with socket.socket(family, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

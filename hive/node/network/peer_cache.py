@@ -26,7 +26,7 @@ from hive.transport.addresses import Address, format_address, is_numeric, parse_
 
 RESOLVE_TIMEOUT_S: Final = 5
 NAMES_INTERVAL_S: Final = 600
-"""Between two looks at whether a name stands for somebody new."""
+"""The interval at which bootstrap names are resolved again."""
 GREETED_COUNT_MAX: Final = 1_024
 ADDRESSES_PER_NAME_MAX: Final = 16
 PEERS_MAX: Final = 64
@@ -34,7 +34,7 @@ _FILE_BYTES_MAX: Final = 64 * 1024
 
 
 class PeerCache:
-    """Addresses to begin with; `seeds` are the configured ones as numbers, as last resolved."""
+    """The addresses that a node contacts when it starts or is isolated."""
 
     def __init__(self, home: Home, bootstrap: Sequence[str], log: Log) -> None:
         self._home = home
@@ -46,7 +46,7 @@ class PeerCache:
 
     @property
     def seeds(self) -> tuple[Address, ...]:
-        """Configured addresses; a name counts as what it resolved to last."""
+        """The configured addresses, with each name replaced by its last resolution."""
         found: list[Address] = []
         for each in self._configured:
             found += [each] if is_numeric(each[0]) else self._resolved.get(each, ())
@@ -54,21 +54,21 @@ class PeerCache:
 
     @property
     def greeted(self) -> tuple[str, ...]:
-        """For people: the configured addresses, each name that stands for nobody marked, and the
-        peers of the last run."""
+        """For display: the configured addresses, with unresolved names marked, and the peers of the
+        last run."""
         is_known = {at: is_numeric(at[0]) or at in self._resolved for at in self._configured}
         marked = [format_address(at) + " (unresolved)" * (not is_known[at]) for at in is_known]
         return tuple(dict.fromkeys((*marked, *map(format_address, self.remembered()))))
 
     async def gather(self) -> tuple[Address, ...]:
-        """Everybody to greet: seeds with their names asked anew, then the peers of last time."""
+        """Resolves the seeds again, and returns them followed by the peers of the last run."""
         self._resolved |= await self._answers()
         self._note(self.seeds)
         return tuple(dict.fromkeys((*self.seeds, *self.remembered())))
 
     async def gather_anew(self) -> tuple[Address, ...]:
-        """The same where it is time to ask and a name stands for somebody who was not greeted yet,
-        else nobody. `seeds` stay: by them a node that has peers knows its own address."""
+        """Like `gather`, but returns nothing unless a periodic resolution finds a new address. It
+        leaves `seeds` unchanged, because a node with peers derives its own address from them."""
         if trio.current_time() < self._asked_at + NAMES_INTERVAL_S:
             return ()
         answers = await self._answers()
@@ -82,7 +82,7 @@ class PeerCache:
         self._greeted = dict.fromkeys([*self._greeted, *greeted][-GREETED_COUNT_MAX:])
 
     async def _answers(self) -> dict[Address, tuple[Address, ...]]:
-        """What names stand for by now; none of those that nobody knows."""
+        """Resolves the configured names, omitting those that fail."""
         self._asked_at, answers = trio.current_time(), dict[Address, tuple[Address, ...]]()
         async with trio.open_nursery() as nursery:
             for each in self._configured:
@@ -112,7 +112,7 @@ class PeerCache:
         return parsed(text.splitlines())[:PEERS_MAX]
 
     def remember(self, peers: Iterable[Address]) -> None:
-        """Keeps peers for the next start; where nobody is known the file stays as it is."""
+        """Saves peers for the next start. An empty list leaves the file unchanged."""
         lines = [format_address(peer) for peer in peers][:PEERS_MAX]
         if not lines:
             return
@@ -125,7 +125,7 @@ class PeerCache:
 
 
 def parsed(lines: Iterable[str]) -> list[Address]:
-    """Those of the lines that are numeric addresses."""
+    """The lines that are numeric addresses."""
     found: list[Address] = []
     for line in lines:
         try:
@@ -143,7 +143,7 @@ GUESS_COUNT_MAX: Final = 16
 
 
 class OrgPeers:
-    """Addresses of peers, and of those of them that are our own organisation's."""
+    """Tracks the addresses of this organisation's other nodes."""
 
     def __init__(self, peer: Peer, reader: StoreReader, peer_cache: PeerCache) -> None:
         self._peer = peer
@@ -177,7 +177,7 @@ class OrgPeers:
         return [address for address in found if address != left_out]
 
     def remembered(self, own: tuple[str, int] | None) -> list[Write]:
-        """The addresses of complete contacts and of our own organisation, for the next start."""
+        """Saves the contacts' addresses, and returns the write that stores this organisation's."""
         met = (each.endpoint for each in self._contacts())
         former = self._peer.neighbours.bootstrap.former
         self._peer_cache.remember((at.host, at.port) for at in (*met, *former))
@@ -193,7 +193,7 @@ class OrgPeers:
         ]
 
     def _contacts(self) -> list[KnownPeer]:
-        """Complete contacts, the living first, one of each organisation in turn."""
+        """Contacts with a record, live ones first, interleaved by organisation."""
         known = [each for _, each in self._peer.handshakes.known.items() if each.record]
         live = [each for each in known if each.is_reached and not each.is_dead]
         gone = [each for each in known if each.is_dead or not each.is_reached]

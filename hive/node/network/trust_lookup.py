@@ -11,13 +11,13 @@ from hive.wire.ids import Inception, RecordId
 
 
 class TrustLookup:
-    """What transport asks: verified nodes and the issuers in force."""
+    """Answers the transport's questions about certificates from the trust state."""
 
     def __init__(self, trust: TrustState) -> None:
         self._trust = trust
 
     def node(self, inception: Inception, record_id: RecordId) -> KnownNode | None:
-        """A verified, unrevoked node record that has not ended, with its issuer's key."""
+        """A verified node record that is neither revoked nor expired, with its issuer's key."""
         chain = self._trust.chain_of(record_id)
         signed = self._trust.signed(record_id)
         if chain is None or signed is None or not isinstance(signed.record, NodeRecord):
@@ -33,10 +33,10 @@ class TrustLookup:
         return KnownNode(signed.record, issuer.record.key)
 
     def issuer_anchors(self) -> tuple[bytes, ...]:
-        """The anchors of every issuer that has not ended.
+        """The certificates of all unexpired issuers.
 
-        Also of one that begins in a moment, by a clock ahead of ours: TLS minds the dates itself,
-        and nobody asks again when the moment has come.
+        This includes issuers that are not valid yet because of clock skew. TLS checks the dates
+        itself, and the list is not rebuilt when they become valid.
         """
         now_ms = clocks.read().wall_us // 1_000
         anchors = []
