@@ -1,4 +1,4 @@
-"""One launcher of node processes a test session; each test gets a `start` of its own."""
+"""Fixtures: one launcher of node processes per session, and a `start` function per test."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def start(launcher: Launcher) -> Iterator[Callable[..., Process]]:
 
 @pytest.fixture
 def skew(monkeypatch: pytest.MonkeyPatch) -> Skew:
-    """The clock of every node in this process, to be set."""
+    """An adjustable clock for every node in this process."""
     found = Skew()
     monkeypatch.setattr(clocks, "read", found.read)
     return found

@@ -1,4 +1,4 @@
-"""Who answers where a node of the organisation is looked for; shared by tests/node."""
+"""A mock that impersonates an organisation's issuer node."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.transport.stream_nodes import Issuer, Member, book_of, served, tls
 
 @asynccontextmanager
 async def living_impostor(records: tuple[bytes, ...]) -> AsyncIterator[str]:
-    """Somebody who answers every letter with this."""
+    """Runs an impostor that answers every request with these records."""
     key = Ed25519Key(b"i" * 32)
     issuer = Issuer.make(key)
     server = tls(Member.make("impostor", issuer), book_of([issuer]))

@@ -1,10 +1,9 @@
-"""Starts node processes for `node_processes`: imports once, forks a node for every line.
+"""Imports hive once, then forks a node for each line on stdin. Used by `node_processes`.
 
-A line is a JSON object: `home`, `log`, and what this one node is to suffer: `ahead_ms` (its clock
-is wrong), `file_bytes_max` (its disk is full beyond that), `descriptor_count_max` (it may open no
-more), `upkeep_s`, `passphrase` (through a descriptor), `namespace` (the network it lives in). With
-`join`, the arguments of an enrolment, the process only enrols. Said on stdout: "ready PID",
-"failed PID {error}", "gone PID CODE".
+A line is a JSON object with `home`, `log` and optional conditions: `ahead_ms` (clock error),
+`file_bytes_max` (a full disk), `descriptor_count_max`, `upkeep_s`, `passphrase` (passed through a
+descriptor) and `namespace` (a network namespace). With `join`, the arguments of an enrolment, the
+process only enrols. It prints "ready PID", "failed PID {error}" and "gone PID CODE".
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ def passphrase_of(wanted: dict[str, Any]) -> Passphrase | None:
 
 
 def enter(namespace: str) -> None:
-    """From here on this process has the network of that namespace."""
+    """Moves this process into the network namespace."""
     kernel = ctypes.CDLL(None, use_errno=True)
     descriptor = os.open(f"/run/netns/{namespace}", os.O_RDONLY)
     assert kernel.setns(descriptor, CLONE_NEWNET) == 0, os.strerror(ctypes.get_errno())
@@ -115,7 +114,7 @@ def child(wanted: dict[str, Any]) -> None:
 
 
 def bury() -> None:
-    """Says which children are gone, and how."""
+    """Reaps the children that have exited and prints their exit codes."""
     try:
         while (found := os.waitpid(-1, os.WNOHANG))[0]:
             say("gone", found[0], os.waitstatus_to_exitcode(found[1]))

@@ -1,4 +1,4 @@
-"""Node processes for tests: started by a launcher, asked over their control sockets, killed."""
+"""Node processes for tests, forked by a launcher and called over their control sockets."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Process:
         self.wait()
 
     def stop(self) -> int:
-        """SIGTERM; gives the exit code."""
+        """Sends SIGTERM and returns the exit code."""
         self.signal(signal.SIGTERM)
         return self.wait()
 
@@ -112,7 +112,7 @@ class Launcher:
         self._process.stdout.close()
 
     def start(self, home: Home, **suffers: Any) -> Process:
-        """A node that answers; raises `FailedToStart`."""
+        """Starts a node and waits until it is ready. Raises `FailedToStart`."""
         assert self._process.stdin is not None
         log = home.path.with_name(home.path.name + ".log")
         line = json.dumps({"home": str(home.path), "log": str(log), **suffers})

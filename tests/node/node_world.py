@@ -1,4 +1,4 @@
-"""Federations on disk and in this process: founding, running, waiting; shared by tests/node."""
+"""Helpers that found federations on disk, run their nodes in this process, and wait on them."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ ORGS = ("acme", "bell", "corp")
 REGIONS = {"acme": "eu-west", "bell": "us-east", "corp": "ap-south"}
 HOUR_MS = 3_600_000
 MONTH_US = 720 * HOUR_MS * 1_000
-"""How long a machine of a set clock is up already: no monotonic clock is below zero."""
+"""The initial uptime of an adjustable clock, so that setting it back never makes it negative."""
 PATIENCE_S = 30
 _real_clock = clocks.read
 
@@ -52,7 +52,7 @@ def seconds() -> float:
 
 
 def eventually(check: Callable[[], T], what: str, within_s: float = PATIENCE_S) -> T:
-    """What `check` gives once it is true; fails with `what` when time is up."""
+    """Polls `check` and returns its first true value. Fails with `what` on timeout."""
     until, never = seconds() + within_s, threading.Event()
     while not (found := check()):
         assert seconds() < until, f"not within {within_s} s: {what}"
@@ -61,7 +61,7 @@ def eventually(check: Callable[[], T], what: str, within_s: float = PATIENCE_S) 
 
 
 async def until(check: Callable[[], T], what: str, within_s: float = PATIENCE_S) -> T:
-    """The same inside trio."""
+    """`eventually` for trio."""
     limit = seconds() + within_s
     while not (found := check()):
         assert seconds() < limit, f"not within {within_s} s: {what}"
@@ -71,7 +71,7 @@ async def until(check: Callable[[], T], what: str, within_s: float = PATIENCE_S)
 
 
 class Skew:
-    """A clock that can be set ahead or back; both its hands move, as after a suspend."""
+    """An adjustable clock. Wall and monotonic time move together, as after a suspend."""
 
     def __init__(self) -> None:
         self.ms = 0
@@ -156,7 +156,7 @@ def found(
 
 @dataclass
 class Living:
-    """A node in this process, its verbs, and what it logged."""
+    """A node running in this process, with its API and its log."""
 
     node: Node
     lines: io.StringIO
@@ -173,14 +173,14 @@ class Living:
 
     @property
     def is_settled(self) -> bool:
-        """Whether it may write and has streams to everybody it knows."""
+        """Whether it may write and has a stream to every known peer."""
         core = self.node.peer.core
         others = len(self.node.peer.handshakes.known)
         return core.freshness.is_fresh(clocks.read()) and len(core.connected) == others
 
     @property
     def standing(self) -> str:
-        """For the reader of a failed test."""
+        """A summary for failure messages."""
         node, core = self.node, self.node.peer.core
         known = [each.chain.name for _, each in node.peer.handshakes.known.items()]
         age_ms = core.freshness.age_us(clocks.read()) // 1_000
@@ -211,7 +211,7 @@ async def federation(*homes: Home) -> AsyncIterator[list[Living]]:
 
 
 async def settled(nodes: list[Living]) -> None:
-    """Waits until all of these know all others and may write."""
+    """Waits until all these nodes know each other and may write."""
 
     def is_settled() -> bool:
         return all(

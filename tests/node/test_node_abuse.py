@@ -1,4 +1,4 @@
-"""Goal: no peer or stranger makes a node hang, grow or work without end."""
+"""No peer or stranger can make a node hang, or use unbounded memory or CPU."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def laptop(tmp_path: Path) -> Home:
     return Home(tmp_path / "home")
 
 
-def test_every_reader_goes_on_after_a_flood_not_only_the_last_that_waited(tmp_path: Path) -> None:
+def test_all_blocked_readers_resume_after_a_flood(tmp_path: Path) -> None:
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -65,7 +65,7 @@ def test_every_reader_goes_on_after_a_flood_not_only_the_last_that_waited(tmp_pa
     run(main)
 
 
-def test_readers_wait_while_the_frames_that_wait_are_too_large_together(tmp_path: Path) -> None:
+def test_readers_block_while_the_queued_frames_exceed_the_byte_limit(tmp_path: Path) -> None:
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -97,7 +97,7 @@ def test_failed_dials_are_counted_under_one_name_whatever_peers_claim(tmp_path: 
     run(main)
 
 
-def test_outboxes_are_bounded_together_and_a_quiet_peer_still_gets_its_own(
+def test_outboxes_share_a_limit_and_a_quiet_peer_still_gets_its_frames(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
@@ -118,7 +118,7 @@ def test_outboxes_are_bounded_together_and_a_quiet_peer_still_gets_its_own(
     run(main)
 
 
-def test_a_name_where_an_address_belongs_is_never_looked_up(
+def test_a_host_name_from_a_peer_is_never_resolved(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     home = laptop(tmp_path)
@@ -139,8 +139,10 @@ def test_a_name_where_an_address_belongs_is_never_looked_up(
 
 
 @pytest.mark.parametrize("host", ["::1%\0", "fe80::1%" + "é" * 50])
-def test_an_address_at_which_sockets_raise_ends_no_node(tmp_path: Path, host: str) -> None:
-    """Any peer may name it in an answer of the DHT."""
+def test_an_address_that_makes_sockets_raise_does_not_crash_the_node(
+    tmp_path: Path, host: str
+) -> None:
+    """Any peer can put such an address in a DHT answer."""
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -159,9 +161,7 @@ def records_held(node: Node) -> int:
 
 
 @pytest.mark.parametrize("kind", ["node", "agent", "rebirth"])
-def test_an_overheard_renewal_letter_said_again_earns_nothing_new(
-    tmp_path: Path, kind: str
-) -> None:
+def test_a_replayed_renewal_request_gets_no_new_record(tmp_path: Path, kind: str) -> None:
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -189,7 +189,7 @@ def test_an_overheard_renewal_letter_said_again_earns_nothing_new(
     run(main)
 
 
-def test_a_rebirth_under_a_key_that_is_none_is_refused(tmp_path: Path) -> None:
+def test_a_new_identity_with_an_invalid_key_is_refused(tmp_path: Path) -> None:
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -208,10 +208,10 @@ def test_a_rebirth_under_a_key_that_is_none_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("junk", [(), (b"junk",), None])
-def test_who_answers_first_with_junk_keeps_nobody_from_the_issuer(
+def test_an_impostor_that_answers_with_junk_does_not_block_the_issuer(
     tmp_path: Path, junk: tuple[bytes, ...] | None
 ) -> None:
-    """None: what the letter asks for, but signed by nobody who may."""
+    """None stands for the requested record with an unauthorised signature."""
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -231,10 +231,10 @@ def test_who_answers_first_with_junk_keeps_nobody_from_the_issuer(
     run(main)
 
 
-def test_who_answers_first_with_a_former_record_keeps_nobody_from_the_issuer(
+def test_an_impostor_that_answers_with_an_old_record_does_not_block_the_issuer(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """It is genuine and of the letter's key: whoever ever passed it on can say it again."""
+    """The record is genuine and has the right key, so any peer that saw it can replay it."""
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -266,7 +266,7 @@ def forged_renewal(one: Living) -> tuple[bytes, ...]:
     return (sign_record(later, Ed25519Key(b"i" * 32)).to_bytes(),)
 
 
-def test_strangers_letters_cost_no_write_and_leave_nothing_behind(tmp_path: Path) -> None:
+def test_requests_from_strangers_cause_no_write_and_leave_no_state(tmp_path: Path) -> None:
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -288,7 +288,7 @@ def test_strangers_letters_cost_no_write_and_leave_nothing_behind(tmp_path: Path
     run(main)
 
 
-def test_an_overheard_enrolment_letter_said_again_earns_nothing_new(tmp_path: Path) -> None:
+def test_a_replayed_enrolment_request_gets_no_new_record(tmp_path: Path) -> None:
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -328,9 +328,7 @@ def test_an_overheard_enrolment_letter_said_again_earns_nothing_new(tmp_path: Pa
     run(main)
 
 
-def test_a_stream_does_not_outlive_the_record_of_the_node_behind_it(
-    tmp_path: Path, skew: Skew
-) -> None:
+def test_a_stream_closes_when_the_peers_record_ends(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]
 
@@ -353,10 +351,10 @@ def test_a_stream_does_not_outlive_the_record_of_the_node_behind_it(
     run(main)
 
 
-def test_a_strangers_letter_costs_no_look_at_all_members(
+def test_a_request_from_a_stranger_does_not_scan_all_members(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Attack: one small letter under any key, so that a node of thousands goes through them all."""
+    """Otherwise one small request under any key would make a node scan thousands of records."""
     looked_at: list[type] = []
     records_of = TrustState.records_of
 

@@ -32,20 +32,20 @@ def test_flags_win_over_the_environment_which_wins_over_the_file(tmp_path: Path)
 
 
 @pytest.mark.parametrize("network", config.PRESETS)
-def test_what_a_node_wants_reaches_its_machines(network: str) -> None:
+def test_the_interest_setting_reaches_the_peer(network: str) -> None:
     assert peer_config(NodeConfig(network=network)).interest == ("",)
     narrow = NodeConfig(network=network, interest=("acme/research", "commons"))
     assert peer_config(narrow).interest == ("acme/research", "commons")
 
 
-def test_on_the_internet_no_machine_keeps_the_settings_of_one_site() -> None:
+def test_the_internet_preset_replaces_every_lan_setting() -> None:
     made = peer_config(NodeConfig(network="internet"))
     parts = [getattr(made, name) for name in made.__slots__]
     for part in (*parts, made.hierarchy.cluster, made.hierarchy.region):
         assert not hasattr(part, "for_lan") or part == part.for_internet()
 
 
-def test_what_is_written_is_read_again(tmp_path: Path) -> None:
+def test_written_settings_are_read_back_unchanged(tmp_path: Path) -> None:
     file = tmp_path / "config.toml"
     settings = NodeConfig(name='say "hi" \\', bootstrap=("127.0.0.1:7440", "[::1]:7440"))
     config.write(file, settings)
@@ -82,7 +82,7 @@ def test_what_is_written_is_read_again(tmp_path: Path) -> None:
         "= broken",
     ],
 )
-def test_an_unfit_setting_is_refused_with_a_hint(tmp_path: Path, text: str) -> None:
+def test_an_invalid_setting_is_refused_with_a_hint(tmp_path: Path, text: str) -> None:
     file = tmp_path / "config.toml"
     file.write_text(text + "\n", encoding="utf-8")
     with pytest.raises(ConfigError) as caught:

@@ -1,4 +1,4 @@
-"""Goal: kill -9 at any instant: no repair, nothing acknowledged lost, recall finds it."""
+"""After kill -9 at any moment, a node needs no repair and recalls every acknowledged write."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ SAVE_KILL_COUNT = 9
 
 
 def write_until_it_dies(client: Client, number: int, acknowledged: dict[str, str]) -> None:
-    """Batches, so that projections are fed and saved in the midst of it."""
+    """Writes in batches, so that the indexes are updated and saved meanwhile."""
     for batch in range(10_000):
         texts = [f"otter{number}x{batch}x{item} holds hands" for item in range(64)]
         try:
@@ -29,7 +29,7 @@ def write_until_it_dies(client: Client, number: int, acknowledged: dict[str, str
         acknowledged.update(zip(ids, texts, strict=True))
 
 
-def test_killed_twenty_times_a_node_loses_nothing_that_it_acknowledged(
+def test_a_node_killed_twenty_times_loses_no_acknowledged_write(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -59,10 +59,10 @@ def test_killed_twenty_times_a_node_loses_nothing_that_it_acknowledged(
         assert set(acknowledged) <= held or len(acknowledged) > 10_000
 
 
-def test_killed_while_projections_are_being_saved_a_node_finds_everything_again(
+def test_a_node_killed_while_saving_its_indexes_finds_everything_again(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
-    """Saved after every 64 rows; each kill falls when a snapshot's unfinished file is there."""
+    """The indexes are saved every 64 rows, and each kill comes while a partial snapshot exists."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     acknowledged: dict[str, str] = {}
@@ -88,7 +88,7 @@ def test_killed_while_projections_are_being_saved_a_node_finds_everything_again(
 
 
 def caught_saving(home: Home) -> list[Path]:
-    """Looks without rest until a snapshot is being written."""
+    """Polls without a pause until a snapshot is being written."""
     limit = seconds() + 30
     while seconds() < limit:
         if unfinished := list(home.recall.rglob("*.new")):

@@ -1,4 +1,4 @@
-"""Goal: a home's embedder is a setting; a missing one is said at once, another one rebuilds."""
+"""A missing embedder is reported at once, and a new one rebuilds the index."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hive.search import models
 TEXTS = ("otters hold hands while they sleep", "the kernel schedules threads on two cores")
 
 
-def test_a_home_whose_embedder_is_missing_opens_nothing_and_names_the_remedy(
+def test_a_home_with_a_missing_embedder_does_not_open_and_gives_a_hint(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -29,7 +29,7 @@ def test_a_home_whose_embedder_is_missing_opens_nothing_and_names_the_remedy(
 
 
 @pytest.mark.slow
-def test_another_embedder_finds_what_was_remembered_before_and_says_it_is_not_exact(
+def test_a_new_embedder_finds_earlier_memories_and_reports_inexact_results(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     try:

@@ -1,8 +1,5 @@
-"""Goal: what a node's settings give an end leaves its disk, and the log stays whole for everybody.
-
-Method: nodes in this process whose clock is set on; the store's file is searched for the text, and
-who joins after compaction verifies every header that was ever written.
-"""
+"""Expired text leaves the disk, and the log stays verifiable. The tests advance the clock, search
+the store's file for the text, and let a node join after compaction."""
 
 from __future__ import annotations
 
@@ -44,7 +41,7 @@ def with_retention(home: Home, *rules: str) -> Home:
 
 
 async def recalled(node: Living, text: str) -> list[str]:
-    """The namespaces of what recall finds."""
+    """The namespaces of the hits."""
     return [hit["namespace"] for hit in (await node.call("recall", text=text))["hits"]]
 
 
@@ -56,7 +53,7 @@ def is_on_disk(home: Home, text: str) -> bool:
 def test_after_expiry_and_compaction_a_late_joiner_verifies_the_whole_log(
     tmp_path: Path, skew: Skew, prompt: None
 ) -> None:
-    skew.ms = -25 * HOUR_MS  # TLS knows the true time only: who joins late does so now
+    skew.ms = -25 * HOUR_MS  # TLS uses the real time, so the late joiner must join now
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     one = with_retention(realm.member("acme"), f"{SPACE}=1")
     late = with_retention(realm.member("bell"), f"{SPACE}=1")
@@ -108,7 +105,7 @@ def test_after_expiry_and_compaction_a_late_joiner_verifies_the_whole_log(
     run(join_late)
 
 
-def test_without_the_setting_nothing_ends(tmp_path: Path, skew: Skew, prompt: None) -> None:
+def test_without_the_setting_nothing_expires(tmp_path: Path, skew: Skew, prompt: None) -> None:
     realm = found(tmp_path, ("acme",))
     home = realm.member("acme")
 
@@ -126,7 +123,7 @@ def test_without_the_setting_nothing_ends(tmp_path: Path, skew: Skew, prompt: No
     assert is_on_disk(home, SECRET), "the twin: where nothing ended, the text is found"
 
 
-def test_what_ended_is_neither_shown_nor_exported_before_its_sweep(tmp_path: Path) -> None:
+def test_an_expired_memory_is_neither_shown_nor_exported_before_the_sweep(tmp_path: Path) -> None:
     home = found(tmp_path, ("acme",)).member("acme")
 
     async def main() -> None:

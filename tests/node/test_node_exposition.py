@@ -1,6 +1,4 @@
-"""Goal: a scraper can read every machine of a node. Method: a strict reader of the text format,
-written from its description, on a node that has lived a little.
-"""
+"""Every component appears in the Prometheus metrics, checked with a strict parser of the format."""
 
 from __future__ import annotations
 
@@ -20,13 +18,13 @@ NAME = r"[a-zA-Z_:][a-zA-Z0-9_:]*"
 LABEL = r'([a-zA-Z_][a-zA-Z0-9_]*)="((?:[^"\\\n]|\\\\|\\"|\\n)*)"'
 SAMPLE = re.compile(rf"({NAME})(?:\{{({LABEL}(?:,{LABEL})*)\}})? (-?[0-9]+(?:\.[0-9]+)?)")
 MACHINES = {field.name for field in fields(PeerConfig)} - {"interest"}
-"""Whatever of a peer has settings of its own; the interest is a list of names."""
+"""The parts of a peer that have their own settings. `interest` is only a list of names."""
 
 Found = dict[str, dict[tuple[tuple[str, str], ...], float]]
 
 
 def read(text: str) -> Found:
-    """Families with their samples; raises where the text is not of the format."""
+    """Parses the metric families and their samples. Raises on a format error."""
     assert text.endswith("\n")
     families: Found = {}
     kinds: dict[str, str] = {}
@@ -53,7 +51,7 @@ def read(text: str) -> Found:
     return families
 
 
-def test_every_machine_of_a_node_is_in_its_exposition(tmp_path: Path) -> None:
+def test_every_component_of_a_node_exports_metrics(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
 
     async def main() -> None:
@@ -107,6 +105,6 @@ def test_a_label_with_odd_characters_is_escaped(text: str) -> None:
         "# HELP hive_x y\n# TYPE hive_x gauge\nhive_x{a=b} 1\n",
     ],
 )
-def test_the_strict_reader_is_strict(text: str) -> None:
+def test_the_parser_rejects_malformed_text(text: str) -> None:
     with pytest.raises(AssertionError):
         read(text)

@@ -1,4 +1,4 @@
-"""Goal: a node starts, says goodbye and stops as its operator expects, in real processes."""
+"""Starting and stopping real node processes."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from hive.node.home import Home, initialise
 Start = Callable[..., Process]
 
 
-def test_a_stopped_node_says_goodbye_and_the_others_show_that_it_left(
+def test_a_stopped_node_announces_its_departure_and_peers_show_it_as_left(
     tmp_path: Path, start: Start
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
@@ -56,7 +56,7 @@ def test_the_log_is_one_json_object_a_line(tmp_path: Path, start: Start) -> None
     assert lines[0]["event"] == "listening"
 
 
-def test_the_stop_verb_ends_the_daemon_in_order(tmp_path: Path, start: Start) -> None:
+def test_the_stop_operation_shuts_the_node_down_cleanly(tmp_path: Path, start: Start) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     process = start(Home(tmp_path / "home"))
     with process.client() as client:
@@ -66,7 +66,7 @@ def test_the_stop_verb_ends_the_daemon_in_order(tmp_path: Path, start: Start) ->
     assert not Home(tmp_path / "home").socket.exists()
 
 
-def test_status_names_what_stands_behind_steps_7_8_12_and_13(tmp_path: Path) -> None:
+def test_status_reports_the_state_behind_ingress_steps_7_8_12_and_13(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         named = hive.status()["implementations"]
@@ -89,7 +89,7 @@ def test_while_a_node_runs_the_client_talks_to_it_instead_of_opening_the_store(
         assert again.recall("otters")["hits"][0]["id"] == written
 
 
-def test_a_second_node_on_one_home_is_refused_and_the_first_goes_on(
+def test_a_second_node_on_one_home_is_refused_and_the_first_keeps_running(
     tmp_path: Path, start: Start
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -103,7 +103,7 @@ def test_a_second_node_on_one_home_is_refused_and_the_first_goes_on(
         assert client.remember("otters hold hands")["sequence"] == 1
 
 
-def test_a_taken_port_is_named_and_the_store_is_free_again(tmp_path: Path, start: Start) -> None:
+def test_a_port_in_use_is_reported_and_the_store_is_released(tmp_path: Path, start: Start) -> None:
     realm = found(tmp_path, ("acme",))
     first = realm.member("acme")
     start(first)
@@ -186,14 +186,16 @@ def test_an_interrupt_while_the_store_is_opened_closes_it_again(tmp_path: Path) 
         assert client.remember("the store was free")["id"]
 
 
-def test_doctor_asked_at_once_does_not_call_a_sound_node_stale(tmp_path: Path) -> None:
+def test_doctor_does_not_call_a_healthy_node_stale_just_after_its_start(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     for _ in range(5):
         with connect(tmp_path / "home") as client:
             assert client.call("doctor") == {"refuses_writes": False, "findings": []}
 
 
-def test_a_node_that_was_cut_off_recalls_and_says_for_how_long(tmp_path: Path, skew: Skew) -> None:
+def test_an_isolated_node_recalls_and_reports_how_long_it_has_been_isolated(
+    tmp_path: Path, skew: Skew
+) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme_home, bell_home = realm.member("acme"), realm.member("bell")
 

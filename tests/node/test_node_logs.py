@@ -1,4 +1,4 @@
-"""What an operator reads in the log: repeats are folded, and nothing else is."""
+"""The node's log folds repeated lines and nothing else."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from hive.protocol.refusals import Refusal
 from hive.wire.ids import PeerId
 
 
-def test_changes_of_different_members_in_one_second_are_all_told(skew: Skew) -> None:
+def test_changes_of_different_members_in_one_second_are_all_logged(skew: Skew) -> None:
     stream = io.StringIO()
     log = Log(stream, "info")
     one, other = PeerId(b"a" * 20), PeerId(b"b" * 20)
@@ -37,7 +37,7 @@ def test_changes_of_different_members_in_one_second_are_all_told(skew: Skew) -> 
     assert all("reason" not in line for line in lines)
 
 
-def test_two_refusals_in_turn_are_a_line_each_and_not_one_a_frame(skew: Skew) -> None:
+def test_two_alternating_refusals_log_one_line_each(skew: Skew) -> None:
     stream = io.StringIO()
     log = Log(stream, "info")
     for _ in range(1_000):
@@ -46,7 +46,7 @@ def test_two_refusals_in_turn_are_a_line_each_and_not_one_a_frame(skew: Skew) ->
     assert len(stream.getvalue().splitlines()) <= 4, "two, or the same in the next second too"
 
 
-def test_a_node_that_heard_no_statement_says_so(tmp_path: Path) -> None:
+def test_a_node_without_any_freshness_statement_says_so(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
 
     async def main() -> None:

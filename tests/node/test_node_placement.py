@@ -1,4 +1,4 @@
-"""Goal: an operator places nodes; whoever is placed by nobody finds a cell that has room."""
+"""Placement of nodes in cells, by the operator or automatically."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CROWD = NEWCOMERS_MAX + 8
 
 
 def crowd(one: Living, cell: str, count: int) -> list[bytes]:
-    """Records of so many further nodes of a cell."""
+    """Records of `count` more nodes in a cell."""
     found_issuer = one.node.issuer_service.issuer()
     assert found_issuer is not None
     issuer, held = found_issuer
@@ -51,7 +51,7 @@ async def joined(realm: Realm, inviter: Living, name: str, wanted: str = "", **b
     return await trio.to_thread.run_sync(lambda: join(home, text, cell=wanted, listen=address()))
 
 
-def test_joiner_and_invite_say_where_a_node_belongs_and_two_cells_are_one_federation(
+def test_joiner_and_invite_can_choose_the_cell_and_two_cells_form_one_federation(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path, ("acme",))
@@ -76,7 +76,7 @@ def test_joiner_and_invite_say_where_a_node_belongs_and_two_cells_are_one_federa
     run(main)
 
 
-def test_who_joins_a_full_cell_unasked_comes_into_a_further_one_of_its_cluster(
+def test_a_node_that_would_join_a_full_cell_is_placed_in_another_of_its_cluster(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path, ("acme",), node_quota=1_000)
@@ -98,7 +98,7 @@ def test_who_joins_a_full_cell_unasked_comes_into_a_further_one_of_its_cluster(
 
 
 async def impolite(realm: Realm, inviter: Living) -> None:
-    """A joiner that asks for what no `hive join` would ask."""
+    """Sends a placement request that `hive join` would never send."""
     text = (await inviter.call("invite", name="acme-9"))["invite"]
     invite = read_invite(text.encode(), clocks.read().wall_us // 1_000)
     key = Ed25519Key(b"9" * 32)
@@ -119,7 +119,7 @@ async def impolite(realm: Realm, inviter: Living) -> None:
 
 
 def nodes_in(cells: dict[str, int], region: str = "eu") -> list[NodeRecord]:
-    """So many nodes in each cell, as the records of an inviter know them."""
+    """Nodes for the inviter's records, with the given number in each cell."""
     plain = dict.fromkeys(NodeRecord.__slots__, b"")
     made = []
     for cell, count in cells.items():
@@ -130,7 +130,7 @@ def nodes_in(cells: dict[str, int], region: str = "eu") -> list[NodeRecord]:
     return made
 
 
-def test_thousands_of_newcomers_spread_over_the_further_cells_alike() -> None:
+def test_thousands_of_newcomers_spread_evenly_over_the_extra_cells() -> None:
     full = nodes_in({"rhine/a": NEWCOMERS_MAX})
     chosen = Counter(
         cell_for(number.to_bytes(32, "big"), "eu", "rhine/a", full, 1) for number in range(1_600)
@@ -141,7 +141,7 @@ def test_thousands_of_newcomers_spread_over_the_further_cells_alike() -> None:
     assert cell_for(b"new", "eu", "rhine/a", full, 10) == "rhine/a"
 
 
-def test_a_cluster_without_room_says_what_to_do() -> None:
+def test_a_full_cluster_refuses_with_a_hint() -> None:
     cells = [f"rhine/further-{number + 1}" for number in range(FURTHER_CELLS)]
     full = nodes_in(dict.fromkeys(("rhine/a", *cells), NEWCOMERS_MAX))
     with pytest.raises(ConfigError, match="full") as caught:
@@ -153,7 +153,7 @@ def test_a_cluster_without_room_says_what_to_do() -> None:
     "place",
     [("eu/west", "z", "c"), ("eu", "Hall 7", "c"), ("eu", "z", "a/b/c"), ("eu", "z", "x" * 65)],
 )
-def test_what_names_no_place_is_refused_with_an_example(place: tuple[str, str, str]) -> None:
+def test_an_invalid_place_is_refused_with_an_example(place: tuple[str, str, str]) -> None:
     with pytest.raises(ConfigError) as caught:
         require_place(NodePlace(*place))
     assert "such as" in caught.value.hint

@@ -1,8 +1,5 @@
-"""Goal: an operator's quotas hold on a running node, and a filling store stays fair to everybody.
-
-Method: nodes on disk whose settings say so; each bound is met by the next write, and its twin, the
-same history under the defaults, meets none.
-"""
+"""Quotas on a running node, and fairness when the store fills. Each limit is compared with the same
+writes under the defaults, which reach none."""
 
 from __future__ import annotations
 
@@ -23,7 +20,7 @@ WRITE_COUNT = 40
 
 
 def outcomes(client: Client, namespaces: list[str], text: str = PAGE) -> list[str]:
-    """What became of a write to each of these namespaces: "" or why it was refused."""
+    """Writes to each namespace, and returns the reasons for refusal, or "" for a success."""
     found = []
     for number, namespace in enumerate(namespaces):
         try:
@@ -53,7 +50,7 @@ def home(tmp_path: Path) -> Home:
     return Home(tmp_path / "home")
 
 
-def test_a_namespace_takes_the_mebibytes_that_the_settings_name(home: Home) -> None:
+def test_a_namespace_is_limited_to_the_configured_size(home: Home) -> None:
     with opened(home, quota_namespace_mib_max=1) as client:
         top = client.call("status")
         found = outcomes(client, [home.settings().namespace] * WRITE_COUNT)
@@ -67,7 +64,7 @@ def test_a_namespace_takes_the_mebibytes_that_the_settings_name(home: Home) -> N
         assert outcomes(client, [home.settings().namespace]) == [""]
 
 
-def test_an_organisation_begins_as_many_namespaces_as_the_settings_name(home: Home) -> None:
+def test_an_organisation_is_limited_to_the_configured_number_of_namespaces(home: Home) -> None:
     space = home.settings().namespace
     names = [f"{space}/{number}" for number in range(4)]
     with opened(home, quota_org_namespaces_max=3) as client:
@@ -77,10 +74,11 @@ def test_an_organisation_begins_as_many_namespaces_as_the_settings_name(home: Ho
         assert outcomes(client, names[3:], "x") == [""]
 
 
-def test_a_filling_store_refuses_the_flooder_and_takes_what_others_write(
+def test_a_filling_store_refuses_the_flooder_and_accepts_other_writers(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
-    """Both organisations write through their own node; each store keeps half for equal shares."""
+    """Each organisation writes through its own node. A store reserves half its size for equal
+    shares."""
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]
     for home in homes:

@@ -1,8 +1,5 @@
-"""Goal: what an operator binds to regions leaves them neither as bytes nor as ids.
-
-Method: nodes in this process under TLS and sealed datagrams; everything that reaches the machine of
-the one outside is searched for text, name and ids.
-"""
+"""Data bound to regions does not leave them, as bytes or as ids. The tests search every event of a
+node outside for the text, the namespace and the ids."""
 
 from __future__ import annotations
 
@@ -33,7 +30,7 @@ def bound(realm: Realm, org: str, *rules: str) -> Home:
 
 
 def octets(value: object) -> Iterator[bytes]:
-    """Every run of bytes in an event."""
+    """All byte strings in an event."""
     if isinstance(value, bytes):
         yield value
     elif isinstance(value, tuple | list):
@@ -45,7 +42,7 @@ def octets(value: object) -> Iterator[bytes]:
 
 
 def listened(node: Living) -> list[bytes]:
-    """Everything that this node's machine hears from now on."""
+    """Records all bytes that reach this node's peer from now on."""
     heard: list[bytes] = []
     handle = node.node.peer.handle
 
@@ -89,7 +86,7 @@ def test_neither_bytes_nor_ids_reach_a_node_of_another_region(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_a_memory_that_goes_further_than_its_parent_names_it_blinded(
+def test_a_memory_that_may_travel_further_than_its_parent_cites_a_blinded_id(
     is_twin: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
@@ -117,7 +114,7 @@ def test_a_memory_that_goes_further_than_its_parent_names_it_blinded(
     run(main)
 
 
-def test_nodes_of_an_admissible_set_keep_each_others_provider_records(tmp_path: Path) -> None:
+def test_nodes_in_the_allowed_regions_store_each_others_provider_records(tmp_path: Path) -> None:
     realm = found(tmp_path)
     homes = [bound(realm, org, f"{SPACE}=eu-west+ap-south") for org in ("acme", "bell", "corp")]
 
@@ -133,7 +130,7 @@ def test_nodes_of_an_admissible_set_keep_each_others_provider_records(tmp_path: 
     run(main)
 
 
-def test_nodes_with_different_tables_refuse_and_doctor_says_why(tmp_path: Path) -> None:
+def test_nodes_with_different_residency_tables_refuse_and_doctor_says_why(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [bound(realm, "acme", f"{SPACE}=eu-west+us-east"), bound(realm, "bell")]
 
@@ -150,7 +147,7 @@ def test_nodes_with_different_tables_refuse_and_doctor_says_why(tmp_path: Path) 
     run(main)
 
 
-def test_doctor_names_what_a_later_rule_forbids_to_hold_here(tmp_path: Path) -> None:
+def test_doctor_reports_stored_data_that_a_later_rule_forbids(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
     home = bound(realm, "acme")
 
@@ -173,7 +170,7 @@ def test_doctor_names_what_a_later_rule_forbids_to_hold_here(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     "rules", [("acme",), ("acme=",), ("acme=eu west",), ("acme=eu", "acme/x=us"), ("Not/OK=eu",)]
 )
-def test_a_table_that_binds_to_nowhere_is_refused(rules: tuple[str, ...]) -> None:
+def test_a_residency_rule_without_regions_is_refused(rules: tuple[str, ...]) -> None:
     with pytest.raises(ConfigError) as caught:
         NodeConfig(residency=rules)
     assert caught.value.hint

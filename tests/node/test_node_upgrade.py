@@ -1,9 +1,5 @@
-"""Goal: a federation is upgraded node by node: two protocol versions live side by side, and only
-who lies below the floor is refused, with a message that says what to do.
-
-Method: real processes of different *builds*. A build is a copy of this source in which one constant
-says which versions it speaks; nothing in the product chooses that.
-"""
+"""Rolling upgrades: two protocol versions coexist, and a node below the minimum is refused with a
+hint. Each build is a copy of the source with a different version constant."""
 
 from __future__ import annotations
 
@@ -29,7 +25,7 @@ from hive.wire.version import OWN, Versions
 OLD = OWN
 NEW = Versions(OWN.floor, OWN.newest + 1)
 BEYOND = Versions(OWN.newest + 2, OWN.newest + 2)
-"""A build that gave up every version that the others speak."""
+"""A build that shares no version with the others."""
 
 Start = Callable[[Versions, str], Process]
 
@@ -88,7 +84,7 @@ def logged(process: Process, event: str) -> list[dict[str, str]]:
     return [line for line in lines if line["event"] == event]
 
 
-def test_two_versions_live_side_by_side_and_deltas_cross_both_ways(start: Start) -> None:
+def test_nodes_of_two_versions_replicate_in_both_directions(start: Start) -> None:
     old, new, newer = start(OLD, "acme"), start(NEW, "bell"), start(NEW, "corp")
     with old.client() as one, new.client() as other, newer.client() as third:
         clients = (one, other, third)
@@ -108,7 +104,7 @@ def test_two_versions_live_side_by_side_and_deltas_cross_both_ways(start: Start)
             assert "versions_apart" not in [f["code"] for f in client.call("doctor")["findings"]]
 
 
-def test_a_node_that_restarts_in_a_newer_build_goes_on_where_it_was(
+def test_a_node_restarted_with_a_newer_build_continues_where_it_stopped(
     start: Start, realm: Realm
 ) -> None:
     one, other = start(OLD, "acme"), start(OLD, "bell")
@@ -126,8 +122,8 @@ def test_a_node_that_restarts_in_a_newer_build_goes_on_where_it_was(
         assert client.call("show", id=after)["sequence"] == 2
 
 
-def test_a_node_that_is_not_upgraded_yet_is_named_once_an_hour(skew: Skew) -> None:
-    """It is met every few seconds, and may be so for weeks."""
+def test_a_node_that_needs_an_upgrade_is_logged_once_an_hour(skew: Skew) -> None:
+    """It may be contacted every few seconds for weeks."""
     lines = io.StringIO()
     log, apart = Log(lines), VersionsApart(("192.0.2.1", 7_440), OLD, BEYOND, is_our_call=True)
     for _ in range(600):
@@ -136,7 +132,7 @@ def test_a_node_that_is_not_upgraded_yet_is_named_once_an_hour(skew: Skew) -> No
     assert 2 <= lines.getvalue().count("versions_apart") <= 3
 
 
-def test_who_lies_below_the_floor_is_refused_and_both_sides_say_so(start: Start) -> None:
+def test_a_node_below_the_minimum_version_is_refused_and_both_sides_log_it(start: Start) -> None:
     first, old = start(NEW, "acme"), start(OLD, "bell")
     beyond = start(BEYOND, "corp")
     with first.client() as one, old.client() as other, beyond.client() as refused:

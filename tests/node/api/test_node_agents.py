@@ -1,6 +1,4 @@
-"""Goal: an agent's key may stay in an ssh-agent, a node may issue by its own right, and one agent
-writes on two machines. Method: real ssh-agent processes, real nodes, a set clock.
-"""
+"""Agent keys in a real ssh-agent, nodes that issue agents, and one agent on two machines."""
 
 from __future__ import annotations
 
@@ -69,7 +67,7 @@ def test_a_session_signs_for_an_agent_whose_key_stays_in_the_ssh_agent(laptop: P
     )
 
 
-def test_a_session_of_an_hour_is_renewed_by_the_ssh_agent_and_ends_without_it(
+def test_an_hourly_session_is_renewed_through_the_ssh_agent_and_expires_without_it(
     laptop: Path, skew: Skew, socket: Path
 ) -> None:
     with connect(laptop) as hive:
@@ -95,14 +93,14 @@ def test_a_session_of_an_hour_is_renewed_by_the_ssh_agent_and_ends_without_it(
         assert hive.remember("and again", agent="scribe")["sequence"] == 4
 
 
-def test_records_of_an_outside_key_are_renewed_day_after_day(laptop: Path, skew: Skew) -> None:
+def test_records_of_an_external_key_are_renewed_daily(laptop: Path, skew: Skew) -> None:
     for day in (1, 3):
         skew.ms = day * 24 * HOUR_MS
         with connect(laptop) as hive:
             assert hive.remember(f"day {day}", agent="scribe")["id"]
 
 
-def test_an_outside_key_rotates_to_the_committed_one(laptop: Path) -> None:
+def test_an_external_key_rotates_to_the_precommitted_key(laptop: Path) -> None:
     with connect(laptop) as hive:
         hive.remember("before", agent="scribe")
         with pytest.raises(Exception, match="ssh-agent"):
@@ -114,7 +112,7 @@ def test_an_outside_key_rotates_to_the_committed_one(laptop: Path) -> None:
         assert scribe["generation"] == 1
 
 
-def test_a_session_dies_with_its_agent(laptop: Path) -> None:
+def test_a_session_ends_when_its_agent_is_revoked(laptop: Path) -> None:
     with connect(laptop) as hive:
         kept = hive.remember("before", agent="scribe")["id"]
         hive.call("revoke", name="scribe")
@@ -123,14 +121,14 @@ def test_a_session_dies_with_its_agent(laptop: Path) -> None:
         assert hive.call("show", id=kept)["state"] == "live"
 
 
-def test_a_session_can_stand_in_for_a_key_of_the_keyring_too(laptop: Path) -> None:
+def test_a_session_can_also_sign_for_a_keyring_key(laptop: Path) -> None:
     with connect(laptop) as hive:
         hive.call("agent_session", name="me")
         told = hive.call("show", id=hive.remember("by a session")["id"])
         assert told["chain"][-1]["kind"] == "session"
 
 
-def test_what_is_written_while_a_session_is_replaced_is_signed(tmp_path: Path) -> None:
+def test_a_write_during_a_session_change_is_signed(tmp_path: Path) -> None:
     async def main() -> None:
         home = Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
         async with living(home, is_online=False) as me:
@@ -159,7 +157,7 @@ NOTES = [{"prefix": "commons/notes", "actions": ["remember", "recall"]}]
 DEPUTY = [{"prefix": "commons/notes", "actions": ["remember", "recall", "issue_agent"]}]
 
 
-def test_a_node_with_issue_agent_issues_renews_rotates_and_revokes_within_what_it_holds(
+def test_a_node_with_issue_agent_manages_agents_within_its_own_rights(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
@@ -191,10 +189,10 @@ def test_a_node_with_issue_agent_issues_renews_rotates_and_revokes_within_what_i
     run(main)
 
 
-def test_a_stolen_agent_key_outlives_its_revocation_under_no_other_signer(
+def test_a_revoked_agent_key_is_not_renewed_by_another_signer(
     tmp_path: Path,
 ) -> None:
-    """A node's word ends what rests on it: so nobody else renews that, and it nobody else's."""
+    """A node may revoke only its own agents, so only that node may renew them."""
     realm = found(tmp_path, ("acme",))
 
     async def main() -> None:
@@ -226,7 +224,7 @@ def test_a_stolen_agent_key_outlives_its_revocation_under_no_other_signer(
     run(main)
 
 
-def test_a_node_without_the_right_issues_nobody(tmp_path: Path) -> None:
+def test_a_node_without_the_right_cannot_issue_agents(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
 
     async def main() -> None:
@@ -240,9 +238,7 @@ def test_a_node_without_the_right_issues_nobody(tmp_path: Path) -> None:
     run(main)
 
 
-def test_a_deputys_agents_live_on_with_its_record_while_the_issuer_is_away(
-    tmp_path: Path, skew: Skew
-) -> None:
+def test_a_node_renews_its_own_agents_while_the_issuer_is_down(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")
     homes: list[Home] = []
@@ -268,7 +264,7 @@ def test_a_deputys_agents_live_on_with_its_record_while_the_issuer_is_away(
 # One agent on two machines.
 
 
-def test_an_agents_key_recovered_on_a_second_machine_finds_its_record_by_itself(
+def test_an_agent_key_restored_on_a_second_machine_finds_its_record(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path, ("acme",))

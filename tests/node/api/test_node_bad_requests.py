@@ -1,4 +1,4 @@
-"""Goal: what a user asks wrongly is refused before anything is written, and harms no node."""
+"""Invalid requests are refused before anything is written, and do not harm the node."""
 
 from __future__ import annotations
 
@@ -110,9 +110,7 @@ def test_a_bad_request_is_refused_with_a_hint_before_anything_is_written(
         {"text": "a", "tags": ["t" * 129]},
     ],
 )
-def test_of_many_memories_the_one_that_is_refused_is_named(
-    hive: Client, wrong: dict[str, Any]
-) -> None:
+def test_a_refused_batch_names_the_memory_at_fault(hive: Client, wrong: dict[str, Any]) -> None:
     with pytest.raises(HiveError, match=r"^item 1: "):
         hive.remember_many([{"text": "a"}, wrong])
 

@@ -1,4 +1,4 @@
-"""Hundreds of local programs ask one node: each hears its own answer, or why there is none."""
+"""Hundreds of local clients call one node. Each gets its own answer or a clear error."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def connected(node: Process, crowd: ExitStack) -> None:
     caller.connect(str(node.home.socket))
 
 
-def test_who_calls_while_many_wait_for_a_busy_node_waits_too(
+def test_a_client_waits_when_a_busy_node_has_many_pending_connections(
     node: Process, crowd: ExitStack
 ) -> None:
     node.signal(signal.SIGSTOP)
@@ -59,9 +59,7 @@ def test_who_calls_while_many_wait_for_a_busy_node_waits_too(
     again.join()
 
 
-def test_who_calls_waits_for_a_place_in_a_queue_that_is_full(
-    tmp_path: Path, crowd: ExitStack
-) -> None:
+def test_a_client_waits_when_the_accept_queue_is_full(tmp_path: Path, crowd: ExitStack) -> None:
     path = tmp_path / "control.sock"
     listening = crowd.enter_context(socket.socket(socket.AF_UNIX))
     listening.bind(str(path))
@@ -74,7 +72,7 @@ def test_who_calls_waits_for_a_place_in_a_queue_that_is_full(
         accepting.join()
 
 
-def test_an_answer_that_came_too_late_is_nobody_elses(node: Process) -> None:
+def test_a_late_answer_is_not_delivered_to_the_next_call(node: Process) -> None:
     with closing(Remote(node.home.socket, AWAY_S)) as link:
         node.signal(signal.SIGSTOP)
         with pytest.raises(TransportError, match="is not responding"):
@@ -105,7 +103,7 @@ def test_a_connection_kept_over_a_restart_serves_the_next_call(
         assert client.remember("otters sleep afloat")["sequence"] == 2
 
 
-def test_who_waits_for_an_answer_hears_that_the_client_was_closed(node: Process) -> None:
+def test_a_pending_call_fails_when_the_client_is_closed(node: Process) -> None:
     client = node.client()
     node.signal(signal.SIGSTOP)
     with ThreadPoolExecutor(WAITING_COUNT) as threads:
@@ -118,14 +116,14 @@ def test_who_waits_for_an_answer_hears_that_the_client_was_closed(node: Process)
     assert all("closed" in str(each.exception()) for each in told)
 
 
-def test_what_no_line_can_say_is_refused_as_other_input_is(node: Process) -> None:
+def test_an_unserialisable_argument_is_refused_like_other_bad_input(node: Process) -> None:
     with node.client() as client:
         with pytest.raises(ConfigError, match="set is not"):
             client.call("remember", text="otters hold hands", tags={"sea"})
         assert client.remember("otters hold hands")["sequence"] == 1
 
 
-def test_a_closed_client_connects_no_more(node: Process) -> None:
+def test_a_closed_client_does_not_reconnect(node: Process) -> None:
     with node.client() as client:
         pass
     for _ in range(2):
@@ -133,7 +131,7 @@ def test_a_closed_client_connects_no_more(node: Process) -> None:
             client.status()
 
 
-def test_patience_holds_for_threads_that_share_a_connection(node: Process) -> None:
+def test_the_timeout_applies_to_threads_that_share_a_connection(node: Process) -> None:
     node.signal(signal.SIGSTOP)
     with (
         closing(Remote(node.home.socket, AWAY_S)) as link,
@@ -145,13 +143,13 @@ def test_patience_holds_for_threads_that_share_a_connection(node: Process) -> No
     assert {str(each.exception()) for each in told} == {"the node is not responding"}
 
 
-def test_patience_may_have_no_end(node: Process) -> None:
+def test_the_timeout_can_be_infinite(node: Process) -> None:
     for endless_s in (math.inf, 1e12):
         with closing(Remote(node.home.socket, endless_s)) as link:
             assert "namespace" in link.call("destination", {})
 
 
-def test_patience_holds_for_an_answer_that_comes_in_crumbs(
+def test_the_timeout_applies_to_an_answer_that_arrives_slowly(
     tmp_path: Path, crowd: ExitStack
 ) -> None:
     listening = crowd.enter_context(socket.socket(socket.AF_UNIX))
@@ -176,7 +174,7 @@ def test_patience_holds_for_an_answer_that_comes_in_crumbs(
 
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-def test_a_forked_process_takes_no_answers_of_its_parent(node: Process) -> None:
+def test_a_forked_process_does_not_read_its_parents_answers(node: Process) -> None:
     with node.client() as client:
         child = os.fork()
         if child == 0:
@@ -193,7 +191,7 @@ def test_a_forked_process_takes_no_answers_of_its_parent(node: Process) -> None:
 
 
 def is_served_soon(node: Process) -> bool:
-    """Whether a caller finds a place once the node has heard that others are gone."""
+    """Whether a new client is served once the node has noticed that others disconnected."""
     until_us = clocks.read().monotonic_us + SERVED_AGAIN_US
     while clocks.read().monotonic_us < until_us:
         with node.client() as client, suppress(StateError):
@@ -201,7 +199,9 @@ def is_served_soon(node: Process) -> bool:
     return False
 
 
-def test_who_finds_all_places_taken_is_told_so(node: Process, crowd: ExitStack) -> None:
+def test_a_client_over_the_connection_limit_gets_a_clear_error(
+    node: Process, crowd: ExitStack
+) -> None:
     for _ in range(SESSION_COUNT_MAX):
         crowd.enter_context(node.client()).call("destination")
     with node.client() as client, pytest.raises(StateError, match="connected clients") as told:
@@ -211,7 +211,7 @@ def test_who_finds_all_places_taken_is_told_so(node: Process, crowd: ExitStack) 
     assert is_served_soon(node)
 
 
-def test_a_node_whose_places_are_all_taken_is_stopped_all_the_same(
+def test_a_node_at_its_connection_limit_can_still_be_stopped(
     node: Process, crowd: ExitStack
 ) -> None:
     for _ in range(SESSION_COUNT_MAX + 1):
@@ -221,7 +221,7 @@ def test_a_node_whose_places_are_all_taken_is_stopped_all_the_same(
     assert node.wait() == 0
 
 
-def test_local_programs_leave_a_node_the_descriptors_that_it_needs(
+def test_local_clients_cannot_exhaust_the_nodes_file_descriptors(
     tmp_path: Path, start: Callable[..., Process], crowd: ExitStack
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")

@@ -1,4 +1,4 @@
-"""A defect inside a verb ends that request and not the node, and a stop ends no request."""
+"""A bug in an operation fails only that request, and stopping the node fails none."""
 
 from __future__ import annotations
 
@@ -66,19 +66,21 @@ def test_a_defect_in_a_verb_is_told_and_logged_and_the_node_goes_on(
         (NotPermitted, NotPermitted),
     ],
 )
-def test_a_client_hears_whose_fault_it_is(raised: type[HiveError], heard: type[HiveError]) -> None:
+def test_an_internal_error_is_reported_as_the_nodes_fault(
+    raised: type[HiveError], heard: type[HiveError]
+) -> None:
     plain = to_plain(raised("it did not serve", hint="wait"))
     told = from_plain(plain)
     assert (type(told), str(told), told.hint) == (heard, "it did not serve", "wait")
 
 
-def test_a_refusal_in_a_worker_process_reaches_who_started_it() -> None:
+def test_a_refusal_in_a_worker_process_reaches_its_parent() -> None:
     refused = Refused("not_covered", 5, detail="acme/pumps", hint="ask acme")
     told = pickle.loads(pickle.dumps(refused))
     assert (type(told), str(told), vars(told)) == (Refused, str(refused), vars(refused))
 
 
-def test_who_waits_for_the_disk_while_the_node_stops_hears_the_answer(
+def test_a_write_in_progress_is_answered_when_the_node_stops(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")

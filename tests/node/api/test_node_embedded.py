@@ -1,4 +1,4 @@
-"""A node within somebody's program ends with it, and its errors are hive's own."""
+"""An embedded node stops with its program, and raises only hive's errors."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def home(tmp_path: Path) -> Home:
     return Home(tmp_path / "home")
 
 
-def test_a_program_that_closes_nothing_ends_and_its_store_is_closed(home: Home) -> None:
+def test_a_program_that_forgets_to_close_still_exits_and_closes_its_store(home: Home) -> None:
     command = [sys.executable, "-W", "error", "-c", FORGETFUL, str(home.path)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert (done.returncode, done.stderr) == (0, "")
@@ -41,7 +41,7 @@ def test_a_program_that_closes_nothing_ends_and_its_store_is_closed(home: Home) 
 
 
 def remember_until_closed(hive: Client) -> Exception:
-    """What a thread hears that knows nothing of the end."""
+    """Writes until the client is closed, and returns the error."""
     try:
         while True:
             hive.remember("otters hold hands")
@@ -49,7 +49,7 @@ def remember_until_closed(hive: Client) -> Exception:
         return error
 
 
-def test_threads_that_write_hear_of_the_end_in_hives_own_words(home: Home) -> None:
+def test_writing_threads_get_a_hive_error_when_the_client_closes(home: Home) -> None:
     with ThreadPoolExecutor(THREAD_COUNT) as threads:
         with connect(home.path) as hive:
             writing = [threads.submit(remember_until_closed, hive) for _ in range(THREAD_COUNT)]

@@ -1,4 +1,4 @@
-"""What a program says again, because it lost the answer, is one memory where it asks for that."""
+"""A write that is repeated after a lost answer gives one memory if it asks for `once`."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ async def said(api: Api, **more: Any) -> str:
     return id
 
 
-def test_the_same_said_again_is_one_memory_only_where_that_is_asked_for(opened: Opened) -> None:
+def test_a_repeated_write_is_deduplicated_only_on_request(opened: Opened) -> None:
     async def main() -> None:
         async with opened() as api:
             first = await said(api)
@@ -62,7 +62,9 @@ def test_the_same_said_again_is_one_memory_only_where_that_is_asked_for(opened: 
         {"namespace": "home/elsewhere"},
     ],
 )
-def test_what_differs_in_anything_is_another_memory(opened: Opened, other: dict[str, Any]) -> None:
+def test_a_write_that_differs_in_any_field_is_a_new_memory(
+    opened: Opened, other: dict[str, Any]
+) -> None:
     async def main() -> None:
         async with opened() as api:
             first = await said(api)
@@ -74,7 +76,7 @@ def test_what_differs_in_anything_is_another_memory(opened: Opened, other: dict[
     trio.run(main)
 
 
-def test_those_who_say_it_at_once_hear_of_one_memory(opened: Opened) -> None:
+def test_concurrent_identical_writes_give_one_memory(opened: Opened) -> None:
     async def main() -> None:
         heard = set[str]()
 
@@ -83,7 +85,7 @@ def test_those_who_say_it_at_once_hear_of_one_memory(opened: Opened) -> None:
 
         async with opened() as api:
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(say)  # its program may be gone; the others repeat it
+                nursery.start_soon(say)  # the first caller may be gone; the others repeat its write
                 await trio.testing.wait_all_tasks_blocked()
                 for _ in range(20):
                     nursery.start_soon(partial(say, once=True))
@@ -92,7 +94,7 @@ def test_those_who_say_it_at_once_hear_of_one_memory(opened: Opened) -> None:
     trio.run(main)
 
 
-def test_what_was_forgotten_or_long_ago_is_written_anew(opened: Opened) -> None:
+def test_a_forgotten_or_old_memory_is_written_again(opened: Opened) -> None:
     async def main() -> None:
         async with opened() as api:
             first = await said(api)
@@ -108,7 +110,7 @@ def test_what_was_forgotten_or_long_ago_is_written_anew(opened: Opened) -> None:
     trio.run(main)
 
 
-def test_whoever_repeats_itself_waits_for_no_recall(
+def test_a_repeated_write_does_not_wait_for_a_recall(
     opened: Opened, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def never(*_, **__) -> None:
@@ -127,7 +129,7 @@ def test_whoever_repeats_itself_waits_for_no_recall(
     trio.run(main)
 
 
-def test_a_memory_whose_life_is_over_is_written_anew(
+def test_an_expired_memory_is_written_again(
     opened: Opened, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main() -> None:

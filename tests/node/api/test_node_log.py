@@ -1,4 +1,4 @@
-"""The log of a node that holds many logs: right, and read without reading them all."""
+"""`hive log` on a node with many logs is correct and does not read them all."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_the_newest_of_many_logs_are_found_without_reading_them_all(
     trio.run(main)
 
 
-def test_a_log_is_read_on_past_what_the_disk_changed(
+def test_listing_continues_past_a_corrupt_entry(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -88,8 +88,8 @@ def test_a_log_is_read_on_past_what_the_disk_changed(
     trio.run(main)
 
 
-def test_a_log_that_is_cut_is_not_loaded_into_memory(tmp_path: Path) -> None:
-    """Its author may have written gigabytes before it forked; every peer cuts it at once."""
+def test_truncating_a_log_does_not_load_it_into_memory(tmp_path: Path) -> None:
+    """The author may have written gigabytes before the fork, and every peer truncates at once."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
 
@@ -111,8 +111,8 @@ def test_a_log_that_is_cut_is_not_loaded_into_memory(tmp_path: Path) -> None:
     trio.run(main)
 
 
-def test_a_node_that_stops_while_the_disk_cuts_a_log_stops_in_order(tmp_path: Path) -> None:
-    """The disk's word comes when the driver is over, and an error there would end all of trio."""
+def test_a_node_stops_cleanly_during_a_log_truncation(tmp_path: Path) -> None:
+    """The commit notification arrives after the driver has stopped, and must not raise in trio."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
 

@@ -1,4 +1,4 @@
-"""Revocations at a node: what a seal lists, what doctor says after one, and who gets none."""
+"""Revocations at a node: the contents of seals, doctor's reports, and refused requests."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def test_a_seal_names_each_log_by_author_writer_and_namespace() -> None:
     assert [entry.chain for entry in entries] == names
 
 
-def test_more_logs_than_a_seal_lists_are_refused_with_what_to_do() -> None:
+def test_too_many_logs_for_a_seal_are_refused_with_a_hint() -> None:
     assert len(seal_of(MemoryStore(), heads(SEAL_ENTRY_COUNT_MAX))) == SEAL_ENTRY_COUNT_MAX
     with pytest.raises(StateError, match="a seal can list at most 4096") as caught:
         seal_of(MemoryStore(), heads(SEAL_ENTRY_COUNT_MAX + 1))
@@ -53,7 +53,7 @@ def findings(told: dict[str, Any]) -> list[tuple[str, str, str]]:
     return [(each["severity"], each["code"], each["detail"]) for each in told["findings"]]
 
 
-def test_doctor_and_refusals_tell_a_revocation_from_an_end_by_date(tmp_path: Path) -> None:
+def test_doctor_and_refusals_distinguish_revocation_from_expiry(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
@@ -88,7 +88,7 @@ def test_doctor_and_refusals_tell_a_revocation_from_an_end_by_date(tmp_path: Pat
     run(main)
 
 
-def test_doctor_explains_every_refusal_but_of_duplicates(tmp_path: Path) -> None:
+def test_doctor_explains_every_refusal_except_duplicates(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
@@ -103,7 +103,7 @@ def test_doctor_explains_every_refusal_but_of_duplicates(tmp_path: Path) -> None
     run(main)
 
 
-def test_another_organisations_keys_earn_nothing_at_this_desk(tmp_path: Path) -> None:
+def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None:
     """Attack: who has valid keys of bell asks acme's service to sign for them."""
     realm = found(tmp_path, ("acme", "bell"))
 
@@ -136,7 +136,7 @@ def test_another_organisations_keys_earn_nothing_at_this_desk(tmp_path: Path) ->
     run(main)
 
 
-def test_another_organisations_revocations_of_who_writes_here_do_not_end_the_node(
+def test_foreign_revocations_of_a_local_agent_do_not_crash_the_node(
     tmp_path: Path,
 ) -> None:
     """Each is compared with the agent's logs, also with writes whose receipt is being signed."""
@@ -173,7 +173,7 @@ def test_another_organisations_revocations_of_who_writes_here_do_not_end_the_nod
     run(main)
 
 
-def test_doctor_names_an_agent_of_the_settings_that_is_not_here(tmp_path: Path) -> None:
+def test_doctor_reports_a_configured_agent_that_is_missing(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     write(home.config_file, home.settings(agent="ghost"))

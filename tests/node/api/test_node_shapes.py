@@ -1,4 +1,4 @@
-"""What the client says of its verbs, to readers and type checkers, is what the node does."""
+"""The client's documented types match what the node accepts and returns."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hive.node.home import initialise
 from hive.node.views import content_digest
 
 
-def test_one_id_in_place_of_a_list_is_refused_as_such(tmp_path: Path) -> None:
+def test_a_single_id_in_place_of_a_list_gets_a_clear_error(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         made = hive.remember("otters hold hands")
@@ -20,7 +20,7 @@ def test_one_id_in_place_of_a_list_is_refused_as_such(tmp_path: Path) -> None:
             hive.forget(made["id"])
 
 
-def test_what_is_named_twice_is_forgotten_once_for_a_reason_in_any_normal_form(
+def test_forget_accepts_duplicate_ids_and_a_reason_in_any_unicode_form(
     tmp_path: Path,
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -32,14 +32,14 @@ def test_what_is_named_twice_is_forgotten_once_for_a_reason_in_any_normal_form(
     assert body == {"targets": [id], "reason": "d\u00e9j\u00e0 vu"}
 
 
-def test_an_id_is_known_in_capitals_too(tmp_path: Path) -> None:
+def test_an_id_is_accepted_in_upper_case(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         id = hive.remember("otters hold hands")["id"]
         assert hive.call("show", id=id.upper())["id"] == id
 
 
-def test_what_is_recalled_has_its_tags(tmp_path: Path) -> None:
+def test_a_hit_includes_its_tags(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         hive.remember("otters hold hands", tags=["sea", "paws"])
@@ -47,8 +47,8 @@ def test_what_is_recalled_has_its_tags(tmp_path: Path) -> None:
     assert hit["tags"] == ["sea", "paws"]
 
 
-def test_what_is_recalled_says_when_it_was_true(tmp_path: Path) -> None:
-    """Else an agent takes for a fact what its author said had ended."""
+def test_a_hit_includes_its_validity_period(tmp_path: Path) -> None:
+    """Otherwise an agent would treat an ended fact as current."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         hive.remember("Ann leads the lab", valid_from_ms=1_000, valid_until_ms=2_000)
@@ -56,7 +56,7 @@ def test_what_is_recalled_says_when_it_was_true(tmp_path: Path) -> None:
     assert (hit["valid_from_ms"], hit["valid_until_ms"]) == (1_000, 2_000)
 
 
-def test_who_lost_the_answer_to_many_memories_finds_which_are_written(tmp_path: Path) -> None:
+def test_a_client_that_lost_a_batch_answer_can_find_what_was_written(tmp_path: Path) -> None:
     """As docs/python-api.md describes."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
@@ -67,15 +67,17 @@ def test_who_lost_the_answer_to_many_memories_finds_which_are_written(tmp_path: 
     assert content_digest("otters", []) not in written
 
 
-def test_a_home_is_named_by_a_text_too(tmp_path: Path) -> None:
+def test_a_home_can_be_given_as_a_string(tmp_path: Path) -> None:
     initialise(str(tmp_path / "home"), listen="127.0.0.1:0")
     with connect(str(tmp_path / "home")) as hive:
         assert hive.remember("otters hold hands")["sequence"] == 1
 
 
-def test_an_agent_beside_a_node_takes_no_store_where_the_node_is_down(tmp_path: Path) -> None:
+def test_a_client_that_requires_a_node_does_not_open_the_store_when_it_is_down(
+    tmp_path: Path,
+) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with pytest.raises(TransportError, match="no node is running"):
         connect(tmp_path / "home", opens_store=False)
-    with connect(tmp_path / "home") as hive:  # nobody has the store
+    with connect(tmp_path / "home") as hive:  # the store is not locked
         assert hive.is_embedded

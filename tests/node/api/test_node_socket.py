@@ -1,4 +1,4 @@
-"""Goal: nobody but the owner of a home speaks on, or in the place of, its control socket."""
+"""Only the owner of a home can use or replace its control socket."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def somebodys_link(folder: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("make", [open_to_others, somebodys_link])
-def test_a_socket_folder_that_is_not_ours_alone_is_refused(
+def test_a_socket_folder_that_others_can_write_is_refused(
     deep: Home, tmp_path: Path, make: Callable[[Path, Path], None]
 ) -> None:
     make(deep.socket.parent, tmp_path)
@@ -44,7 +44,9 @@ def test_a_socket_folder_that_is_not_ours_alone_is_refused(
         _ = deep.socket
 
 
-def test_the_control_socket_is_its_owners_alone(deep: Home, start: Callable[..., Process]) -> None:
+def test_only_the_owner_can_access_the_control_socket(
+    deep: Home, start: Callable[..., Process]
+) -> None:
     initialise(deep.path, listen="127.0.0.1:0")
     start(deep)
     assert deep.socket.stat().st_mode & 0o777 == 0o600

@@ -1,4 +1,4 @@
-"""What is read for an answer is bounded by the answer, and not by what is held."""
+"""The work for an answer is bounded by the answer's size, not by the store's."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.store.store_deltas import chain_of, pen, put
 
 
 class Counted(MemoryStore):
-    """Notes how many deltas of logs were read."""
+    """Counts the deltas read from logs."""
 
     read_count = 0
 
@@ -25,10 +25,10 @@ class Counted(MemoryStore):
 
 
 @pytest.mark.parametrize(("bound", "most"), [("DELTA_COUNT_MAX", 130), ("BYTES_MAX", 130_000)])
-def test_a_namespace_too_large_for_a_bundle_is_read_part_by_part(
+def test_a_namespace_too_large_for_one_bundle_is_exported_in_parts(
     bound: str, most: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A node that read it into its memory would end, and with it everybody's writes."""
+    """Loading it whole could exhaust the node's memory."""
     store = Counted()
     logs = [chain_of(60, pen(author), together=60) for author in ("ann", "bob", "carl", "dora")]
     store.apply([write for log in logs for write in put(log)])
@@ -43,7 +43,9 @@ def test_a_namespace_too_large_for_a_bundle_is_read_part_by_part(
     assert second.following == ""
 
 
-def test_a_part_begins_within_a_log_and_at_no_nonsense(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_part_can_start_inside_a_log_and_an_invalid_cursor_is_refused(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     store = Counted()
     store.apply(put(chain_of(PAGE_COUNT + 9, together=1)))
     monkeypatch.setattr(exports, "DELTA_COUNT_MAX", PAGE_COUNT)

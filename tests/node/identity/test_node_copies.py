@@ -1,4 +1,4 @@
-"""Goal: one agent on two machines, a restored backup and a cloned disk never make a forker."""
+"""One agent on two machines, a restored backup and a cloned disk never cause a fork."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from hive.trust.records import DAY_MS, ROOT_LIFE_MS
 
 SECRET = b"the backup's own passphrase"
 HALF_A_ROOT_MS = ROOT_LIFE_MS // 2 + DAY_MS
-"""After so long a laptop renews its root."""
+"""The age at which a personal home renews its root."""
 
 
 def move_to_free_port(home: Home) -> None:
@@ -52,7 +52,7 @@ def clone(home: Home, name: str) -> Home:
 
 
 async def joined(realm: Realm, inviter: Living, name: str) -> Home:
-    """A member home without the issuer's key, made with nothing but an invite."""
+    """Makes a member home from an invite alone, without the issuer's key."""
     text = (await inviter.call("invite", name=name, region="us-east"))["invite"]
     home = Home(realm.folder / name)
     await trio.to_thread.run_sync(lambda: join(home.path, text, listen=address()))
@@ -61,7 +61,7 @@ async def joined(realm: Realm, inviter: Living, name: str) -> Home:
 
 
 async def no_forks(nodes: list[Living], ids: list[str]) -> None:
-    """Everybody holds everything and nobody saw a fork."""
+    """Checks that all nodes hold all deltas and none has seen a fork."""
     await until(lambda: all(n.holds(i) for n in nodes for i in ids), "all replicas are whole")
     for node in nodes:
         assert (await node.call("log"))["forks"] == []
@@ -72,7 +72,7 @@ async def remember(node: Living, text: str) -> str:
     return str((await node.call("remember", text=text, agent="me", namespace=where))["id"])
 
 
-def test_one_agent_writes_on_two_machines_and_forks_nothing(tmp_path: Path) -> None:
+def test_one_agent_writes_on_two_machines_without_a_fork(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
 
@@ -100,7 +100,7 @@ def test_one_agent_writes_on_two_machines_and_forks_nothing(tmp_path: Path) -> N
 
 
 def _take_agent(original: Home, other: Home) -> None:
-    """The agent's key alone, in a backup of its own."""
+    """Copies only the agent's key, through a key backup."""
     file = other.path.with_name("agent.keys")
     original.open_keyring(None).backup(file, SECRET, only=["agent-me"])
     other.open_keyring(None).recover(file, SECRET)
@@ -133,7 +133,7 @@ def test_a_clone_of_the_issuers_home_gets_its_own_identity_and_the_original_goes
 
 
 @pytest.mark.slow
-def test_a_clone_of_a_member_asks_the_issuer_and_keeps_off_the_network_until_it_answers(
+def test_a_clone_of_a_member_stays_offline_until_the_issuer_enrols_it(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
@@ -211,7 +211,7 @@ def test_a_restored_backup_starts_new_logs_where_the_original_wrote_more(tmp_pat
     run(main)
 
 
-def test_a_restored_laptop_is_reborn_by_itself_when_it_opens(tmp_path: Path) -> None:
+def test_a_restored_laptop_takes_a_new_identity_when_it_opens(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     with connect(home.path) as hive:
@@ -228,10 +228,10 @@ def test_a_restored_laptop_is_reborn_by_itself_when_it_opens(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("renewal_count", [0, 1, 2, 5])
-def test_a_keys_backup_of_the_first_day_serves_a_laptop_for_years(
+def test_a_key_backup_from_the_first_day_restores_a_laptop_years_later(
     tmp_path: Path, skew: Skew, renewal_count: int
 ) -> None:
-    """Its root was renewed so often when the disk died, and goes on being renewed."""
+    """The root was renewed many times before the disk failed, and renewal continues afterwards."""
     home, backup = Home(tmp_path / "home"), tmp_path / "laptop.keys"
     initialise(home.path, listen="127.0.0.1:0")
     home.open_keyring(None).backup(backup, SECRET)
@@ -247,7 +247,7 @@ def test_a_keys_backup_of_the_first_day_serves_a_laptop_for_years(
             assert hive.status()["federation"]["root"] == number
 
 
-def test_what_a_root_signs_is_renewed_while_it_lives_though_its_next_key_is_lost(
+def test_records_under_a_root_are_renewed_even_if_its_next_key_is_lost(
     tmp_path: Path, skew: Skew
 ) -> None:
     home = Home(tmp_path / "home")
@@ -259,7 +259,7 @@ def test_what_a_root_signs_is_renewed_while_it_lives_though_its_next_key_is_lost
         assert hive.remember("the root has another 99 days")["sequence"] == 1
 
 
-def test_a_backup_from_before_the_nodes_rotation_is_restored_beside_newer_keys(
+def test_a_backup_from_before_a_key_rotation_is_restored_with_the_newer_keys(
     tmp_path: Path,
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -275,7 +275,7 @@ def test_a_backup_from_before_the_nodes_rotation_is_restored_beside_newer_keys(
         assert hive.recall("before")["hits"][0]["text"] == "before"
 
 
-def test_a_member_restored_from_before_its_rotation_asks_its_issuers_node(tmp_path: Path) -> None:
+def test_a_member_restored_from_before_its_rotation_enrols_at_the_issuer(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
 
     async def main() -> None:
@@ -295,8 +295,8 @@ def test_a_member_restored_from_before_its_rotation_asks_its_issuers_node(tmp_pa
     run(main)
 
 
-def test_what_is_remembered_in_an_older_store_put_back_is_found(tmp_path: Path) -> None:
-    """The index beside it followed the newer store: it holds the numbers of the next rows."""
+def test_writes_to_an_older_store_that_was_put_back_are_indexed(tmp_path: Path) -> None:
+    """The index still has the newer store's row numbers, which the next writes reuse."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     with connect(home.path) as hive:

@@ -1,4 +1,4 @@
-"""Goal: records renew by themselves, keys rotate in a live federation, revocation bites."""
+"""Automatic renewal, key rotation in a live federation, and revocation."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_a_laptop_renews_its_records_when_it_opens(tmp_path: Path, skew: Skew, h
 
 
 @pytest.mark.parametrize("days", [31, 91, 399, 401, 1_300])
-def test_a_laptop_lives_on_when_issuer_org_and_root_have_ended(
+def test_a_laptop_recovers_after_its_issuer_org_and_root_have_expired(
     tmp_path: Path, skew: Skew, days: int
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -89,10 +89,10 @@ def test_a_laptop_lives_on_when_issuer_org_and_root_have_ended(
 
 
 @pytest.mark.parametrize("days", [0.6, 17, 50, 201, 401])
-def test_a_laptop_whose_clock_was_ahead_once_writes_on_when_it_is_right(
+def test_a_laptop_can_write_after_its_clock_was_ahead_and_is_corrected(
     tmp_path: Path, skew: Skew, days: float
 ) -> None:
-    """What was renewed meanwhile begins in the future; nobody waits until then."""
+    """Records renewed meanwhile start in the future, and the node must not wait for them."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     for sequence, (ahead, later) in enumerate(((days, 0), (2 * days, 1)), 1):
         skew.ms = int(ahead * 24) * HOUR_MS
@@ -104,10 +104,10 @@ def test_a_laptop_whose_clock_was_ahead_once_writes_on_when_it_is_right(
 
 
 @pytest.mark.parametrize("days", [0.6, 17, 201])
-def test_a_running_node_whose_clock_was_ahead_writes_on_when_it_is_right(
+def test_a_running_node_can_write_after_its_clock_was_ahead_and_is_corrected(
     tmp_path: Path, skew: Skew, days: float
 ) -> None:
-    """Upkeep renewed its records meanwhile, and nobody restarts it."""
+    """Its records were renewed meanwhile, and it is not restarted."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
@@ -122,10 +122,10 @@ def test_a_running_node_whose_clock_was_ahead_writes_on_when_it_is_right(
     run(main)
 
 
-def test_a_laptop_made_while_its_clock_was_ahead_lives_when_its_time_comes(
+def test_a_laptop_created_with_its_clock_ahead_works_once_that_time_is_reached(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """All that it rests on begins later, so no successor of its root may end that before."""
+    """All its records start in the future, so no successor root may end them earlier."""
     skew.ms = 400 * 24 * HOUR_MS
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = 0
@@ -137,10 +137,10 @@ def test_a_laptop_made_while_its_clock_was_ahead_lives_when_its_time_comes(
         assert hive.remember("in time")["sequence"] == 1
 
 
-def test_the_day_comes_at_which_a_laptops_clock_was_once_and_it_writes_on(
+def test_a_laptop_keeps_writing_when_real_time_reaches_its_former_wrong_time(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """What was renewed then rests on a root that had a successor before: it never counts."""
+    """The records renewed then descend from a superseded root, so they never become valid."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = 365 * 24 * HOUR_MS
     with connect(tmp_path / "home") as hive:
@@ -152,10 +152,10 @@ def test_the_day_comes_at_which_a_laptops_clock_was_once_and_it_writes_on(
             assert not hive.call("doctor")["findings"]
 
 
-def test_who_never_saw_a_root_from_ahead_verifies_a_laptop_whose_clock_is_right_again(
+def test_a_peer_that_never_saw_the_future_root_verifies_a_laptop_with_a_corrected_clock(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """Its other nodes above all: they take in nothing that has not begun."""
+    """This matters most for its other nodes, which admit no record that is not valid yet."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     for days in (365, 1, 100, 700, 300, 301):
         skew.ms = days * 24 * HOUR_MS
@@ -167,9 +167,7 @@ def test_who_never_saw_a_root_from_ahead_verifies_a_laptop_whose_clock_is_right_
             assert founded_of(federation_id, envelopes, clocks.read().wall_us // 1_000)
 
 
-def test_a_write_by_a_clock_that_was_ahead_holds_up_its_own_log_and_nothing_else(
-    tmp_path: Path, skew: Skew
-) -> None:
+def test_a_write_dated_in_the_future_blocks_only_its_own_log(tmp_path: Path, skew: Skew) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = 30 * 24 * HOUR_MS
     with connect(tmp_path / "home") as hive:
@@ -188,7 +186,7 @@ def test_a_write_by_a_clock_that_was_ahead_holds_up_its_own_log_and_nothing_else
 
 
 @pytest.mark.parametrize("days", [0.1, 400, 20_000])
-def test_a_clock_that_is_behind_is_named_and_nothing_that_follows_from_it(
+def test_doctor_reports_a_slow_clock_and_not_its_consequences(
     tmp_path: Path, skew: Skew, days: float
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -206,10 +204,10 @@ def test_a_clock_that_is_behind_is_named_and_nothing_that_follows_from_it(
         assert not hive.call("doctor")["findings"]
 
 
-def test_a_node_whose_clock_was_ahead_once_hears_what_is_sealed_for_its_record(
+def test_a_node_whose_clock_was_ahead_can_decrypt_datagrams_for_its_current_record(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """Each record names a datagram key of its own; that of the record before is gone."""
+    """Each record has its own datagram key, and the previous key has been discarded."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
@@ -224,10 +222,10 @@ def test_a_node_whose_clock_was_ahead_once_hears_what_is_sealed_for_its_record(
         run(main)
 
 
-def test_a_laptop_stopped_between_a_new_root_and_its_keys_takes_up_both(
+def test_a_laptop_recovers_from_a_crash_between_a_root_renewal_and_its_key_update(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """The promotion is undone by putting the key file of before back: a crash leaves just that."""
+    """Restoring the previous key file gives the state that such a crash leaves."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     file = tmp_path / "home" / "keys" / "root.key"
     skew.ms = 201 * 24 * HOUR_MS
@@ -242,10 +240,10 @@ def test_a_laptop_stopped_between_a_new_root_and_its_keys_takes_up_both(
             assert hive.remember(f"day {days}")["id"]
 
 
-def test_an_agent_whose_rotation_was_stopped_before_its_key_moved_on_is_renewed(
+def test_an_agent_is_renewed_after_a_crash_in_the_middle_of_its_rotation(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """The key file of before is put back: a crash behind the new record leaves just that."""
+    """Restoring the previous key file gives the state of a crash just after the new record."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     file = tmp_path / "home" / "keys" / "agent-me.key"
 
@@ -266,9 +264,7 @@ def test_an_agent_whose_rotation_was_stopped_before_its_key_moved_on_is_renewed(
         assert hive.call("rotate", name="me")["is_old_key_ended"]
 
 
-def test_a_laptop_that_looks_at_its_clock_again_and_again_renews_once(
-    tmp_path: Path, skew: Skew
-) -> None:
+def test_repeated_renewal_checks_renew_only_once(tmp_path: Path, skew: Skew) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
@@ -284,10 +280,10 @@ def test_a_laptop_that_looks_at_its_clock_again_and_again_renews_once(
 
 
 @pytest.mark.parametrize("hours", [13, 25])
-def test_a_member_is_renewed_by_its_issuers_node_also_after_its_record_ended(
+def test_the_issuer_renews_a_member_even_after_its_record_expired(
     tmp_path: Path, skew: Skew, hours: int
 ) -> None:
-    """The clock begins in the past, because TLS compares leaves with the real one."""
+    """The clock starts in the past, because TLS checks certificates against the real time."""
     skew.ms = -hours * HOUR_MS
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")
@@ -338,7 +334,7 @@ def test_a_rotated_node_key_keeps_streams_and_logs_going(tmp_path: Path) -> None
 
 
 def _is_introduced(by: Living, other: Living) -> bool:
-    """Whether one node keeps the other's peer record as signed by the other's present key."""
+    """Whether `by` holds a peer record of `other` that is signed by its current key."""
     own = other.node.peer.core.own
     known = by.node.peer.handshakes.known.get(own.peer)
     if known is None or known.signed is None:
@@ -347,7 +343,7 @@ def _is_introduced(by: Living, other: Living) -> bool:
     return verify(own.key, PeerRecord.LABEL, opened.digest, known.signed.signature)
 
 
-def test_a_revoked_node_is_thrown_out_everywhere_within_a_minute(tmp_path: Path) -> None:
+def test_a_revoked_node_is_disconnected_everywhere_within_a_minute(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme_home, bell_home = realm.member("acme"), realm.member("bell")
 
@@ -435,7 +431,7 @@ def test_a_clock_ten_minutes_ahead_refuses_own_writes_and_names_the_clock(
         assert not other.status()["freshness"]["is_clock_ahead"]
 
 
-def test_an_issuer_by_a_clock_ahead_of_ours_is_trusted_once_its_time_comes(
+def test_an_issuer_with_a_future_start_date_is_trusted_from_that_date(
     tmp_path: Path, skew: Skew
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")

@@ -1,4 +1,4 @@
-"""Goal: a node outlives its issuer's first record. Method: the days of a member, by a set clock."""
+"""A node outlives its issuer's first record. An adjustable clock makes the days pass."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from hive.wire.ids import Digest, FederationId, RecordId
 
 DAY_MS = 24 * HOUR_MS
 LATE_S = 20
-"""How long the leaves still last by the real clock."""
+"""The remaining life of the certificates in real time."""
 
 
 async def endings(node: Living) -> list[str]:
@@ -92,7 +92,7 @@ def test_doctor_warns_and_a_renewed_issuer_revives_its_node_at_once(
     run(written)
 
 
-def test_a_running_node_logs_and_measures_what_people_have_to_renew(
+def test_a_running_node_logs_and_exports_the_records_that_need_manual_renewal(
     tmp_path: Path, skew: Skew
 ) -> None:
     home = found(tmp_path, ("acme",)).member("acme")
@@ -120,7 +120,7 @@ def test_a_running_node_logs_and_measures_what_people_have_to_renew(
         ("revoke", {"name": "me"}),
     ],
 )
-def test_whoever_asks_an_issuer_that_ended_is_not_sent_to_another_node(
+def test_an_expired_issuer_does_not_redirect_requests_to_another_node(
     tmp_path: Path, skew: Skew, verb: str, arguments: dict[str, str]
 ) -> None:
     home = found(tmp_path, ("acme",)).member("acme")
@@ -136,9 +136,7 @@ def test_whoever_asks_an_issuer_that_ended_is_not_sent_to_another_node(
     run(main)
 
 
-def test_an_issuer_that_was_renewed_by_a_clock_that_was_ahead_is_renewed_again(
-    tmp_path: Path, skew: Skew
-) -> None:
+def test_an_issuer_renewed_with_a_future_date_is_renewed_again(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme",))
     home = realm.member("acme")
 
@@ -151,7 +149,7 @@ def test_an_issuer_that_was_renewed_by_a_clock_that_was_ahead_is_renewed_again(
         run(main)
 
 
-def test_records_under_an_issuer_that_ends_sooner_are_renewed_with_it(
+def test_records_are_renewed_with_an_issuer_that_expires_before_them(
     tmp_path: Path, skew: Skew
 ) -> None:
     realm = found(tmp_path, ("acme",))
@@ -171,7 +169,7 @@ def test_records_under_an_issuer_that_ends_sooner_are_renewed_with_it(
     run(last_hour)
 
 
-def test_an_org_and_a_root_that_end_are_named(tmp_path: Path, skew: Skew) -> None:
+def test_doctor_reports_an_expiring_org_and_root(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme",))
     home = realm.member("acme")
 
@@ -209,7 +207,7 @@ def newest_issuer(node: Living, of: Living) -> RecordId:
     return max(found)[1]
 
 
-def test_a_renewed_issuer_reaches_the_other_organisations_by_gossip_and_is_kept(
+def test_a_renewed_issuer_is_gossiped_to_other_organisations_and_stored(
     tmp_path: Path, skew: Skew
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
@@ -235,12 +233,11 @@ def _has(envelopes: list[bytes], record: RecordId) -> bool:
     return any(parse_untrusted(envelope).id == record for envelope in envelopes)
 
 
-def test_streams_of_ended_records_close_and_reopen_under_the_renewed_ones_without_loss(
+def test_streams_reopen_under_renewed_records_without_loss(
     tmp_path: Path, skew: Skew, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The clock begins a day ago, and the nodes renew as they open: TLS, which has the real one,
-    sees the leaves end soon after.
-    """
+    """The clock starts a day ago and the nodes renew as they open, so the certificates expire soon
+    afterwards in real time, which TLS uses."""
     monkeypatch.setattr(node_module, "CHECK_INTERVAL_S", 0.5)
     skew.ms = -2 * DAY_MS
     realm = found(tmp_path, ("acme", "bell"))
@@ -306,8 +303,8 @@ def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
     run(main)
 
 
-def test_upkeep_looks_at_no_records_of_strangers(tmp_path: Path) -> None:
-    """They grow by two a day and agent, and it looks for its own every minute."""
+def test_renewal_does_not_scan_the_records_of_other_nodes(tmp_path: Path) -> None:
+    """They grow by two per agent and day, and renewal runs every minute."""
     realm = found(tmp_path, ("acme", "bell"))
     home, other = realm.member("acme"), realm.member("bell")
     seen: list[str] = []
@@ -332,7 +329,7 @@ def test_upkeep_looks_at_no_records_of_strangers(tmp_path: Path) -> None:
 
 
 def looks(node: Living) -> int:
-    """The calls that it takes to find a node's own agents."""
+    """The number of calls needed to find the node's own agents."""
     calls = 0
 
     def count(frame: object, event: str, argument: object) -> None:
@@ -347,7 +344,7 @@ def looks(node: Living) -> int:
     return calls
 
 
-def test_what_proves_a_memory_is_shown_when_its_record_made_room_for_others(
+def test_provenance_is_shown_after_its_record_was_evicted_from_memory(
     tmp_path: Path, skew: Skew
 ) -> None:
     home = found(tmp_path, ("acme",)).member("acme")
@@ -367,10 +364,10 @@ def test_what_proves_a_memory_is_shown_when_its_record_made_room_for_others(
     run(main)
 
 
-def test_who_comes_back_with_a_record_that_made_room_for_others_is_given_the_newest(
+def test_a_client_with_an_evicted_record_is_given_the_newest_one(
     tmp_path: Path, skew: Skew
 ) -> None:
-    """The answer to its last letter was lost, and it was away since."""
+    """The answer to its last request was lost, and it has been offline since."""
     home = found(tmp_path, ("acme",)).member("acme")
 
     async def main() -> None:

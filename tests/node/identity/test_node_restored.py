@@ -1,4 +1,4 @@
-"""Goal: a restore brings nothing back that was taken away since the backup, here or elsewhere."""
+"""A restore does not bring back what was forgotten or revoked after the backup."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SPACE = "commons/notes"
 
 
 def put_back(home: Home, backup: Path) -> None:
-    """As `hive restore` does it."""
+    """Restores a backup as `hive restore` does."""
     fresh = home.path / "store.restored"
     with LmdbStore(home.store) as newer:
         restore(backup, fresh, newer=newer)
@@ -37,7 +37,9 @@ async def state_of(node: Living, id: str) -> str:
     return str((await node.call("show", id=id))["state"])
 
 
-def test_who_was_away_hears_of_a_forget_though_its_node_was_restored_since(tmp_path: Path) -> None:
+def test_an_offline_peer_learns_of_a_forget_although_its_author_node_was_restored(
+    tmp_path: Path,
+) -> None:
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     acme, bell = realm.member("acme"), realm.member("bell")
 
@@ -59,11 +61,11 @@ def test_who_was_away_hears_of_a_forget_though_its_node_was_restored_since(tmp_p
     run(main)
 
 
-def test_what_a_revocation_took_away_is_not_restored(tmp_path: Path) -> None:
+def test_writes_cut_off_by_a_revocation_are_not_restored(tmp_path: Path) -> None:
     home = found(tmp_path, ("acme",)).member("acme")
 
     async def revoke_all_of(node: Living, agent: str) -> None:
-        """Nothing that it wrote stays good."""
+        """Revokes the agent and all that it wrote."""
         issuer = node.node.issuer_service.issuer()
         assert issuer is not None
         subject = node.node.renewal.agents()[agent].record
@@ -95,7 +97,7 @@ def test_what_a_revocation_took_away_is_not_restored(tmp_path: Path) -> None:
     run(main)
 
 
-def test_an_invite_that_was_spent_since_the_backup_is_not_open_again(tmp_path: Path) -> None:
+def test_an_invite_used_after_the_backup_stays_used(tmp_path: Path) -> None:
     home = found(tmp_path, ("acme",)).member("acme")
 
     async def joined(name: str, invite: str) -> None:
@@ -116,10 +118,10 @@ def test_an_invite_that_was_spent_since_the_backup_is_not_open_again(tmp_path: P
     run(main)
 
 
-def test_a_restored_node_seals_no_logs_of_which_it_may_lack_the_end(
+def test_a_restored_node_does_not_seal_logs_whose_end_it_may_lack(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The backup was taken while the end of a former key was still to come. It came since."""
+    """A former key was due to be revoked at the time of the backup, and has been since."""
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     acme, bell = realm.member("acme"), realm.member("bell")
 

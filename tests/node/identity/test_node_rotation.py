@@ -1,7 +1,5 @@
-"""Goal: keys rotate and records renew where no issuer's key lies, and nobody revoked comes back so.
-
-Method: nodes that joined with an invite, real streams; letters as a thief would write them.
-"""
+"""Rotation and renewal on nodes without the issuer's key, which never revive a revoked identity.
+The tests use invited nodes, real streams, and requests signed with stolen keys."""
 
 from __future__ import annotations
 
@@ -53,7 +51,7 @@ async def invited(folder: Path) -> AsyncIterator[tuple[Living, Living, Home]]:
             yield one, two, home
 
 
-def test_an_invited_node_and_its_agent_rotate_and_renew_by_their_issuers_node(
+def test_an_invited_node_and_its_agent_rotate_and_renew_through_the_issuer(
     tmp_path: Path,
 ) -> None:
     async def main() -> None:
@@ -77,7 +75,7 @@ def test_an_invited_node_and_its_agent_rotate_and_renew_by_their_issuers_node(
     run(main)
 
 
-def test_who_never_met_a_node_before_its_rotation_meets_it_afterwards(tmp_path: Path) -> None:
+def test_a_peer_can_first_meet_a_node_after_its_rotation(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     acme, bell = realm.member("acme"), realm.member("bell")
 
@@ -114,7 +112,7 @@ def test_nothing_acknowledged_is_lost_while_keys_rotate(tmp_path: Path) -> None:
     run(main)
 
 
-def test_an_old_key_ends_later_where_the_issuer_went_away_meanwhile(
+def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main() -> None:
@@ -139,7 +137,7 @@ def test_an_old_key_ends_later_where_the_issuer_went_away_meanwhile(
     run(main)
 
 
-def test_who_answers_first_with_anothers_revocation_leaves_no_old_key_standing(
+def test_an_impostor_that_answers_with_another_revocation_cannot_keep_an_old_key_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main() -> None:
@@ -157,7 +155,7 @@ def test_who_answers_first_with_anothers_revocation_leaves_no_old_key_standing(
     run(main)
 
 
-def test_without_its_issuers_node_a_rotation_changes_nothing_and_says_whom_it_needs(
+def test_without_the_issuer_a_rotation_changes_nothing_and_says_what_it_needs(
     tmp_path: Path,
 ) -> None:
     homes: list[Home] = []
@@ -180,7 +178,7 @@ def test_without_its_issuers_node_a_rotation_changes_nothing_and_says_whom_it_ne
     run(alone)
 
 
-def test_who_has_more_logs_than_a_seal_lists_keeps_its_key_and_opens_again(
+def test_a_node_with_too_many_logs_for_a_seal_keeps_its_key_and_can_reopen(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
@@ -196,7 +194,7 @@ def test_who_has_more_logs_than_a_seal_lists_keeps_its_key_and_opens_again(
             with pytest.raises(StateError, match="a seal can list at most 1"):
                 await one.call("rotate", name="node")
             assert core.own.key == key
-            # the last log comes behind it
+            # the last log is created after the check
             monkeypatch.setattr(identities, "seal_of", lambda reader, heads: [])
             assert not (await one.call("rotate", name="node"))["is_old_key_ended"]
             assert core.own.key != key
@@ -207,11 +205,11 @@ def test_who_has_more_logs_than_a_seal_lists_keeps_its_key_and_opens_again(
     run(main)
 
 
-# What the desk refuses.
+# Requests that the issuer refuses.
 
 
 class Thief:
-    """Who holds the whole keyring of the agent `scout`, and writes to the issuer's desk."""
+    """An attacker with the whole keyring of the agent `scout`, who sends requests to the issuer."""
 
     def __init__(self, one: Living, two: Living) -> None:
         self.issuer_service = one.node.issuer_service
@@ -243,7 +241,7 @@ class Thief:
         return countersigned(self.issuer_service, letter)
 
 
-def test_who_was_revoked_is_not_brought_back_by_the_key_it_committed_to(tmp_path: Path) -> None:
+def test_a_revoked_agent_cannot_return_with_its_precommitted_key(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
             thief = Thief(one, two)
@@ -257,7 +255,7 @@ def test_who_was_revoked_is_not_brought_back_by_the_key_it_committed_to(tmp_path
     run(main)
 
 
-def test_a_rotation_from_afar_changes_keys_and_nothing_else(tmp_path: Path) -> None:
+def test_a_remote_rotation_changes_only_the_keys(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
             thief = Thief(one, two)
@@ -286,7 +284,7 @@ def test_a_rotation_from_afar_changes_keys_and_nothing_else(tmp_path: Path) -> N
     run(main)
 
 
-def test_the_revealed_key_ends_the_generation_before_it_once_and_nobody_else(
+def test_the_revealed_key_revokes_only_the_previous_generation_and_only_once(
     tmp_path: Path,
 ) -> None:
     async def main() -> None:
@@ -311,7 +309,7 @@ def test_the_revealed_key_ends_the_generation_before_it_once_and_nobody_else(
     run(main)
 
 
-def test_who_stole_a_keyring_takes_no_memory_away_by_a_seal_that_lists_none(
+def test_a_keyring_thief_cannot_remove_memories_with_an_empty_seal(
     tmp_path: Path,
 ) -> None:
     async def main() -> None:
@@ -329,7 +327,7 @@ def test_who_stole_a_keyring_takes_no_memory_away_by_a_seal_that_lists_none(
     run(main)
 
 
-def test_another_organisations_word_on_an_old_key_leaves_no_old_key_standing(
+def test_a_foreign_revocation_of_an_old_key_does_not_prevent_the_real_one(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
@@ -359,7 +357,7 @@ def test_another_organisations_word_on_an_old_key_leaves_no_old_key_standing(
     run(main)
 
 
-def test_who_was_retired_has_no_next_generation(tmp_path: Path) -> None:
+def test_a_retired_agent_cannot_rotate(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, _, _):
             await one.call("rotate", name="me")

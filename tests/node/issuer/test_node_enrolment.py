@@ -1,4 +1,4 @@
-"""Goal: an invite serves once, to one, within its hours; nobody else can answer for its node."""
+"""An invite works once and only until it expires, and no other node can answer for the inviter."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def in_thread(action: Callable[[], object]) -> object:
     return await trio.to_thread.run_sync(action)
 
 
-def test_an_invite_serves_once_and_its_second_use_is_refused_and_logged(tmp_path: Path) -> None:
+def test_the_second_use_of_an_invite_is_refused_and_logged(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")
 
@@ -61,8 +61,8 @@ def test_an_invite_serves_once_and_its_second_use_is_refused_and_logged(tmp_path
     run(main)
 
 
-def test_who_joins_a_node_meets_it_whatever_its_ports_and_interfaces(tmp_path: Path) -> None:
-    """Streams go to a port of their own, and the joiner speaks IPv6 only."""
+def test_a_joiner_connects_to_the_inviter_whatever_its_ports_and_interfaces(tmp_path: Path) -> None:
+    """Streams use a separate port, and the joiner has only IPv6."""
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")
     apart = acme.settings(tls_port=free_port(), also_listen=("::1",))
@@ -79,7 +79,7 @@ def test_who_joins_a_node_meets_it_whatever_its_ports_and_interfaces(tmp_path: P
     run(main)
 
 
-def test_an_expired_or_cut_invite_is_refused_before_anything_is_made(
+def test_an_expired_or_truncated_invite_is_refused_before_anything_is_created(
     tmp_path: Path, skew: Skew
 ) -> None:
     realm = found(tmp_path, ("acme",))
@@ -101,7 +101,7 @@ def test_an_expired_or_cut_invite_is_refused_before_anything_is_made(
     assert not (tmp_path / "acme-2").exists()
 
 
-def test_an_impostor_at_the_invites_address_is_not_believed(tmp_path: Path) -> None:
+def test_an_impostor_at_the_invites_address_is_rejected(tmp_path: Path) -> None:
     one, other = tmp_path / "one", tmp_path / "other"
     one.mkdir()
     other.mkdir()
@@ -124,7 +124,7 @@ def test_an_impostor_at_the_invites_address_is_not_believed(tmp_path: Path) -> N
     assert not Home(tmp_path / "acme-2").exists
 
 
-def test_a_join_that_was_cut_off_says_the_same_letter_again(tmp_path: Path) -> None:
+def test_an_interrupted_join_repeats_the_same_request(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")
     texts: list[str] = []
@@ -150,7 +150,7 @@ def test_a_join_that_was_cut_off_says_the_same_letter_again(tmp_path: Path) -> N
     run(main)
 
 
-def test_nobody_at_the_address_is_said_with_a_hint(tmp_path: Path) -> None:
+def test_an_unreachable_inviter_gives_an_error_with_a_hint(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")
     texts: list[str] = []
@@ -165,7 +165,7 @@ def test_nobody_at_the_address_is_said_with_a_hint(tmp_path: Path) -> None:
     assert "hive up" in caught.value.hint
 
 
-def test_two_who_join_at_once_with_one_invite_do_not_both_get_in(
+def test_only_one_of_two_concurrent_joins_with_one_invite_succeeds(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
     realm = found(tmp_path, ("acme",))
@@ -190,7 +190,7 @@ def test_two_who_join_at_once_with_one_invite_do_not_both_get_in(
     assert sorted(outcomes) == ["NotPermitted", "in"]
 
 
-def test_a_node_that_joined_is_told_how_it_comes_by_an_agent(tmp_path: Path) -> None:
+def test_a_node_that_joined_is_told_how_to_get_an_agent(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")
 
@@ -208,7 +208,7 @@ def test_a_node_that_joined_is_told_how_it_comes_by_an_agent(tmp_path: Path) -> 
     run(main)
 
 
-def test_who_joins_after_a_roots_successors_is_shown_every_root(tmp_path: Path, skew: Skew) -> None:
+def test_a_joiner_receives_every_root_in_the_succession(tmp_path: Path, skew: Skew) -> None:
     initialise(tmp_path / "home", listen=address())
     home = Home(tmp_path / "home")
 
@@ -226,7 +226,7 @@ def test_who_joins_after_a_roots_successors_is_shown_every_root(tmp_path: Path, 
         run(partial(main, is_joined=number == 2))
 
 
-def test_an_invite_serves_though_the_root_has_a_successor_since(tmp_path: Path, skew: Skew) -> None:
+def test_an_invite_still_works_after_the_root_was_renewed(tmp_path: Path, skew: Skew) -> None:
     initialise(tmp_path / "home", listen=address())
 
     async def main() -> None:
@@ -243,7 +243,7 @@ def test_an_invite_serves_though_the_root_has_a_successor_since(tmp_path: Path, 
     run(main)
 
 
-def test_who_joins_by_a_clock_that_is_behind_is_told_so_and_joins_once_it_is_right(
+def test_a_joiner_with_a_slow_clock_is_told_so_and_joins_once_it_is_corrected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     acme, inviting = found(tmp_path, ("acme",)).member("acme"), threading.get_ident()

@@ -1,4 +1,4 @@
-"""Goal: a stolen key renews itself so often and no more. Method: its letters to a living desk."""
+"""A stolen key can be renewed only a limited number of times. The requests go to a live issuer."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ def laptop(tmp_path: Path) -> Home:
 
 
 def bounded(node: Node, **bounds: int) -> None:
-    """Gives the desk other bounds."""
+    """Changes the issuer's limits."""
     node.issuer_service.allowance = IssuanceLimit(
         node.peer.core.trust, IssuanceLimitConfig(**bounds)
     )
 
 
 async def renewed(node: Node, name: str, times: int) -> tuple[int, str]:
-    """How often a thief of the agent's key is given a new record, and why no more."""
+    """How many renewals a stolen agent key gets, and the reason for the first refusal."""
     newest = node.renewal.agents()[name].id
     for granted in range(times):
         letter = agent_renewal(node.signers.named(f"agent-{name}"), newest)
@@ -45,7 +45,7 @@ async def renewed(node: Node, name: str, times: int) -> tuple[int, str]:
 
 
 async def copied(node: Node, times: int) -> tuple[int, str]:
-    """How many new identities a thief of the node's key is given, and why no more."""
+    """How many new identities a stolen node key gets, and the reason for the first refusal."""
     own = node.peer.core.own.record
     for granted in range(times):
         reply, record = node.issuer_service.renew(rebirth(node.keyring, own, FreshKeys.draw()))
@@ -55,9 +55,7 @@ async def copied(node: Node, times: int) -> tuple[int, str]:
     return times, ""
 
 
-def test_a_stolen_agent_key_is_renewed_so_often_a_day_and_no_more(
-    tmp_path: Path, skew: Skew
-) -> None:
+def test_renewals_of_a_stolen_agent_key_are_limited_per_day(tmp_path: Path, skew: Skew) -> None:
     home = laptop(tmp_path)
     most = IssuanceLimitConfig().identity_count_max
 
@@ -86,7 +84,7 @@ def test_a_stolen_agent_key_is_renewed_so_often_a_day_and_no_more(
     run(next_day)
 
 
-def test_without_an_allowance_a_stolen_key_is_renewed_for_ever(tmp_path: Path) -> None:
+def test_without_the_limit_a_stolen_key_is_renewed_for_ever(tmp_path: Path) -> None:
     home = laptop(tmp_path)
 
     async def main() -> None:
@@ -118,7 +116,7 @@ async def _spent(one: Living) -> None:
     bounded(one.node, org_count_max=6)  # the node, me, ann and bob have one each
 
 
-def test_many_stolen_keys_together_are_given_no_more_than_their_organisations_share(
+def test_many_stolen_keys_together_are_limited_by_their_organisations_quota(
     tmp_path: Path,
 ) -> None:
     home = laptop(tmp_path)

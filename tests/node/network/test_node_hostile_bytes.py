@@ -1,4 +1,4 @@
-"""Goal: whatever bytes arrive on a live node's ports, it counts, drops and goes on."""
+"""A live node counts and drops any garbage that arrives on its ports."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def junk(count: int, largest: int) -> Iterator[bytes]:
         yield bytes([number % 8]) + piece[1:] if number % 2 and piece else piece
 
 
-def test_twenty_thousand_datagrams_of_anything_are_counted_and_dropped(
+def test_twenty_thousand_random_datagrams_are_counted_and_dropped(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
@@ -73,7 +73,7 @@ def anything_over_tls(target: tuple[str, int]) -> None:
             stream.sendall(length.to_bytes(4, "big") + piece)
 
 
-def test_anything_on_the_stream_port_is_counted_and_dropped(
+def test_garbage_on_the_stream_port_is_counted_and_dropped(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
     realm = found(tmp_path, ("acme",))
@@ -91,7 +91,7 @@ def test_anything_on_the_stream_port_is_counted_and_dropped(
     assert "Traceback" not in victim.stderr
 
 
-def test_strangers_who_only_connect_leave_a_node_the_descriptors_that_it_needs(
+def test_idle_anonymous_connections_cannot_exhaust_the_nodes_file_descriptors(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
     realm = found(tmp_path, ("acme",))

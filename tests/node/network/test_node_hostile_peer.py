@@ -1,4 +1,4 @@
-"""Goal: what a hostile enrolled peer sends over its real stream is refused, counted, not kept."""
+"""Invalid deltas from a hostile enrolled peer are refused, counted and not stored."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ Make = Callable[["Hostile"], bytes]
 
 
 class Hostile(Intruder):
-    """corp's node in the hands of somebody who signs what it likes with corp's agent."""
+    """corp's node under an attacker who can sign anything with its agent's key."""
 
     def __init__(self, node: Node, victim: Node) -> None:
         super().__init__(node, victim.peer.core.own.peer)
@@ -72,7 +72,7 @@ CASES: list[tuple[str, Make]] = [
 ]
 
 
-def test_deltas_that_fail_a_step_are_refused_counted_neither_kept_nor_passed_on(
+def test_deltas_that_fail_a_check_are_counted_and_neither_stored_nor_forwarded(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path)
@@ -105,7 +105,7 @@ async def until_counted(node: Living, reason: str, before: int) -> None:
 
 
 async def check_aftermath(acme: Living, bell: Living, fair: Delta) -> None:
-    """Steps in log and metrics agree, the sender paid, others saw only what is good."""
+    """Checks that log and metrics agree, the sender was charged, and no bad delta spread."""
     for line in acme.logged("refused"):
         assert line["step"] >= 1
     health = {p["name"]: p["health_permille"] for p in (await acme.call("peers"))["peers"]}
@@ -117,7 +117,7 @@ async def check_aftermath(acme: Living, bell: Living, fair: Delta) -> None:
     await until(lambda: bell.holds(written), "acme goes on")
 
 
-def test_a_fork_is_proven_told_to_everybody_and_ended_by_a_new_generation(
+def test_a_fork_is_proven_to_all_peers_and_ended_by_a_key_rotation(
     tmp_path: Path,
 ) -> None:
     realm = found(tmp_path)

@@ -1,6 +1,5 @@
-"""Goal: a quiet node needs no streams, and nobody notices. Method: nodes in this process with real
-sockets, whose links rest after a moment.
-"""
+"""Idle links close their streams without affecting the protocol. The nodes use real sockets and a
+short idle timeout."""
 
 from __future__ import annotations
 
@@ -26,7 +25,7 @@ def _links_rest_soon(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def is_at_rest(nodes: Sequence[Living]) -> bool:
-    """Whether all of these have links, and none a stream."""
+    """Whether all these nodes have links but no open stream."""
     links = [each.node.driver.links for each in nodes]
     return all(each is not None and 0 < len(each.peers) == each.resting_count for each in links)
 
@@ -35,7 +34,7 @@ async def until_at_rest(nodes: Sequence[Living]) -> None:
     await until(lambda: is_at_rest(nodes), "no stream is left")
 
 
-def test_what_is_written_after_a_rest_reaches_the_other_at_once(tmp_path: Path) -> None:
+def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
 
     async def main() -> None:
@@ -75,7 +74,7 @@ def test_two_nodes_stay_fresh_for_minutes_without_a_stream(tmp_path: Path, skew:
     run(main)
 
 
-def test_a_resting_link_to_a_node_that_restarted_is_made_anew(tmp_path: Path) -> None:
+def test_a_resting_link_to_a_restarted_node_is_reestablished(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
 
@@ -93,7 +92,9 @@ def test_a_resting_link_to_a_node_that_restarted_is_made_anew(tmp_path: Path) ->
     run(main)
 
 
-def test_a_revoked_node_hears_so_over_a_resting_link_and_loses_it(tmp_path: Path) -> None:
+def test_a_revoked_node_learns_of_it_over_a_resting_link_and_is_disconnected(
+    tmp_path: Path,
+) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = realm.member("acme"), realm.member("bell"), realm.member("bell", "bell-2")
 

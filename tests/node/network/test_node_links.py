@@ -1,4 +1,4 @@
-"""Streams to peers: where they are accepted, and what who is thrown out still hears."""
+"""Links to peers: listening, resting, reopening and retirement."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ CONFIG = LinkConfig()
 REST_S = CONFIG.rest_after_us / SECOND_US
 
 
-def test_a_port_on_which_somebody_listens_is_not_taken_for_streams() -> None:
+def test_a_port_in_use_is_not_chosen_for_streams() -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
         other.listen()
@@ -39,7 +39,7 @@ def test_a_port_on_which_somebody_listens_is_not_taken_for_streams() -> None:
 
 
 class End:
-    """One node's links, and what they tell its peer."""
+    """One node's links, and the events that they post."""
 
     def __init__(self, network: LoopbackNetwork, name: bytes, dials=None) -> None:
         node, org = Inception(name * 32), Inception(b"o" * 32)
@@ -47,12 +47,12 @@ class End:
         self.own = own = StreamPeer(node, org, RecordId(name * 32))
         self.events: list[ev.Event] = []
         self.others: dict[PeerId, End] = {}
-        """Whom it reaches by datagram, for a stream to be asked for."""
+        """The ends that it can ask for a stream by datagram."""
         self.carrier = LoopbackStreams(network, StreamConfig(), (self.host, 1), own)
         self.links = Links(self.carrier, self._post, self._has_room, self._at_desk, CONFIG, dials)
 
     def _post(self, event: ev.Event) -> None:
-        """Keeps it; a missing stream is seen to as `neighbours` would."""
+        """Records the event, and reopens a missing stream as `Neighbours` would."""
         self.events.append(event)
         other = self.others.get(event.peer) if isinstance(event, ev.StreamMissed) else None
         if isinstance(event, ev.StreamMissed) and other is not None:
@@ -69,14 +69,14 @@ class End:
 
     @property
     def heard(self) -> list[bytes]:
-        """The frames that its peer was given."""
+        """The frames delivered to its peer."""
         return [
             each.untrusted_payload for each in self.events if isinstance(each, ev.FrameReceived)
         ]
 
     @property
     def news(self) -> list[type[ev.Event]]:
-        """What its peer was told of links."""
+        """The link events delivered to its peer."""
         kinds = (ev.StreamOpened, ev.StreamClosed)
         return [type(each) for each in self.events if isinstance(each, kinds)]
 
@@ -93,7 +93,7 @@ async def linked(nursery: trio.Nursery) -> tuple[End, End]:
     return here, there
 
 
-def test_who_is_retired_hears_what_was_said_before_and_nothing_after() -> None:
+def test_a_retired_peer_receives_the_queued_frames_and_no_later_ones() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:
             here, there = await linked(nursery)
@@ -138,7 +138,7 @@ def test_a_stream_that_this_end_closed_does_not_count_as_broken() -> None:
 
 
 @pytest.mark.parametrize("is_dialler", [True, False])
-def test_a_quiet_link_rests_and_its_next_frame_opens_a_stream_unnoticed(is_dialler: bool) -> None:
+def test_an_idle_link_rests_and_its_next_frame_reopens_the_stream(is_dialler: bool) -> None:
     async def body(here: End, there: End) -> None:
         sender, receiver = (here, there) if is_dialler else (there, here)
         said = [bytes([9, number]) for number in range(50)]
@@ -156,7 +156,7 @@ def test_a_quiet_link_rests_and_its_next_frame_opens_a_stream_unnoticed(is_diall
 
 def test_a_link_that_is_used_does_not_rest_and_loses_nothing() -> None:
     async def body(here: End, there: End) -> None:
-        for number in range(200):  # about the moment at which it would rest, ever again
+        for number in range(200):  # repeatedly, close to the moment at which it would rest
             sender, receiver = (here, there) if number % 2 else (there, here)
             sender.links.send(receiver.peer, bytes([9, number]))
             await trio.sleep(REST_S * (0.9 + number / 400))
@@ -168,7 +168,7 @@ def test_a_link_that_is_used_does_not_rest_and_loses_nothing() -> None:
 
 
 @pytest.mark.parametrize("is_dialler", [True, False])
-def test_a_link_over_which_only_one_end_talks_stays(is_dialler: bool) -> None:
+def test_a_link_with_traffic_in_only_one_direction_stays_open(is_dialler: bool) -> None:
     async def body(here: End, there: End) -> None:
         sender, receiver = (here, there) if is_dialler else (there, here)
         said = [bytes([9, number]) for number in range(60)]
@@ -181,7 +181,7 @@ def test_a_link_over_which_only_one_end_talks_stays(is_dialler: bool) -> None:
     at_rest(body)
 
 
-def test_who_talks_on_when_a_link_is_to_rest_does_not_hold_back_what_waits_here() -> None:
+def test_a_peer_that_keeps_sending_on_a_closing_stream_cannot_block_the_outbox() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:
             network = LoopbackNetwork()
@@ -200,7 +200,7 @@ def test_who_talks_on_when_a_link_is_to_rest_does_not_hold_back_what_waits_here(
 
 
 async def _talks_on(stream: FrameStream) -> None:
-    """Agrees to a link, is quiet until it is to rest, and never lets it."""
+    """Completes the handshake, waits until the link starts to close, then keeps sending."""
     await stream.send(await stream.receive() or b"")
     while await stream.receive() != b"":
         pass
@@ -209,7 +209,7 @@ async def _talks_on(stream: FrameStream) -> None:
         await trio.sleep(1)
 
 
-def test_a_flood_of_signs_of_life_is_paid_for() -> None:
+def test_a_flood_of_keepalives_is_charged_to_its_sender() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:
             network = LoopbackNetwork()
@@ -225,7 +225,7 @@ def test_a_flood_of_signs_of_life_is_paid_for() -> None:
     trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
-def test_who_opens_streams_and_greets_on_none_holds_one_place() -> None:
+def test_a_peer_holds_at_most_one_pending_handshake() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:
             network = LoopbackNetwork()
@@ -243,7 +243,7 @@ def test_who_opens_streams_and_greets_on_none_holds_one_place() -> None:
 
 
 async def _only_listens(stream: FrameStream) -> None:
-    """Agrees to a link, and says a hundred times that it listens."""
+    """Completes the handshake and sends a hundred keepalives."""
     held = await stream.receive() or b""
     await stream.send(held)
     for _ in range(100):
@@ -252,10 +252,10 @@ async def _only_listens(stream: FrameStream) -> None:
 
 
 @pytest.mark.parametrize("is_dialler", [True, False])
-def test_whose_other_end_forgot_the_link_greets_it_anew(is_dialler: bool) -> None:
+def test_a_link_that_the_other_end_forgot_starts_anew(is_dialler: bool) -> None:
     async def body(here: End, there: End) -> None:
         sender, receiver = (here, there) if is_dialler else (there, here)
-        receiver.links.close(sender.peer)  # as a restart does, and nobody is told
+        receiver.links.close(sender.peer)  # like a restart: the other end is not told
         sender.links.attempt(receiver.peer)
         await trio.sleep(1)
         anew = [ev.StreamOpened, ev.StreamClosed, ev.StreamOpened]
@@ -265,7 +265,7 @@ def test_whose_other_end_forgot_the_link_greets_it_anew(is_dialler: bool) -> Non
 
 
 @pytest.mark.parametrize("is_dialler", [True, False])
-def test_a_resting_link_to_who_is_gone_ends_when_it_is_tried(is_dialler: bool) -> None:
+def test_a_resting_link_to_a_departed_peer_ends_when_it_is_tried(is_dialler: bool) -> None:
     async def body(here: End, there: End) -> None:
         sender, gone = (here, there) if is_dialler else (there, here)
         sender.others.clear()
@@ -277,7 +277,7 @@ def test_a_resting_link_to_who_is_gone_ends_when_it_is_tried(is_dialler: bool) -
     at_rest(body)
 
 
-def test_a_link_that_rests_very_long_is_tried_by_itself() -> None:
+def test_a_link_that_rests_too_long_reconnects() -> None:
     async def body(here: End, there: End) -> None:
         there.links.close(here.peer)
         await trio.sleep(CONFIG.rest_longest_us / SECOND_US + REST_S)
@@ -286,7 +286,7 @@ def test_a_link_that_rests_very_long_is_tried_by_itself() -> None:
     at_rest(body)
 
 
-def test_a_resting_link_ends_with_the_record_of_its_other_end() -> None:
+def test_a_resting_link_ends_when_the_peers_record_does() -> None:
     async def body(here: End, there: End) -> None:
         here.links.close_ended(lambda end: end.inception != there.node)
         there.links.retire(here.peer)

@@ -1,4 +1,4 @@
-"""Goal: a node finds its federation by addresses, by a name, and by the peers of its last run."""
+"""A node finds its federation by address, by DNS name and through the peers of its last run."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from hive.wire.ids import Inception, PeerId
 
 
 class Names(trio.abc.HostnameResolver):
-    """A name server that knows what a test tells it."""
+    """A mock resolver."""
 
     def __init__(self) -> None:
         self.known: dict[str, list[str]] = {}
@@ -66,7 +66,7 @@ def gathered(names: Names, acquaintances: PeerCache, clock: Any = None) -> tuple
     return trio.run(main, clock=clock)
 
 
-def test_addresses_names_and_remembered_peers_are_all_greeted(tmp_path: Path, names: Names) -> None:
+def test_addresses_names_and_cached_peers_are_all_contacted(tmp_path: Path, names: Names) -> None:
     names.known["seed.example"] = ["192.0.2.1", "2001:db8::1"]
     found, _ = made(tmp_path, "198.51.100.1:7440", "seed.example:7441", "198.51.100.2:1")
     found.remember([("203.0.113.5", 9), ("2001:db8::9", 10)])
@@ -80,7 +80,7 @@ def test_addresses_names_and_remembered_peers_are_all_greeted(tmp_path: Path, na
     )
 
 
-def test_a_name_is_asked_anew_and_its_last_answer_is_kept(tmp_path: Path, names: Names) -> None:
+def test_a_name_is_resolved_again_and_its_last_answer_is_kept(tmp_path: Path, names: Names) -> None:
     found, written = made(tmp_path, "seed.example:1")
     assert gathered(names, found) == ()
     assert json.loads(written.getvalue())["event"] == "name_unresolved"
@@ -92,7 +92,7 @@ def test_a_name_is_asked_anew_and_its_last_answer_is_kept(tmp_path: Path, names:
     assert gathered(names, found) == (("192.0.2.2", 1),)
 
 
-def test_whom_a_node_greets_is_said_with_the_names_that_stand_for_nobody(
+def test_the_list_of_contacted_addresses_marks_unresolved_names(
     tmp_path: Path, names: Names
 ) -> None:
     found, _ = made(tmp_path, "192.0.2.1:1", "gone.example:1", "seed.example:1")
@@ -103,7 +103,7 @@ def test_whom_a_node_greets_is_said_with_the_names_that_stand_for_nobody(
     assert found.greeted == (*seeds, "[2001:db8::9]:10")
 
 
-def test_a_resolver_that_hangs_delays_nobody_else_for_long(tmp_path: Path, names: Names) -> None:
+def test_a_hanging_lookup_does_not_delay_the_others_for_long(tmp_path: Path, names: Names) -> None:
     names.known["seed.example"] = ["192.0.2.1"]
     found, _ = made(tmp_path, "hangs.example:1", "seed.example:1")
     clock = trio.testing.MockClock(autojump_threshold=0)
@@ -117,7 +117,7 @@ def test_what_a_name_resolves_to_is_bounded_and_numeric(tmp_path: Path, names: N
     assert names.asked == ["seed.example"]
 
 
-def test_the_file_of_peers_is_bounded_and_damage_in_it_stops_nobody(tmp_path: Path) -> None:
+def test_the_peers_file_is_bounded_and_damage_in_it_is_ignored(tmp_path: Path) -> None:
     found, _ = made(tmp_path)
     assert found.remembered() == []
     found.remember([(f"192.0.2.{n}", 1) for n in range(99)])
@@ -128,7 +128,7 @@ def test_the_file_of_peers_is_bounded_and_damage_in_it_stops_nobody(tmp_path: Pa
     assert found.remembered() == [("192.0.2.1", 7)]
 
 
-def test_names_in_the_file_of_peers_are_never_resolved() -> None:
+def test_names_in_the_peers_file_are_never_resolved() -> None:
     assert parsed(["seed.example:1", "192.0.2.1:1"]) == [("192.0.2.1", 1)]
 
 
@@ -147,7 +147,7 @@ def test_names_in_the_file_of_peers_are_never_resolved() -> None:
         "",
     ],
 )
-def test_what_is_neither_address_nor_name_is_refused_with_a_hint(text: str) -> None:
+def test_an_invalid_seed_is_refused_with_a_hint(text: str) -> None:
     with pytest.raises(ConfigError) as caught:
         parse_seed(text)
     assert caught.value.hint
@@ -159,7 +159,7 @@ def test_seeds_are_addresses_or_names() -> None:
     assert parse_seed("[::1]:7440") == ("::1", 7440)
 
 
-def test_a_node_on_every_interface_with_a_named_seed_announces_the_way_to_it(
+def test_a_wildcard_listener_announces_the_interface_that_reaches_its_named_seed(
     tmp_path: Path, names: Names
 ) -> None:
     home = founded(tmp_path, ("acme",), 1).member("acme")
@@ -180,10 +180,10 @@ def test_a_node_on_every_interface_with_a_named_seed_announces_the_way_to_it(
     run(main)
 
 
-def test_a_seed_that_moved_is_found_by_its_name_though_it_knows_nobody(
+def test_a_seed_that_moved_is_found_by_name_although_it_knows_no_peers(
     tmp_path: Path, names: Names, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As each night behind a line that gets another address, where no call reaches the other."""
+    """A dynamic address has changed, and neither side can reach the other's old one."""
     monkeypatch.setattr(node_module, "CHECK_INTERVAL_S", 0.5)
     realm = founded(tmp_path, ("acme", "bell"), 1)
     seed, laptop = realm.member("acme"), realm.member("bell")
@@ -203,8 +203,8 @@ def test_a_seed_that_moved_is_found_by_its_name_though_it_knows_nobody(
     run(main)
 
 
-def test_who_is_killed_soon_after_its_first_meeting_finds_the_others_again(tmp_path: Path) -> None:
-    """The first node of all was told of nobody, and nobody hears where it is now."""
+def test_a_node_killed_soon_after_its_first_contact_finds_its_peers_again(tmp_path: Path) -> None:
+    """The first node has no seeds, and the others do not know its new address."""
     realm = founded(tmp_path, ("acme", "bell"), 1)
     first, second = realm.member("acme"), realm.member("bell")
 
@@ -237,10 +237,10 @@ def test_doctor_names_a_node_that_reaches_none_of_the_others(tmp_path: Path, ske
     run(main)
 
 
-def test_who_answered_once_for_a_name_server_does_not_keep_a_node_to_itself(
+def test_one_forged_dns_answer_does_not_isolate_a_node_for_ever(
     tmp_path: Path, names: Names, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It sends the node to an attested peer that names nobody else, and is gone."""
+    """The forged answer points to an attested peer that introduces no others."""
     monkeypatch.setattr(node_module, "CHECK_INTERVAL_S", 0.5)
     monkeypatch.setattr(peer_cache, "NAMES_INTERVAL_S", 1)
     realm = founded(tmp_path, ("acme", "bell"), 1)
@@ -266,10 +266,10 @@ def test_who_answered_once_for_a_name_server_does_not_keep_a_node_to_itself(
 
 
 @pytest.mark.parametrize("are_old_ones_dead", [True, False])
-def test_the_peers_of_last_time_are_those_that_live_and_of_every_organisation(
+def test_the_peer_cache_prefers_live_peers_and_covers_every_organisation(
     tmp_path: Path, are_old_ones_dead: bool
 ) -> None:
-    """Else who comes first and in numbers, or is long gone, is all that a restarted node greets."""
+    """Otherwise a restarted node might try only early, numerous or dead peers."""
     home = founded(tmp_path, ("acme",), 1).member("acme")
     late = ("203.0.113.5", 7440)
 
@@ -292,8 +292,8 @@ def test_the_peers_of_last_time_are_those_that_live_and_of_every_organisation(
     run(main)
 
 
-def test_a_seed_that_answers_from_another_of_its_addresses_is_met(tmp_path: Path) -> None:
-    """The kernel chooses where an answer leaves from: hosts with aliases, and most with IPv6."""
+def test_a_seed_that_answers_from_another_of_its_addresses_is_accepted(tmp_path: Path) -> None:
+    """The kernel chooses the source address on hosts with aliases, and on most with IPv6."""
     realm = founded(tmp_path, ("acme", "bell"), 1)
     seed, other = realm.member("acme"), realm.member("bell")
     alias = f"127.0.0.9:{seed.settings().udp_port}"
