@@ -242,7 +242,7 @@ def test_an_impostor_that_answers_with_an_old_record_does_not_block_the_issuer(
             node, agents = one.node, one.node.renewal.agents
             former = agents()["me"]
             skew.ms += 13 * HOUR_MS
-            await node.renew_what_is_due()
+            await node.renewer.renew_what_is_due()
             current = agents()["me"]
             assert current.id != former.id
             skew.ms += 13 * HOUR_MS
@@ -253,7 +253,9 @@ def test_an_impostor_that_answers_with_an_old_record_does_not_block_the_issuer(
                 format_address(node.tls_address),
             ]
             letter = agent_renewal(node.signers.named("agent-me"), current.id)
-            reply, _ = await ask_for_renewal(places, letter, partial(node.renews, letter))
+            reply, _ = await ask_for_renewal(
+                places, letter, partial(node.renewer.admits_successor, letter)
+            )
             assert reply is not None
             assert parse_untrusted(reply.records[-1]).id not in (former.id, current.id)
 
@@ -338,10 +340,10 @@ def test_a_stream_closes_when_the_peers_record_ends(tmp_path: Path, skew: Skew) 
             assert links is not None
             stream = links._links[peer].stream
             assert stream.peer is not None
-            links.close_ended(one.node.still_counts)
+            links.close_ended(one.node.listener.has_live_record)
             skew.ms = 30 * 24 * HOUR_MS
-            assert not one.node.still_counts(stream.peer)
-            links.close_ended(one.node.still_counts)
+            assert not one.node.listener.has_live_record(stream.peer)
+            links.close_ended(one.node.listener.has_live_record)
             skew.ms = 0
             await until(
                 lambda: links._links.get(peer) is None or links._links[peer].stream is not stream,

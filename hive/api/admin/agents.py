@@ -280,7 +280,7 @@ async def renew_agent(node: Node, name: str) -> View:
     signed = own_agent(node, name)
     signer = node.signers.named(AGENT_PREFIX + name)
     letter = await trio.to_thread.run_sync(agent_renewal, signer, signed.id)
-    reply, heard = await node.answer_to(letter)
+    reply, heard = await node.renewer.request(letter)
     if reply is None:
         raise ungranted(f"{name!r} was not renewed", heard)
     await admit_own(node, reply.records)

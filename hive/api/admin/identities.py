@@ -172,9 +172,9 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
             node.keyring.promote(key_name)
     node.signers.refresh()
     if name == NODE:
-        node.take_up(reply.leaf)
+        node.renewer.adopt(reply.leaf)
         if await node.certificate.reissue_in_device():
-            node.present_identity()
+            node.listener.present_identity()
     return await _seal_old_key(node, name, key_name, revealed)
 
 

@@ -86,7 +86,7 @@ async def _fetch(node: Node, source: LmdbReader | None, patience_s: int) -> None
             if least is None or count < least:
                 least, scope.deadline = count, trio.current_time() + patience_s
             if source is not None:
-                await node.admit_some([*filter(None, map(source.record, left.records))])
+                await node.admit([*filter(None, map(source.record, left.records))])
                 for id in node.scrubber.damaged_ids():
                     if (held := source.delta(id)) and not is_damaged(held.delta):
                         await node.driver.ask(Import((held.delta.to_bytes(),)))

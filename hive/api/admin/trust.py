@@ -173,7 +173,7 @@ async def admit_records(call: Call, records: Sequence[str]) -> View:
     envelopes = [_decoded(record, "a record") for record in records]
     new = sum(call.node.trust.recalled(parse_untrusted(each).id) is None for each in envelopes)
     outcomes = await call.node.admit(envelopes)
-    await call.node.renew_what_is_due()
+    await call.node.renewer.renew_what_is_due()
     return {"outcomes": list(outcomes), "new": new}
 
 

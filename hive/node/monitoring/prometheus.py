@@ -412,7 +412,7 @@ def _transport(node: Node) -> Iterator[MetricFamily]:
         "counter",
         "Accepted streams that ended early, by reason.",
         "reason",
-        {end.value: node.streams.ends[end] for end in StreamEnd},
+        {end.value: node.listener.streams.ends[end] for end in StreamEnd},
     )
 
 

@@ -219,7 +219,7 @@ def metrics(node: Node) -> View:
     if node.driver.datagrams is not None:
         drops = node.driver.datagrams.machine.drops
         found["datagram_drops"] = {reason.value: count for reason, count in drops.items()}
-    found["stream_ends"] = {end.value: count for end, count in node.streams.ends.items()}
+    found["stream_ends"] = {end.value: count for end, count in node.listener.streams.ends.items()}
     return found
 
 

@@ -263,7 +263,7 @@ def test_retention_counts_from_the_original_and_the_keep_period_ends(home, skew)
         skew.ms = hours * 3_600_000
         async with living(home) as one:
             scene = Scene(one)
-            await one.node.renew_what_is_due()
+            await one.node.renewer.renew_what_is_due()
             await until(lambda: one.is_settled, "freshness")
             if hours == 12:
                 await scene.call("cut_off_restore", ids=ids[:1])

@@ -122,7 +122,7 @@ def test_the_least_recently_used_agent_is_unloaded_and_loaded_again(home, monkey
         assert one.node.agents.active_count == 2
         assert len(one.node.peer.core.trust.records_of(AgentRecord)) <= 7
         skew.ms += agents.IDLE_AFTER_MS + 1
-        await one.node.renew_what_is_due()
+        await one.node.renewer.renew_what_is_due()
         assert one.node.agents.active_count == 0
 
     on_node(home, use)
@@ -177,7 +177,7 @@ def test_idle_agents_are_renewed_after_the_issuer_key_rotates(home):
     async def rotate(one):
         await one.call("agent_issue_many", items=items(2))
         await one.call("org_rotate", key="issuer")
-        await one.node.renew_what_is_due()
+        await one.node.renewer.renew_what_is_due()
         assert not one.node.agents.is_leaving_former_issuer
         for name in ("u000", "u001"):
             chain = one.node.peer.core.trust.chain_of(one.node.agents.signed(name).id)

@@ -115,7 +115,7 @@ def test_a_running_node_can_write_after_its_clock_was_ahead_and_is_corrected(
             core = node.node.peer.core
             for ahead_ms in (int(days * 24) * HOUR_MS, HOUR_MS):
                 skew.ms = ahead_ms
-                await node.node.renew_what_is_due()
+                await node.node.renewer.renew_what_is_due()
             await until(lambda: core.freshness.is_fresh(clocks.read()), "it hears its own issuer")
             assert (await node.call("remember", text="it is right again"))["sequence"] == 1
 
@@ -270,10 +270,10 @@ def test_repeated_renewal_checks_renew_only_once(tmp_path: Path, skew: Skew) -> 
     async def main() -> None:
         async with living(Home(tmp_path / "home"), is_online=False) as node:
             skew.ms = 401 * 24 * HOUR_MS
-            await node.node.renew_what_is_due()
+            await node.node.renewer.renew_what_is_due()
             count = len(list(node.node.store.records()))
             for _ in range(3):
-                await node.node.renew_what_is_due()
+                await node.node.renewer.renew_what_is_due()
             assert len(list(node.node.store.records())) == count
 
     run(main)

@@ -28,10 +28,10 @@ from hive.errors import NotPermitted
 from hive.federation.file import founded_of
 from hive.federation.renewal import renewed_issuer
 from hive.node import clocks
-from hive.node import node as node_module
 from hive.node.home import Home, initialise
 from hive.node.identity.records import agent_renewal
 from hive.node.monitoring.prometheus import exposition
+from hive.node.network import listener
 from hive.trust.envelope import parse_untrusted
 from hive.trust.keys import Ed25519Key
 from hive.trust.records import IssuerRecord
@@ -238,7 +238,7 @@ def test_streams_reopen_under_renewed_records_without_loss(
 ) -> None:
     """The clock starts a day ago and the nodes renew as they open, so the certificates expire soon
     afterwards in real time, which TLS uses."""
-    monkeypatch.setattr(node_module, "CHECK_INTERVAL_S", 0.5)
+    monkeypatch.setattr(listener, "CHECK_INTERVAL_S", 0.5)
     skew.ms = -2 * DAY_MS
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]
@@ -356,7 +356,7 @@ def test_provenance_is_shown_after_its_record_was_evicted_from_memory(
             trust._config = TrustConfig(leaf_count_max=4)
             for day in range(1, 5):
                 skew.ms = day * DAY_MS
-                await node.node.renew_what_is_due()
+                await node.node.renewer.renew_what_is_due()
             shown = (await node.call("show", id=told["id"]))["chain"]
             assert trust.signed(RecordId(bytes.fromhex(shown[-1]["id"]))) is None
             assert [link["kind"] for link in shown] == ["root", "org", "issuer", "agent"]
@@ -377,7 +377,7 @@ def test_a_client_with_an_evicted_record_is_given_the_newest_one(
             first = renewal.agents()["me"].id
             for day in range(1, 5):
                 skew.ms = day * DAY_MS
-                await node.node.renew_what_is_due()
+                await node.node.renewer.renew_what_is_due()
             assert trust.signed(first) is None
             letter = agent_renewal(node.node.signers.named("agent-me"), first)
             reply, _ = node.node.issuer_service.renew(letter)

@@ -128,7 +128,7 @@ def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
             assert not (await two.call("rotate", name="scout"))["is_old_key_ended"]
             assert two.logged("former_key_stands")
             monkeypatch.setattr(one.node.issuer_service, "answer", granting)
-            await two.node.renew_what_is_due()
+            await two.node.renewer.renew_what_is_due()
             new = member(two.node, "agent-scout")
             assert new is not None
             assert end_of(two.node.peer.core.trust, new.record)

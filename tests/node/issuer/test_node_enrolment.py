@@ -233,7 +233,7 @@ def test_an_invite_still_works_after_the_root_was_renewed(tmp_path: Path, skew: 
         async with living(Home(tmp_path / "home")) as one:
             text = (await one.call("invite", name="two"))["invite"]
             skew.ms += 2 * HOUR_MS
-            await one.node.renew_what_is_due()
+            await one.node.renewer.renew_what_is_due()
             root = one.node.peer.core.trust.root
             assert root is not None
             assert root.record.number == 1

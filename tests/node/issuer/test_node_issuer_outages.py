@@ -84,7 +84,7 @@ def test_a_standby_renews_nodes_and_agents_and_keeps_them_fresh(tmp_path, skew):
             await until(lambda: sum(bool(each.record) for _, each in known.items()) == 2, "peers")
         skew.ms = 0
         async with federation(standby, worker) as (two, three):
-            await three.node.renew_what_is_due()
+            await three.node.renewer.renew_what_is_due()
             written = await three.call("remember", text="otters", namespace="acme")
             await until(lambda: two.holds(written["id"]), "replication")
             plan = await two.call("revoke", name="worker", dry_run=True)
@@ -188,7 +188,7 @@ def test_an_expired_node_finds_its_issuer_at_a_new_address(tmp_path, skew, moved
         flags["bootstrap"] = (f"127.0.0.1:{second.settings().udp_port}",)
         async with living(second) as two, living(first, udp_port=port, **flags):
             await until(lambda: len(two.node.peer.handshakes.known), "a greeting")
-            await two.node.renew_what_is_due()
+            await two.node.renewer.renew_what_is_due()
             assert min(seconds_left(two).values()) > 23 * 3_600
 
     run(main)

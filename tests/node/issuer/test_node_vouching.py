@@ -39,8 +39,8 @@ def test_records_carry_the_epoch_and_old_nodes_get_none(tmp_path, skew):
                 letter = node_renewal(node.keyring, node.peer.core.own.record)
                 bare = await exchange(format_address(one.node.tls_address), letter.to_body())
                 assert "upgrade hive" in RenewalReply.from_body_untrusted(bare).refusal
-                reply, _ = await node.answer_to(letter)
-                await node.take_renewal(reply)
+                reply, _ = await node.renewer.request(letter)
+                await node.renewer.accept(reply)
                 assert epoch_of(node) == second
 
                 skew.ms = 25 * HOUR_MS

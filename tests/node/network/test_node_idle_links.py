@@ -11,7 +11,7 @@ import pytest
 from node_world import Living, Skew, federation, found, living, run, settled, until
 
 from hive.node import clocks
-from hive.node import node as node_module
+from hive.node.network import listener
 from hive.node.network.links import LinkConfig
 from hive.wire.clock import MILLISECOND_US
 
@@ -21,7 +21,7 @@ STEP_MS = 5_000
 @pytest.fixture(autouse=True)
 def _links_rest_soon(monkeypatch: pytest.MonkeyPatch) -> None:
     config = LinkConfig(rest_after_us=400 * MILLISECOND_US, wake_interval_us=200 * MILLISECOND_US)
-    monkeypatch.setattr(node_module, "link_config", lambda settings: config)
+    monkeypatch.setattr(listener, "link_config", lambda settings: config)
 
 
 def is_at_rest(nodes: Sequence[Living]) -> bool:
@@ -43,7 +43,7 @@ def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
                 await until_at_rest(nodes)
                 assert all(each.is_settled for each in nodes)
                 await until(
-                    lambda: not any(each.node.streams.accepted_count for each in nodes),
+                    lambda: not any(each.node.listener.streams.accepted_count for each in nodes),
                     "nobody has a stream open here",
                 )
                 told = await writer.call("remember", text="otters", namespace="commons")

@@ -16,10 +16,9 @@ from node_world import Living, Skew, living, run, settled, until
 from node_world import found as founded
 
 from hive.errors import ConfigError
-from hive.node import node as node_module
 from hive.node.home import Home
 from hive.node.logs import Log
-from hive.node.network import peer_cache
+from hive.node.network import listener, peer_cache
 from hive.node.network.peer_cache import ADDRESSES_PER_NAME_MAX, PEERS_MAX, PeerCache, parsed
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.discovery.records import PeerRecord, open_untrusted
@@ -184,7 +183,7 @@ def test_a_seed_that_moved_is_found_by_name_although_it_knows_no_peers(
     tmp_path: Path, names: Names, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A dynamic address has changed, and neither side can reach the other's old one."""
-    monkeypatch.setattr(node_module, "CHECK_INTERVAL_S", 0.5)
+    monkeypatch.setattr(listener, "CHECK_INTERVAL_S", 0.5)
     realm = founded(tmp_path, ("acme", "bell"), 1)
     seed, laptop = realm.member("acme"), realm.member("bell")
     at = f"seed.example:{seed.settings().udp_port}"
@@ -241,7 +240,7 @@ def test_one_forged_dns_answer_does_not_isolate_a_node_for_ever(
     tmp_path: Path, names: Names, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The forged answer points to an attested peer that introduces no others."""
-    monkeypatch.setattr(node_module, "CHECK_INTERVAL_S", 0.5)
+    monkeypatch.setattr(listener, "CHECK_INTERVAL_S", 0.5)
     monkeypatch.setattr(peer_cache, "NAMES_INTERVAL_S", 1)
     realm = founded(tmp_path, ("acme", "bell"), 1)
     seed, newcomer, captor = (realm.member(*of) for of in (("acme",), ("bell",), ("bell", "other")))

@@ -1,0 +1,140 @@
+"""Keeps the trust records of a node and its agents valid.
+
+`RecordRenewal` says what is due. A request goes to the issuer service of this node if it has the
+key, and otherwise to the other nodes of the organisation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hive.errors import HiveError, NotPermitted
+from hive.node import clocks, signing
+from hive.node.identity.records import (
+    datagram_renewed,
+)
+from hive.node.identity.rotation import end_former_generations
+from hive.node.issuer.client import ask_for_renewal
+from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
+from hive.trust.envelope import parse_untrusted
+from hive.trust.records import NodeRecord
+from hive.wire.ids import RecordId
+
+if TYPE_CHECKING:
+    from hive.node.node import Node
+
+
+class Renewer:
+    """Requests renewals and adopts their results."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+
+    async def renew_what_is_due(self) -> None:
+        """One pass over every record for which this node is responsible."""
+        node = self._node
+        try:
+            node.renewal.follow_rotations()
+            await node.admit(await signing.run(node.renewal.renew_household))
+        except HiveError as error:
+            node.log.write("error", "household_not_renewed", reason=str(error), hint=error.hint)
+        if node.is_copy:
+            return
+        if not node.signers.is_current:
+            node.signers.refresh()
+        await node.admit(self._unused_records())
+        is_online = node.address is not None
+        if await node.certificate.reissue_in_device() and is_online:
+            node.listener.present_identity()
+        for letter in await node.renewal.searches() if is_online else ():
+            await self.renew(letter)
+        lacks_certificate = is_online and not node.certificate.kept_or_made()
+        for letter in await node.renewal.due_letters(is_leaf_missing=lacks_certificate):
+            await self.renew(letter)
+        await node.sessions.renew(node.renewal.agents())
+        await node.agents.maintain()
+        if is_online or node.issuer_service.is_open:
+            await end_former_generations(node)
+
+    async def renew_for_reading(self) -> None:
+        """Lets the agents of a read-only home recall, if it has the keys. No record is stored."""
+        node = self._node
+        try:
+            await node.admit(await signing.run(node.renewal.renew_household))
+            for letter in await node.renewal.due_letters(is_leaf_missing=False):
+                if letter.kind == RENEW_AGENT and (
+                    reply := (await self.request(letter, is_online=False))[0]
+                ):
+                    await node.admit(reply.records)
+        except HiveError as error:
+            node.log.write("warning", "not_renewed", reason=str(error), hint=error.hint)
+
+    async def renew(self, letter: RenewalLetter) -> None:
+        """Requests one renewal and accepts it. A refusal is logged."""
+        reply, errors = await self.request(letter, is_online=self._node.address is not None)
+        if reply is not None:
+            await self.accept(reply)
+        elif errors:
+            reasons = [*map(str, errors)]
+            self._node.log.write("warning", "renewal_unanswered", kind=letter.kind, reason=reasons)
+
+    async def request(
+        self, letter: RenewalLetter, *, is_online: bool = True
+    ) -> tuple[RenewalReply | None, list[HiveError]]:
+        """The first reply that grants the request, if any, and the errors of the other issuers."""
+        node, service = self._node, self._node.issuer_service
+        refusals: list[HiveError] = []
+        if service.may_renew(letter.kind):
+            reply, _ = await signing.run(service.renew, letter)
+            if not reply.refusal:
+                return reply, []
+            refusals.append(NotPermitted(reply.refusal))
+        elif service.closed:
+            refusals.append(service.closed)
+        if not is_online:
+            return None, refusals
+        is_granted = partial(self.admits_successor, letter)
+        chain = service.path_to(RecordId(letter.record_id)) if any(letter.record_id) else ()
+        granted, errors = await ask_for_renewal(
+            node.org_peer_addresses(), letter, is_granted, chain=chain, on_evidence=node.admit
+        )
+        return granted, refusals + errors
+
+    async def admits_successor(self, letter: RenewalLetter, envelopes: Sequence[bytes]) -> bool:
+        """Admits a chain. True if it ends in a newer record than the letter's, not in a replay."""
+        if not await self._node.admits(envelopes):
+            return False
+        trust, now_ms = self._node.trust, clocks.read().wall_us // 1_000
+        old = trust.recalled(RecordId(letter.record_id))
+        new = trust.signed(parse_untrusted(envelopes[-1]).id)
+        if old is None or new is None:  # a search for an agent's record names no old one
+            return old is None
+        return trust.precedence(new, now_ms) > trust.precedence(old, now_ms)
+
+    async def accept(self, reply: RenewalReply) -> None:
+        """Admits the reply's records, and switches to the last one if it is this node's."""
+        await self._node.admit(reply.records)
+        if reply.records and parse_untrusted(reply.records[-1]).id == self._node.own.record:
+            self.adopt(reply.leaf)
+
+    def adopt(self, leaf: bytes) -> None:
+        """Switches to this node's newest record, its datagram key and the certificate `leaf`."""
+        node = self._node
+        signed = node.trust.signed(node.own.record)
+        assert signed is not None
+        assert isinstance(signed.record, NodeRecord)
+        datagram_renewed(node.keyring, signed.record)
+        node.signers.refresh()
+        node.certificate.take(leaf)
+        node.listener.present_identity()
+
+    def _unused_records(self) -> list[bytes]:
+        """Valid own records that are not in use, because a clock that ran ahead chose others."""
+        node, own = self._node, self._node.own
+        used = {own.record, *node.peer.record_sync.agents.values()}
+        newest = node.issuer_service.newest_of(own.key, own.org) or own.record
+        current = (newest, *(each.id for each in node.renewal.agents().values()))
+        found = (node.trust.signed(each) for each in current if each not in used)
+        return [signed.to_bytes() for signed in found if signed is not None]

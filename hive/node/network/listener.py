@@ -1,0 +1,199 @@
+"""Puts a node on the network, and runs the periodic tasks of a node that is online."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from hive.errors import HiveError
+from hive.node import clocks
+from hive.node.home import DATAGRAM, NODE, datagram_key, software_key
+from hive.node.identity.addresses import WATCH_INTERVAL_S, bind
+from hive.node.identity.renewal import CHECK_INTERVAL_S
+from hive.node.identity.restore import await_rebirth
+from hive.node.issuer.server import IssuerServer
+from hive.node.network.datagrams import Datagrams
+from hive.node.network.links import Links, free_port_like
+from hive.node.network.trust_lookup import TrustLookup
+from hive.node.presets import datagram_config, link_config, stream_config
+from hive.node.runtime.replication_lag import sample_lag
+from hive.protocol.commands import Join, Leave
+from hive.protocol.consensus.service import TransferLeadership
+from hive.transport.contexts import TlsContexts
+from hive.transport.datagram import DatagramMachine
+from hive.transport.events import IdentityRenewed, OwnIdentity
+from hive.transport.frames import StreamPeer
+from hive.transport.interfaces import Interfaces
+from hive.transport.streams import TlsStreams
+from hive.transport.udp import UdpCarrier
+from hive.trust.tls import leaf_pem
+from hive.wire.randomness import Stream
+
+if TYPE_CHECKING:
+    from hive.node.node import Node
+
+SEED_BYTES: Final = 32
+GOODBYE_S: Final = 1.5
+
+
+class Listener:
+    """The node's UDP and TLS ports, and the identity that it presents on them."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self.contexts = TlsContexts(None, ())
+        lookup = TrustLookup(node.trust)
+        self.streams = TlsStreams(stream_config(node.settings), self.contexts, lookup)
+        self._maintenance_due = trio.Event()
+
+    async def serve(self, *, task_status: trio.TaskStatus[None]) -> None:
+        """Opens both ports and carries the peer's traffic until cancelled.
+
+        A copied home stays offline until it has a new identity, because peers would take it for
+        the original.
+        """
+        node, driver = self._node, self._node.driver
+        if node.is_copy:
+            task_status.started()
+            await await_rebirth(node)
+            return
+        carriers: list[UdpCarrier] = []
+        try:
+            bind(carriers, node.settings, node.log)
+            interfaces = Interfaces(carriers)
+            datagrams, links = self._make_datagrams(interfaces), self._make_links()
+            datagrams.receive_buffer_bytes = min(each.receive_buffer_bytes for each in carriers)
+            self.present_identity()
+            async with trio.open_nursery() as nursery:
+                udp = [carrier.address for carrier in carriers]
+                fixed = node.settings.tls_port
+                places = [(host, fixed or free_port_like(host, port)) for host, port in udp]
+                node.addresses.serve(udp, await nursery.start(links.run, places))
+                driver.datagrams, driver.links = datagrams, links
+                driver.issuers_changed = self._issuers_changed
+                await node.addresses.tell(driver.ask)
+                for carrier in carriers:
+                    nursery.start_soon(datagrams.receive, carrier, interfaces, driver.attend)
+                    nursery.start_soon(datagrams.flush, carrier)
+                nursery.start_soon(self._maintain, links)
+                nursery.start_soon(node.copy_watch.run)
+                nursery.start_soon(node.scrubber.run)
+                nursery.start_soon(sample_lag, driver)
+                nursery.start_soon(self._watch_address, links)
+                await self._bootstrap()
+                task_status.started()
+                await trio.sleep_forever()
+        finally:
+            driver.datagrams = driver.links = None
+            for carrier in carriers:
+                carrier.close()
+
+    async def leave(self) -> None:
+        """Saves the known addresses, hands over the log's leadership and announces the leave."""
+        node = self._node
+        if not node.is_copy:
+            self._save_addresses()
+        if len(node.peer.handshakes.known):
+            with trio.move_on_after(GOODBYE_S):
+                if node.peer.governance.log.is_leader:
+                    await node.driver.ask(TransferLeadership())
+                await node.driver.ask(Leave())
+                await trio.sleep(GOODBYE_S / 2)
+
+    def present_identity(self) -> None:
+        """Uses the newest record, certificate and trusted issuers from the next handshake on."""
+        node = self._node
+        self.contexts.trust(TrustLookup(node.trust).issuer_anchors())
+        self.streams.trust_changed()
+        if leaf := node.certificate.kept_or_made():
+            self.contexts.present(leaf_pem(leaf, software_key(node.keyring.signer(NODE))))
+        if node.driver.datagrams is not None:
+            node.driver.datagrams.feed(IdentityRenewed(self._own_identity()))
+
+    def has_live_record(self, peer: StreamPeer) -> bool:
+        """True if the node at the other end of a stream still has a valid record."""
+        live_chain = self._node.records.live_chain
+        if live_chain(peer.node_record_id) is not None:
+            return True
+        newest = self._node.trust.node_chain(peer.inception)
+        return newest is not None and live_chain(newest.leaf) is not None
+
+    def _make_datagrams(self, interfaces: Interfaces) -> Datagrams:
+        node = self._node
+        stream = Stream(clocks.entropy(SEED_BYTES), "datagrams", node.own.peer)
+        machine = DatagramMachine(datagram_config(node.settings), self._own_identity(), stream)
+        datagrams = Datagrams(machine, interfaces.transmit, node.driver.post)
+        datagrams.told_apart = node.log.apart
+        return datagrams
+
+    def _make_links(self) -> Links:
+        node = self._node
+        server = IssuerServer(
+            node.issuer_service,
+            node.store,
+            node.admit,
+            node.log,
+            node.org_requests.answer,
+            node.head_collector,
+        )
+        config = link_config(node.settings)
+        return Links(self.streams, node.driver.post, node.driver.has_room, server.serve, config)
+
+    def _own_identity(self) -> OwnIdentity:
+        node, own = self._node, self._node.own
+        chain = node.issuer_service.path_to(own.record)
+        key = datagram_key(node.keyring.signer(DATAGRAM))
+        return OwnIdentity(own.peer, key, chain[-1], tuple(reversed(chain[:-1])), own.boot)
+
+    def _issuers_changed(self) -> None:
+        """A key that cannot be read now must not stop the node. The next change tries again."""
+        try:
+            self.present_identity()
+        except (HiveError, OSError) as error:
+            self._node.log.write("error", "identity_not_shown", reason=str(error))
+
+    async def _watch_address(self, links: Links) -> None:
+        """Announces a changed address and closes the links that used the old one.
+
+        It also starts maintenance early after a suspend, or when an isolated node finds a peer.
+        """
+        node, watch, is_alone = self._node, clocks.Watch(), True
+        while True:
+            await trio.sleep(WATCH_INTERVAL_S)
+            was_alone, is_alone = is_alone, node.peer.handshakes.is_alone
+            if watch.has_jumped() or (was_alone and not is_alone):
+                self._maintenance_due.set()
+            try:
+                if await node.addresses.tell(node.driver.ask):
+                    links.close_all()
+            except (HiveError, OSError) as error:  # such as an unreadable key; the loop retries
+                node.log.write("error", "address_not_followed", reason=str(error))
+
+    async def _bootstrap(self, *, is_alone: bool = True) -> None:
+        cache = self._node.peer_cache
+        if known := await (cache.gather() if is_alone else cache.gather_anew()):
+            await self._node.driver.ask(Join(known))
+
+    async def _maintain(self, links: Links) -> None:
+        """Periodically renews records, contacts known addresses and closes expired links."""
+        node = self._node
+        while True:
+            try:
+                await node.renewer.renew_what_is_due()
+                for kind, days in node.renewal.warnings():
+                    hint = "run `hive doctor` for renewal instructions"
+                    node.log.write("warning", f"{kind}_ending", days_left=days, hint=hint)
+                self._save_addresses()
+                await self._bootstrap(is_alone=node.peer.handshakes.is_alone)
+                links.close_ended(self.has_live_record)
+            except (HiveError, OSError) as error:
+                hint = getattr(error, "hint", "")
+                node.log.write("warning", "upkeep_failed", reason=str(error), hint=hint)
+            with trio.move_on_after(CHECK_INTERVAL_S):
+                await self._maintenance_due.wait()
+            self._maintenance_due = trio.Event()
+
+    def _save_addresses(self) -> None:
+        node = self._node
+        node.store.submit(node.org_peers.remembered(node.tls_address), lambda error: None)
