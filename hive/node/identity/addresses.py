@@ -34,17 +34,17 @@ from hive.trust.invite import ADDRESS_COUNT_MAX
 from hive.trust.keys import PublicKey
 
 WATCH_INTERVAL_S: Final = 2
-"""Between two looks at the own address."""
+"""The interval between checks of the node's own address."""
 RESOLVE_INTERVAL_S: Final = 60
 ANYWHERE: Final = {"0.0.0.0": "192.0.2.1", "::": "2001:db8::1"}
-"""What stands for every interface, and an address of nobody behind the default route."""
+"""For each wildcard address, a documentation address that selects the default route."""
 ALONE: Final = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 CHANGES_PER_BOOT: Final = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
 class Bound:
-    """An interface that is served."""
+    """An interface on which the node listens."""
 
     host: str
     udp_port: int
@@ -52,8 +52,7 @@ class Bound:
 
 
 def bind(carriers: list[UdpCarrier], settings: NodeConfig, log: Log) -> None:
-    """Adds a socket for each interface; of several some may be down while a machine starts. Raises
-    `TransportError` where none can be served."""
+    """Adds a socket for each interface that is up. Raises `TransportError` if none is."""
     absent: list[AddressAbsent] = []
     for host in settings.hosts:
         try:
@@ -67,7 +66,7 @@ def bind(carriers: list[UdpCarrier], settings: NodeConfig, log: Log) -> None:
 
 
 class AdvertisedAddresses:
-    """The addresses of one running node; `announced` are those that others were told."""
+    """The addresses of a running node. `announced` are those that peers were last told."""
 
     def __init__(
         self,
@@ -77,8 +76,8 @@ class AdvertisedAddresses:
         seeds: Callable[[], Sequence[tuple[str, int]]],
         log: Log,
     ) -> None:
-        """`key` looks up the node's signing key of the moment, `seeds` the numeric addresses of
-        those to greet first: a name has none before it was resolved."""
+        """`key` returns the node's current signing key, and `seeds` the bootstrap addresses that
+        have been resolved."""
         self._settings = settings
         self._own, self._key, self._seeds, self._log = own, key, seeds, log
         self._announced_by: PublicKey | None = None
@@ -92,12 +91,12 @@ class AdvertisedAddresses:
         self.announced: tuple[Address, ...] = ()
 
     def serve(self, udp: Sequence[tuple[str, int]], tls_ports: Sequence[int]) -> None:
-        """These interfaces and ports are served from now on."""
+        """Records the interfaces and ports on which the node listens."""
         pairs = zip(udp, tls_ports, strict=True)
         self.bound = tuple(Bound(host, port, tls_port) for (host, port), tls_port in pairs)
 
     def find(self) -> tuple[Address, ...]:
-        """What may be announced now, the best first."""
+        """The addresses to announce now, best first."""
         found: dict[Address, None] = {}
         for each in self.bound:
             is_first = ip_address(each.host) == ip_address(self._settings.listen)
@@ -130,7 +129,7 @@ class AdvertisedAddresses:
             self._host = hosts[0]
 
     def _alone(self) -> tuple[Address, ...]:
-        """This machine knows no way to any other."""
+        """Loopback addresses, for a machine without a route."""
         return tuple(Address(ALONE[each.host], each.udp_port, each.tls_port) for each in self.bound)
 
     def _own_host(self, host: str) -> str:
@@ -143,12 +142,12 @@ class AdvertisedAddresses:
 
     @property
     def udp(self) -> tuple[str, int] | None:
-        """Where datagrams are heard, the first announced; None before that."""
+        """The first announced UDP address, or None before the first announcement."""
         return (self.announced[0].host, self.announced[0].udp_port) if self.announced else None
 
     @property
     def tls(self) -> tuple[str, int] | None:
-        """Where streams are accepted."""
+        """The first announced TLS address, or None before the first announcement."""
         return (self.announced[0].host, self.announced[0].tls_port) if self.announced else None
 
     @property
@@ -161,7 +160,7 @@ class AdvertisedAddresses:
         return tuple(dict.fromkeys(map(format_address, (*named, *tls, *udp))))[:ADDRESS_COUNT_MAX]
 
     async def tell(self, ask: Callable[[Command], Awaitable[Answer]]) -> bool:
-        """Tells everybody where this node listens, if that or its key changed; whether it moved."""
+        """Announces the addresses if they or the key changed. Returns True if they changed."""
         await self._resolve()
         found, key = self.find(), self._key()
         is_elsewhere = found != self.announced

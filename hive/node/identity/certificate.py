@@ -17,7 +17,7 @@ from hive.wire.ids import RecordId
 
 
 class NodeCertificate:
-    """The certificate that streams show."""
+    """The certificate that this node presents on streams."""
 
     def __init__(self, path: Path, core: Core, service: IssuerService, log: Log) -> None:
         self._path = path
@@ -26,7 +26,7 @@ class NodeCertificate:
         self._log = log
 
     def is_own(self, untrusted_der: bytes) -> bool:
-        """Whether a TLS leaf is the one of this node's newest record, by its issuer."""
+        """Whether the certificate matches this node's newest record and is signed by its issuer."""
         found = self._records()
         return found is not None and verify_leaf(untrusted_der, found[0], found[1].key)
 
@@ -58,12 +58,12 @@ class NodeCertificate:
         return True
 
     def take(self, untrusted_der: bytes) -> None:
-        """Keeps what a renewal brought, where it is our record's."""
+        """Stores a certificate from a renewal if it matches this node's record."""
         if self.is_own(untrusted_der):
             write_private(self._path, untrusted_der)
 
     def kept_or_made(self) -> bytes:
-        """The kept leaf where it is the newest record's; an issuer makes its own."""
+        """The stored certificate if it is current. Otherwise an issuer node issues itself one."""
         try:
             der = self._path.read_bytes() if self._path.exists() else b""
             if self.is_own(der):

@@ -41,12 +41,12 @@ from hive.wire.ids import Digest, FederationId, Inception, RecordId, peer_id
 
 BOOT_META: Final = "boot"
 BOOT_MAX: Final = 1 << 40
-"""Boots count on from the seconds of the wall clock."""
+"""The limit of the boot counter, which starts from the wall clock's seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The node as its store and keyring say."""
+    """The node's identity, as loaded from its store and keyring."""
 
     own: OwnNode
     record: Signed[NodeRecord]
@@ -54,7 +54,7 @@ class Identity:
 
 
 def next_boot(reader: StoreReader) -> tuple[int, PutMeta]:
-    """A number that grew with every start of this node, for ever; to be stored before use."""
+    """Returns a boot number above all earlier ones, and the write to commit before using it."""
     last = noted(reader, BOOT_META, _parse_boot) or 0
     boot = max(last + 1, clocks.read().wall_us // 1_000_000)
     return boot, PutMeta(BOOT_META, boot.to_bytes(8, "big"))
@@ -68,11 +68,11 @@ def _parse_boot(note: bytes) -> int:
 
 
 def find(home: Home, reader: StoreReader, keyring: FileKeyring, boot: int) -> Identity:
-    """The newest record of this node's key; raises `StateError` where there is none.
+    """Loads the newest record of this node's key. Raises `StateError` if there is none.
 
-    A record of the *next* key of the same identity means that a rotation was granted and this
-    process stopped before it was taken up: it is taken up now. A store put back that is older than
-    the last rotation holds the former record only, which serves until the node is reborn.
+    A record of the identity's next key means that a rotation was interrupted, and it is completed
+    now. A restored store from before the last rotation has only the previous record, which is used
+    until the node takes a new identity.
     """
     newest = newest_record(reader, keyring.signer(NODE).public)
     upcoming = newest_record(reader, keyring.next_signer(NODE).public)
@@ -92,7 +92,7 @@ def find(home: Home, reader: StoreReader, keyring: FileKeyring, boot: int) -> Id
 
 
 def federation_of(named: str, reader: StoreReader) -> FederationId:
-    """The federation that the settings name; `ConfigError` where the store is of another."""
+    """The federation named in the settings. Raises `ConfigError` if the store has another."""
     records = RecordArchive(reader).authorities()
     firsts = [
         each.id
@@ -113,7 +113,7 @@ def federation_of(named: str, reader: StoreReader) -> FederationId:
 
 
 def newest_record(reader: StoreReader, key: PublicKey) -> Signed[NodeRecord] | None:
-    """The kept node record of a key that began latest."""
+    """The stored node record of a key with the latest start."""
     newest: Signed[NodeRecord] | None = None
     now_ms = clocks.read().wall_us // 1_000
     stored = RecordArchive(reader)
@@ -129,7 +129,7 @@ def newest_record(reader: StoreReader, key: PublicKey) -> Signed[NodeRecord] | N
 
 
 def rotations_since(reader: StoreReader, key: PublicKey) -> int:
-    """How often a node or agent was rotated after it had this key; 0 for a key not known here."""
+    """How many rotations a node or agent has had since this key; 0 for an unknown key."""
     stored = RecordArchive(reader)
     for held in _members(stored, stored.series_of(key.digest)):
         named = _members(stored, stored.series_named(held.inception.hex()))
@@ -146,7 +146,7 @@ def _members(stored: RecordArchive, series: Iterable[bytes]) -> list[NodeRecord 
 
 
 def _former_record(reader: StoreReader, committed: Digest) -> Signed[NodeRecord] | None:
-    """The newest kept record that commits to a key."""
+    """The newest stored node record whose next-key digest is `committed`."""
     stored = RecordArchive(reader)
     for record in _members(stored, stored.node_series()):
         if isinstance(record, NodeRecord) and record.next_key_digest == committed:
@@ -172,7 +172,7 @@ def own_node(signed: Signed[NodeRecord], boot: int) -> OwnNode:
 
 
 def is_copied(home: Home, reader: StoreReader) -> bool:
-    """Whether this store was restored, or lies elsewhere than where it was last written."""
+    """Whether this store was restored, or has moved since it was last written."""
     if reader.meta(RESTORED):
         return True
     kept = reader.meta(PLACE_META)
@@ -180,14 +180,15 @@ def is_copied(home: Home, reader: StoreReader) -> bool:
 
 
 def settled_here(home: Home) -> tuple[Write, ...]:
-    """What marks a store as being at home again, once it has an identity of its own."""
+    """The writes that clear the mark of a copy once the store has its own identity."""
     return PutMeta(PLACE_META, home.place()), PutMeta(RESTORED, b"")
 
 
 def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
-    """Rewrites the store without erased data and the given namespaces; returns both sizes.
+    """Rewrites the store without erased data and the given namespaces. Returns both sizes.
 
-    No node may run. Raises `StateError` for a copy: it would pass for the original afterwards.
+    The node must be stopped. Raises `StateError` for a copy, which would then pass for the
+    original.
     """
     with home.open_store(home.settings()) as store:
         if is_copied(home, store):
@@ -207,28 +208,28 @@ def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
 def peer_record(
     own: OwnNode, held: Signer, addresses: tuple[Address, ...], sequence: int
 ) -> SignedRecord:
-    """Where this node listens, signed by its key."""
+    """A signed record of the addresses on which this node listens."""
     listing = PeerRecord(own.inception, own.org, own.record, addresses, sequence)
     body = listing.to_body()
     return SignedRecord(body, held.sign(PeerRecord.LABEL, listing.id_of(body)))
 
 
-# Letters to the issuer. The key that will be needed is durable before the letter leaves.
+# Requests to the issuer. A new key is on disk before the request that names it is sent.
 
 
 def node_renewal(keyring: FileKeyring, record: RecordId) -> RenewalLetter:
-    """Asks for the same key with new dates and the next datagram key."""
+    """A request for the same signing key with new dates and the next datagram key."""
     held, upcoming = keyring.signer(NODE), upcoming_datagram_key(keyring)
     return _letter(RENEW_NODE, held, record, upcoming, held.public, Digest(bytes(32)))
 
 
 def upcoming_datagram_key(keyring: FileKeyring) -> bytes:
-    """The public half that this node's next record names."""
+    """The public datagram key for this node's next record."""
     return DatagramKey(software_key(keyring.next_signer(DATAGRAM)).seed).public
 
 
 def datagram_renewed(keyring: FileKeyring, record: NodeRecord) -> None:
-    """The renewed record names the next datagram key: it becomes the present one."""
+    """Promotes the next datagram key if the renewed record names it."""
     if upcoming_datagram_key(keyring) != record.datagram_key:
         return
     keyring.stage(DATAGRAM, clocks.entropy(SEED_BYTES))
@@ -236,18 +237,18 @@ def datagram_renewed(keyring: FileKeyring, record: NodeRecord) -> None:
 
 
 def is_deaf(keyring: FileKeyring, record: NodeRecord) -> bool:
-    """Whether the datagram key that a record names is gone: a later record had taken its place."""
+    """Whether the record's datagram key has been replaced by that of a later record."""
     return datagram_key(keyring.signer(DATAGRAM)).public != record.datagram_key
 
 
 def agent_renewal(signer: Signer, record: RecordId) -> RenewalLetter:
-    """Asks for an agent's record with new dates; a key held outside is asked in this thread."""
+    """A request for an agent's record with new dates. An external key signs in this thread."""
     zero = Digest(bytes(32))
     return _letter(RENEW_AGENT, signer, record, bytes(32), signer.public, zero)
 
 
 def agent_search(signer: Signer) -> RenewalLetter:
-    """Asks for the newest record of an agent whose key was brought here."""
+    """A request for the newest record of an agent whose key was copied here."""
     zero = Digest(bytes(32))
     return _letter(FIND_AGENT, signer, RecordId(zero), bytes(32), signer.public, zero)
 
@@ -260,7 +261,7 @@ def node_search(signer: Signer) -> RenewalLetter:
 
 @dataclass(frozen=True, slots=True)
 class FreshKeys:
-    """Keys for a new identity: nobody who has a copy of the keyring can know them."""
+    """Random keys for a new identity, which no copy of the keyring contains."""
 
     node: Ed25519Key
     next_node: Ed25519Key
@@ -269,20 +270,19 @@ class FreshKeys:
 
     @classmethod
     def draw(cls) -> Self:
-        """New ones."""
         node, following, datagram, next_datagram = (clocks.entropy(SEED_BYTES) for _ in range(4))
         return cls(Ed25519Key(node), Ed25519Key(following), datagram, next_datagram)
 
     def replace_those_of(self, keyring: FileKeyring) -> None:
-        """Puts them in the place of the keys that the original has too."""
+        """Replaces the keys that this keyring shares with the original."""
         keyring.supplant(NODE, self.node.seed, self.next_node.seed)
         keyring.supplant(DATAGRAM, self.datagram, self.next_datagram)
 
 
 def rebirth(keyring: FileKeyring, record: RecordId, fresh: FreshKeys) -> RenewalLetter:
-    """Asks for a new identity under a fresh key, signed by the present one.
+    """A request for a new identity under a fresh key, signed by the current key.
 
-    Not under the next key: the original has that one too, and would take the record for its own.
+    The pre-committed key would not do: the original has it too, and would adopt the record.
     """
     public, following = fresh.node.public, fresh.next_node.public.digest
     datagram = DatagramKey(fresh.datagram).public
@@ -303,6 +303,6 @@ def _letter(
 
 
 def is_due(record: NodeRecord | AgentRecord, now_ms: int) -> bool:
-    """Whether half of a record's life is over, or a clock that was ahead began it too late."""
+    """Whether half of a record's life is over, or it starts in the future."""
     is_half_over = now_ms >= (record.not_before_ms + record.not_after_ms) // 2
     return is_half_over or not has_begun(record, now_ms)

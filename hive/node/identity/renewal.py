@@ -48,20 +48,20 @@ from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 
 RIVAL_COUNT_MAX: Final = 4_096
-"""Dates that are tried, a millisecond apart; each clock that was ahead before doubles the tries."""
+"""Start times to try, a millisecond apart. Each earlier clock error doubles the tries needed."""
 
 T = TypeVar("T", OrgRecord, IssuerRecord)
 
 
 class SoloRenewal:
-    """What a node rests on, renewed where its own keyring can."""
+    """Renews the root, organisation and issuer records if one keyring holds all their keys."""
 
     def __init__(self, core: Core, keyring: FileKeyring) -> None:
         self._core = core
         self._keyring = keyring
 
     def renewed(self, now_ms: int) -> list[bytes]:
-        """The records that are due, those they rest on first; the store is still to admit them."""
+        """Signs the records that are due, parents first. The caller must admit them."""
         root = self._core.trust.root
         if root is None:
             return []
@@ -90,9 +90,9 @@ class SoloRenewal:
     def _root(
         self, root: Signed[RootRecord], now_ms: int, *, is_ahead: bool
     ) -> list[Signed[RootRecord]]:
-        """R(k+1) where this keyring alone may make it and half of R(k)'s life is over.
+        """The next root, if this keyring alone can sign it and the current one is due.
 
-        At once where a clock that was ahead dated R(k) later than what lives under the one before.
+        A root is due at half its life, or at once if a clock error dated it in the future.
         """
         if not self._is_ours(root.record):
             return []
@@ -102,7 +102,7 @@ class SoloRenewal:
             self._keyring.promote(ROOT)
             revealed = self._keyring.next_signer(ROOT)
         if revealed.public.digest not in root.record.next_digests:
-            return []  # lost: what the root signs is renewed as long as it lives
+            return []  # the next key is lost; records below the root are renewed until it expires
         if not is_ahead and not _is_due(root.record, root.record.not_after_ms, now_ms):
             return []
         rival = self._rival_of(root, now_ms) if is_ahead else None
@@ -120,8 +120,8 @@ class SoloRenewal:
         return [sign_record(successor, self._keyring.signer(ROOT), revealed)]
 
     def _rival_of(self, root: Signed[RootRecord], now_ms: int) -> Signed[RootRecord] | None:
-        """The first root from ahead once more, dated now: of two with one number the smaller id
-        reigns, so that nobody need take in the other, whose time has not come."""
+        """Reissues the first future-dated root with today's date. Of two roots with the same number
+        the smaller id wins, so peers never need the future one."""
         before = self._core.trust.signed(RecordId(root.record.previous))
         while before is not None and not has_begun(before.record, now_ms):
             root = cast("Signed[RootRecord]", before)
@@ -139,7 +139,7 @@ class SoloRenewal:
         return None
 
     def _stage_present(self) -> PublicKey:
-        """The key that signs now will follow the next one."""
+        """Stages the current key as the successor of the next one."""
         return self._keyring.stage(ROOT, self._keyring.material(ROOT)[0])
 
     def _is_ours(self, root: RootRecord) -> bool:
@@ -149,7 +149,7 @@ class SoloRenewal:
         held = (self._keyring.signer(ROOT), self._keyring.next_signer(ROOT))
         return any(root.keys[0].key == each.public for each in held)
 
-    # What the root signs, and what that signs.
+    # Organisation and issuer records.
 
     def _org(
         self, root: Signed[RootRecord], org: Signed[OrgRecord], now_ms: int
@@ -176,7 +176,7 @@ class SoloRenewal:
         ]
 
     def _is_worthwhile(self, signed: Signed[T], end_ms: int, now_ms: int) -> bool:
-        """Whether it is due, by the end of all it rests on, and would live longer than it does."""
+        """Whether the record's chain is due, and renewing it would extend its life."""
         chain = self._core.trust.chain_of(signed.id)
         ends_ms = chain.not_after_ms if chain else now_ms
         return end_ms > ends_ms and _is_due(signed.record, ends_ms, now_ms)
@@ -194,17 +194,17 @@ CHECK_INTERVAL_S: Final = 60
 
 
 class RecordRenewal:
-    """Looks at this node's own records and has them renewed."""
+    """Finds this node's records that are due and requests their renewal."""
 
     def __init__(self, core: Core, signers: Signers, keyring: FileKeyring) -> None:
         self._core = core
         self._signers = signers
         self._keyring = keyring
-        self._household = SoloRenewal(core, keyring)
+        self._solo_renewal = SoloRenewal(core, keyring)
         self._warned_on = 0
 
     async def due_letters(self, *, is_leaf_missing: bool = False) -> list[RenewalLetter]:
-        """What must be renewed now, the node first; also a node whose TLS leaf is lost."""
+        """Requests for what is due, the node first. A lost TLS certificate also makes it due."""
         now_ms = clocks.read().wall_us // 1_000
         letters = []
         own = self._core.trust.signed(self._core.own.record)
@@ -225,7 +225,7 @@ class RecordRenewal:
         return letters
 
     async def searches(self) -> list[RenewalLetter]:
-        """Letters that ask for agents whose keys were brought here without their records."""
+        """Requests for the records of agents whose keys were copied here without them."""
         known = self.agents()
         absent = [name for name in self._signers.publics(AGENT_PREFIX) if name not in known]
         return [letter for name in absent for letter in await self._signed(name, agent_search)]
@@ -233,7 +233,7 @@ class RecordRenewal:
     async def _signed(
         self, name: str, make: Callable[[Signer], RenewalLetter]
     ) -> list[RenewalLetter]:
-        """An agent's letter; none where its custodian does not answer: later is soon enough."""
+        """An agent's request, or none if its key is unavailable; the next pass retries."""
         try:
             return [await signing.in_thread(make, self._signers.named(AGENT_PREFIX + name))]
         except (CustodyUnavailable, MissingKey):
@@ -274,9 +274,9 @@ class RecordRenewal:
         return cast("Signed[AgentRecord]", max(found)[2]) if found else None
 
     def finish_rotations(self) -> None:
-        """Takes up the agents' new generations that were granted before a process here stopped.
+        """Completes agent rotations that were granted just before the node stopped.
 
-        While a node runs a rotation does this itself. Keys outside wait for it to be said again.
+        A rotation with an external key is completed by repeating the command.
         """
         held = self._keyring.names()
         for name in self._signers.publics(AGENT_PREFIX):
@@ -296,13 +296,13 @@ class RecordRenewal:
         if follow_rotations(self._keyring, self._core.trust):
             self._signers.refresh()
 
-    def renew_household(self) -> list[bytes]:
+    def renew_solo_renewal(self) -> list[bytes]:
         """New root, org and issuer records that are due: signed by this keyring, or in advance."""
         now_ms = signing.now_ms()
-        return self._household.renewed(now_ms) or due_renewal(self._core, now_ms)
+        return self._solo_renewal.renewed(now_ms) or due_renewal(self._core, now_ms)
 
     def warnings(self) -> list[tuple[str, int]]:
-        """What people have to renew, by its kind, and in how many days it ends; once a day."""
+        """Once a day, the kind and remaining days of each record that needs manual renewal."""
         now_ms = clocks.read().wall_us // 1_000
         if now_ms // DAY_MS == self._warned_on:
             return []

@@ -32,7 +32,7 @@ DEADLINE_S: Final = 5
 
 
 class Copy(Rotating, Protocol):
-    """What of a node matters here."""
+    """The parts of a node that taking a new identity needs."""
 
     home: Home
     keyring: FileKeyring
@@ -41,7 +41,7 @@ class Copy(Rotating, Protocol):
 
 
 async def be_reborn(node: Copy, *, is_online: bool) -> bool:
-    """Asks for the new identity and takes it up; the node must be opened anew then."""
+    """Requests and adopts a new identity. After a success the node must be reopened."""
     if not await _holds_its_record(node, is_online=is_online):
         return False
     fresh = FreshKeys.draw()
@@ -73,8 +73,8 @@ async def be_reborn(node: Copy, *, is_online: bool) -> bool:
 
 
 async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
-    """Whether the record of this node's key is here; brought, or made again, where the store was
-    put back and is older than the key's rotation."""
+    """Ensures that the store has the record of the current key, which it lacks if it was restored
+    from before a rotation."""
     old, held = member(node, NODE), node.keyring.signer(NODE)
     if old is None or old.record.key == held.public:
         return True
@@ -117,7 +117,7 @@ async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> Ren
 
 
 async def await_rebirth(node: Copy) -> None:
-    """Asks again and again; when it is granted the node stops, to be opened anew."""
+    """Retries until a new identity is granted, and then returns so that the node reopens."""
     while True:
         await trio.sleep(RETRY_S)
         try:

@@ -38,13 +38,13 @@ from hive.wire.ids import Inception, RecordId
 
 ROTATED_META: Final = "rotated"
 NOTHING_BEGUN: Final = PutMeta(ROTATED_META, b"")
-"""For a copy: it may lack logs that the former key signed, and its seal would cut them."""
+"""Clears the pending rotations of a copy, whose seal could cut off logs that it lacks."""
 
 Member: TypeAlias = NodeRecord | AgentRecord
 
 
 class Rotating(Protocol):
-    """What of a node matters here."""
+    """The parts of a node that a rotation needs."""
 
     peer: Peer
     store: LmdbStore
@@ -57,13 +57,13 @@ class Rotating(Protocol):
     log: Log
 
     def org_peer_addresses(self) -> list[str]:
-        """Where nodes of this organisation answer streams."""
+        """The TLS addresses of this organisation's nodes."""
 
     async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]:
-        """Takes records through the peer's door."""
+        """Submits records to the peer's admission checks."""
 
     async def admits(self, envelopes: Sequence[bytes]) -> bool:
-        """The same, of a chain of records; whether the last of them is good."""
+        """Like `admit`, for a chain of records. Returns whether the last one is valid."""
 
 
 async def signed_by_issuer(
@@ -72,9 +72,9 @@ async def signed_by_issuer(
     key: Signer,
     make: Callable[[RecordId], Member | RevocationRecord],
 ) -> RenewalReply:
-    """What `make` gives for an issuer's record, signed by that issuer and by the revealed key.
+    """Builds a record with `make`, and has it signed by the issuer and the revealed key.
 
-    Raises `NotPermitted` where it is refused, `TransportError` where no issuer is reached.
+    Raises `NotPermitted` on a refusal, and `TransportError` if no issuer is reachable.
     """
     here = node.issuer_service.signer_for(subject)
     if here is not None:
@@ -96,8 +96,8 @@ async def signed_by_issuer(
 
 
 async def _admits(node: Rotating, ended: Member | None, envelopes: Sequence[bytes]) -> bool:
-    """Whether records are good, and end the generation before `ended`, where that is the wish:
-    whoever answers may say any revocation."""
+    """Whether the records are valid and, if `ended` is given, revoke its previous generation. An
+    impostor could answer with any other revocation."""
     is_good = await node.admits(envelopes)
     return is_good and (ended is None or end_of(node.peer.core.trust, ended) is not None)
 
@@ -108,7 +108,7 @@ def _letter(record: Member | RevocationRecord, key: Signer) -> RotationLetter:
 
 
 def _living_issuers(node: Rotating) -> list[RecordId]:
-    """The newest records of this organisation's issuers that may sign now."""
+    """The newest records of this organisation's issuers that are valid now."""
     core, now = node.peer.core, clocks.read()
     found = [each for each in newest(issuers_of(core.trust)) if each.record.org == core.own.org]
     return [each.id for each in found if core.live_chain(each.id, now) is not None]
@@ -123,13 +123,13 @@ def member(node: Rotating, key_name: str) -> Signed[Member] | None:
     return cast("Signed[Member] | None", own)
 
 
-# The end of the former generation.
+# Revoking the previous generation.
 
 
 def begun(reader: StoreReader, name: str, generation: int) -> PutMeta:
-    """Remembers, until it is done, that what stands before a key's new generation is to end.
+    """The write that notes that this node must still revoke a key's previous generation.
 
-    Nobody else may end it: another store may lack some of its logs, and a seal would cut them.
+    No other node may do it, because its store could lack logs that the seal must list.
     """
     return _kept({**_begun(reader), name: generation})
 
@@ -168,7 +168,7 @@ async def _is_ended(
 ) -> bool:
     new, trust = member(node, name), node.peer.core.trust
     if new is None or new.record.generation < generation:
-        return False  # it is being taken up, or was not granted
+        return False  # the rotation is in progress or was refused
     if end_of(trust, new.record) is not None:
         return True
     try:
@@ -179,7 +179,7 @@ async def _is_ended(
 
 
 async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> CollectedHeads:
-    """Seals the former generation behind its last write: from now on only the new one signs."""
+    """Revokes the previous generation, with a seal that keeps all its writes."""
     if Inception(new.record.inception) in node.peer.record_sync.sessions:
         agent = cast("Signed[AgentRecord]", new)
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)

@@ -38,7 +38,7 @@ class Sessions:
         admits: Callable[[Sequence[bytes]], Awaitable[bool]],
         log: Log,
     ) -> None:
-        """`admits` takes records through the peer's door, and says whether the last is good."""
+        """`admits` submits records to the peer and returns whether the last one is valid."""
         self._core = core
         self._kept = kept
         self._signers = signers
@@ -47,7 +47,7 @@ class Sessions:
         self._log = log
 
     async def open(self, name: str, agent: Signed[AgentRecord]) -> Signed[SessionRecord]:
-        """A new session in the place of the last; raises `StateError` where it is refused."""
+        """Replaces the agent's session. Raises `StateError` if the new one is refused."""
         key_name, parent = SESSION_PREFIX + name, self._signers.named(AGENT_PREFIX + name)
         if key_name not in self._keyring.names():
             make_pair(self._keyring, key_name)
@@ -69,7 +69,7 @@ class Sessions:
         return made
 
     async def renew(self, agents: Mapping[str, Signed[AgentRecord]]) -> None:
-        """New sessions for agents with keys outside whose last one is half over."""
+        """Renews the sessions that are half over, for agents with external keys."""
         for name, agent in agents.items():
             if self._signers.is_fast(agent.record.key) or not self._is_due(agent):
                 continue

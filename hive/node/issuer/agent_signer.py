@@ -17,7 +17,7 @@ from hive.trust.state import TrustState
 from hive.wire.ids import Inception, RecordId
 
 LEAVING_MS: Final = 3_600_000
-"""A node is renewed at half its life: one that has so little left is gone, and its agents stay."""
+"""A running node is renewed long before this, so one with less time left counts as departed."""
 
 
 def require_same_parent(
@@ -26,13 +26,13 @@ def require_same_parent(
     parent: IssuerRecord | NodeRecord,
     now_ms: int,
 ) -> None:
-    """Raises `NotPermitted` where somebody else who still stands renews this agent."""
+    """Raises `NotPermitted` if another signer that is still valid must renew this agent."""
     signed = trust.recalled(RecordId(agent.record.parent_record))
     above = signed.record if signed else None
     if not isinstance(above, NodeRecord):
         if isinstance(parent, NodeRecord):
             raise NotPermitted("only its issuer can renew it")
-        return  # any issuer's word reaches all of its organisation
+        return  # any issuer of the organisation can revoke it
     node = (
         None
         if above.inception == parent.inception
@@ -45,7 +45,7 @@ def require_same_parent(
 
 
 def ended_issuer(trust: TrustState, signers: Signers) -> NotPermitted | None:
-    """What to say where an issuer's key is held and its record does not count now."""
+    """The error for a node that holds an issuer key whose record is not valid now."""
     if not any(signers.holds(issuer.record.key.digest) for issuer in issuers_of(trust)):
         return None
     return NotPermitted(

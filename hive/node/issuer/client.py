@@ -29,11 +29,10 @@ from hive.trust.envelope import parse_untrusted
 DEADLINE_S: Final = 20
 
 
-class _NobodyKnown:
-    """The book of an errand: it knows no node and no issuer."""
+class _EmptyTrust:
+    """A trust lookup that knows no node and no issuer, for anonymous streams."""
 
     def node(self, inception: object, record_id: object) -> None:
-        """Nobody."""
         return
 
     def issuer_anchors(self) -> tuple[bytes, ...]:
@@ -42,8 +41,8 @@ class _NobodyKnown:
 
 
 async def exchange(address: str, payload: bytes, deadline_s: float = DEADLINE_S) -> bytes:
-    """Says one frame to whoever is there and gives the untrusted answer."""
-    streams = TlsStreams(StreamConfig(), TlsContexts(None, ()), _NobodyKnown())
+    """Sends one frame to an unauthenticated server and returns its untrusted answer."""
+    streams = TlsStreams(StreamConfig(), TlsContexts(None, ()), _EmptyTrust())
     try:
         with trio.fail_after(deadline_s):
             stream = await streams.dial_unsafe_for_enrolment(parse_seed(address))
@@ -71,11 +70,11 @@ async def ask_for_renewal(
     chain: Sequence[bytes] = (),
     on_evidence: Callable[[Sequence[bytes]], Awaitable[object]] | None = None,
 ) -> tuple[RenewalReply | None, list[HiveError]]:
-    """The first reply that grants something, and why those asked before it did not.
+    """Asks each address in turn. Returns the first valid reply, and the errors before it.
 
-    What is not what the letter asks for, or does not verify (`admits`), grants nothing: so whoever
-    answers first with other things keeps nobody from the issuer. `on_evidence` receives the
-    untrusted records that come with a refusal. `chain` is sent to an issuer that lacks it.
+    A reply counts only if it matches the request and `admits` verifies it, so an impostor cannot
+    block the issuer. `on_evidence` receives the untrusted records that come with a refusal. `chain`
+    is sent to an issuer that lacks it.
     """
     heard: list[HiveError] = []
     for address in addresses:
@@ -99,7 +98,7 @@ async def ask_for_renewal(
 
 
 def ungranted(what: str, heard: Sequence[HiveError]) -> HiveError:
-    """The error of who asked in vain: somebody refused, or nobody who could grant it was there."""
+    """The error for a request that was refused or reached no issuer."""
     said = f"{what}: {'; '.join(map(str, heard)) or 'no issuer node is known'}"
     refusals = [each for each in heard if isinstance(each, NotPermitted)]
     if refusals:
@@ -111,7 +110,7 @@ def ungranted(what: str, heard: Sequence[HiveError]) -> HiveError:
 
 
 def _grants(reply: RenewalReply, letter: RenewalLetter | RotationLetter) -> bool:
-    """Whether the reply ends in what the letter asks for."""
+    """Whether the reply's last record is the one requested."""
     if reply.refusal or not reply.records:
         return False
     try:

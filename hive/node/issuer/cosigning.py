@@ -37,13 +37,13 @@ from hive.wire.ids import Digest, RecordId
 from hive.wire.schema import Record, label_of_untrusted
 
 LATE_MS_MAX: Final = 600_000
-"""How long ago a new generation may begin: the day's allowance counts beginnings."""
+"""How far a new generation may be backdated. The daily limit counts records by start time."""
 
 
 def countersigned(
     service: IssuerService, letter: RotationLetter, collected: CollectedHeads = NOT_COLLECTED
 ) -> tuple[RenewalReply, bytes]:
-    """The reply, and the new record's envelope where one was made."""
+    """Returns the reply, and the envelope of the new record if one was signed."""
     is_end = label_of_untrusted(letter.body) == RevocationRecord.LABEL
     make = partial(_end_of_former, collected=collected) if is_end else _next_generation
     return service.answer(letter.kind, lambda: make(service, letter))
@@ -66,9 +66,9 @@ def member_to_seal(
 
 
 def end_of(trust: TrustState, new: NodeRecord | AgentRecord) -> RecordId | None:
-    """The revocation that ended the generation before this one, where there is one.
+    """The revocation that ended the previous generation, if any.
 
-    Anybody may sign one that names it: what counts is whether the former record is ended.
+    Anyone can sign a revocation that names it, so this asks the trust state which one took effect.
     """
     former = trust.recalled(RecordId(new.previous)) if new.previous else None
     while former is not None and getattr(former.record, "generation", 0) == new.generation:
@@ -94,7 +94,7 @@ def _next_generation(service: IssuerService, letter: RotationLetter) -> tuple[Re
         raise NotPermitted(
             "the record's start time is in the past", hint="compare the clocks of both nodes"
         )
-    if not has_begun(record, now_ms):  # nobody would hold it, and no revocation would name it
+    if not has_begun(record, now_ms):  # peers would not store it, so it could not be revoked
         raise NotPermitted(
             "the record's start time is in the future", hint="compare the clocks of both nodes"
         )
@@ -115,7 +115,7 @@ def _next_generation(service: IssuerService, letter: RotationLetter) -> tuple[Re
 
 
 def _standing(service: IssuerService, record: RecordId) -> Signed[Record]:
-    """A record of this organisation that nobody revoked."""
+    """Returns a record of this organisation. Raises if it is unknown, foreign or revoked."""
     signed, chain = service.trust.recalled(record), service.trust.chain_of(record)
     if signed is None or chain is None:
         raise StateError("the previous record is unknown to this node")
@@ -129,7 +129,7 @@ def _standing(service: IssuerService, record: RecordId) -> Signed[Record]:
 def _require_successor(
     letter: RotationLetter, record: NodeRecord | AgentRecord, old: Signed[Record]
 ) -> None:
-    """Raises where a record is not what the one before becomes under the revealed key."""
+    """Raises unless the record differs from the previous one only as a rotation allows."""
     if type(record) is not type(old.record) or record != next_generation(
         RecordId(signer_id_of(record) or b""),
         cast("Signed[NodeRecord]", old),
@@ -188,7 +188,7 @@ def _require_signed(letter: RotationLetter, subject: Digest, label: str) -> None
 def _issuer_of(
     service: IssuerService, record: NodeRecord | AgentRecord | RevocationRecord
 ) -> tuple[Signed[IssuerRecord], StoredKey]:
-    """The issuer that a record names, where it lives and its key is here."""
+    """The issuer that the record names, if it is valid and this node holds its key."""
     found = service.issuer(signer_id_of(record) or b"")
     if found is None:
         raise NotPermitted("this node does not hold the requested issuer's key")

@@ -65,7 +65,7 @@ from hive.wire.ids import DIGEST_BYTES, FederationId, RecordId, digest
 from hive.wire.schema import Record
 
 LETTER_FILE: Final = "join.letter"
-"""What was said with an invite, kept until it was answered."""
+"""The enrolment request, kept until it is answered."""
 
 
 def join(
@@ -82,11 +82,10 @@ def join(
     agent_name: str = "",
     custody: str = "",
 ) -> Made:
-    """Makes a home, enrols its node through the invite, and keeps what came back.
+    """Creates a home and enrols its node with the invite.
 
-    The invite's name overrides `name`.
-    Where neither joiner nor invite names a cell, the inviting node chooses one that has room.
-    With a writer's invite or an `agent_name`, the node issues its first agent.
+    The invite's name overrides `name`. If neither side names a cell, the inviter chooses one that
+    has room. With a writer's invite or an `agent_name`, the node issues its first agent.
     """
     invite = read_node_invite(invite_text)
     name = invite.name or name
@@ -173,9 +172,9 @@ def _require_fitting(invite: Invite, name: str, place: NodePlace, agent_name: st
 async def enrol(
     letter: Path, invite: Invite, request: EnrolmentRequest
 ) -> tuple[tuple[bytes, ...], FederationId, bytes]:
-    """Uses the invite: the verified records down to the new one, the federation, the TLS leaf.
+    """Redeems the invite. Returns the verified records, the federation and the TLS certificate.
 
-    What was said is kept in the file `letter` until the caller removes it.
+    The request stays in the file `letter` until the caller removes it.
     """
     reply = await ask_inviter(invite.addresses, EnrolmentLetter(_letter(letter, invite, request)))
     records, federation = _verified(invite, _opened(invite, reply))
@@ -183,15 +182,15 @@ async def enrol(
 
 
 def joining_keyring(home: Home, passphrase: Passphrase | None) -> FileKeyring:
-    """A new folder's keyring, or that of a try which was never answered."""
+    """Creates the keyring, or opens the one that an unanswered attempt left."""
     is_begun = not home.exists and is_keyring(home.keys)
     return home.open_keyring(passphrase) if is_begun else make_folder(home.path, passphrase)
 
 
 def _letter(path: Path, invite: Invite, request: EnrolmentRequest) -> bytes:
-    """The sealed request; the very same again where this invite was tried before.
+    """The encrypted request, identical to the earlier one if this invite was tried before.
 
-    An answer may have been lost on its way: another letter would be a second use.
+    The earlier answer may have been lost, and a different request would count as a second use.
     """
     mark = digest("hive/join", invite.secret)
     kept = read_private(path) if path.exists() else b""
@@ -261,7 +260,7 @@ def _opened(invite: Invite, reply: EnrolmentReply) -> EnrolmentAnswer:
 
 
 def _verified(invite: Invite, answer: EnrolmentAnswer) -> tuple[tuple[bytes, ...], FederationId]:
-    """Admits every record, in order, under the federation and root that the invite names."""
+    """Verifies the records in order, under the federation and root that the invite names."""
     federation = FederationId(invite.federation)
     trust = TrustState(federation, TrustConfig())
     now_ms = clocks.read().wall_us // 1_000
@@ -275,7 +274,7 @@ def _verified(invite: Invite, answer: EnrolmentAnswer) -> tuple[tuple[bytes, ...
             raise NotPermitted(
                 "the response has an incomplete trust chain", hint="do not trust this node"
             )
-    if not trust.reign_ends_ms(RecordId(invite.root)):  # it may have a successor since
+    if not trust.reign_ends_ms(RecordId(invite.root)):  # the root may have been renewed since
         raise NotPermitted(
             "the root in the response does not match the invite", hint="do not trust this node"
         )

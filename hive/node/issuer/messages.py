@@ -36,7 +36,7 @@ _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 @record("enrol", 1, bytes_max=2 * RECORD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class EnrolmentLetter(Record):
-    """A joiner's request, sealed by the invite's secret."""
+    """An enrolment request, encrypted with the invite's secret."""
 
     sealed: Annotated[bytes, Octets(1, RECORD_BYTES_MAX + 512)]
 
@@ -44,7 +44,7 @@ class EnrolmentLetter(Record):
 @record("enrol-answer", 1, bytes_max=ANSWER_BYTES_MAX + LEAF_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class EnrolmentReply(Record):
-    """The sealed answer, and the TLS leaf of the new node ("" where refused or an agent)."""
+    """The encrypted answer, and the TLS certificate if a node was enrolled."""
 
     sealed: Annotated[bytes, Octets(0, ANSWER_BYTES_MAX)]
     leaf: Annotated[bytes, Octets(0, LEAF_BYTES_MAX)]
@@ -53,11 +53,11 @@ class EnrolmentReply(Record):
 @record("renewal", 1, bytes_max=RECORD_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class RenewalLetter(Record):
-    """Asks the issuer to re-sign a record that will end.
+    """Asks the issuer to renew a record. It is signed by the record's current key.
 
     `kind` is "renew-node" (with a new datagram key), "renew-agent", or "rebirth" (a copied or
-    restored node asks for a new identity under `key`); "find-agent" and "find-node" ask, by a
-    key alone, for the newest record of it. Signed by the record's present key.
+    restored node asks for a new identity under `key`). "find-agent" and "find-node" ask for the
+    newest record of a key.
     """
 
     kind: Annotated[str, Text(16)]
@@ -68,13 +68,13 @@ class RenewalLetter(Record):
     signature: Annotated[bytes, Octets(SIGNATURE_BYTES, SIGNATURE_BYTES)]
 
     def subject(self) -> Digest:
-        """What `signature` is over."""
+        """The digest that `signature` covers."""
         return renewal_subject(
             self.kind, self.record_id, self.datagram_key, self.key, self.next_key_digest
         )
 
     def is_granted_by(self, last: Signed[Record]) -> bool:
-        """Whether a reply that ends so brings another record of the letter's key."""
+        """Whether `last`, the final record of a reply, is a new record of the requested key."""
         return last.id != self.record_id and _is_of_key(last.record, self.key)
 
 
@@ -93,10 +93,10 @@ class RenewalWithChain(Record):
 @record("rotation", 1, bytes_max=SEAL_BYTES_MAX + 1_024)
 @dataclass(frozen=True, slots=True)
 class RotationLetter(Record):
-    """Asks the issuer to sign a record that a rotation needs, and that the revealed key signed.
+    """Asks the issuer to countersign a rotation record that the revealed key has signed.
 
-    First the new generation of a node or agent; once that one signs, the revocation that ends the
-    generation before. The signature is over the id of the record in `body`, under its own label.
+    It is sent twice: for the new generation, and then for the revocation of the previous one. The
+    signature covers the id of the record in `body`, under that record's label.
     """
 
     key: PublicKey
@@ -105,11 +105,11 @@ class RotationLetter(Record):
 
     @property
     def kind(self) -> str:
-        """As a refusal names it."""
+        """The name of this request in refusals."""
         return self.LABEL
 
     def is_granted_by(self, last: Signed[Record]) -> bool:
-        """Whether a reply that ends so brings the new generation, or what may end the former."""
+        """Whether `last`, the final record of a reply, is the new generation or a revocation."""
         if label_of_untrusted(self.body) == RevocationRecord.LABEL:
             return isinstance(last.record, RevocationRecord)
         return _is_of_key(last.record, self.key)
@@ -122,7 +122,7 @@ def _is_of_key(record: Record, key: PublicKey) -> bool:
 @record("renewed", 1, bytes_max=ANSWER_BYTES_MAX + LEAF_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class RenewalReply(Record):
-    """The records in order of admission and the new TLS leaf; or why there are none."""
+    """The records in order of admission and the new TLS certificate, or a refusal."""
 
     records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 64)]
     leaf: Annotated[bytes, Octets(0, LEAF_BYTES_MAX)]

@@ -23,11 +23,11 @@ class IssuanceLimitConfig:
     """Bounds of one issuer service; every one is a count of records that begin within a day."""
 
     identity_count_max: int = 24
-    """Of one identity. Two are enough; less stops a thief sooner and a hasty operator too. 4–200.
-    """
+    """Records per identity and day; two are normal. A lower value stops a thief sooner, but also an
+    operator who rotates often. 4–200."""
     rebirth_count_max: int = 4
-    """New identities for copies of one node, by its name. More fills the node quota sooner. 1–64.
-    """
+    """New identities per day for copies of one node. A higher value lets a thief fill the node
+    quota sooner. 1–64."""
     org_count_max: int = 16_384
     """Of all together, for every 4,096 nodes and agents or part thereof. 100–10^6."""
 
@@ -44,7 +44,7 @@ class IssuanceLimit:
         self._config = config
 
     def require(self, old: NodeRecord | AgentRecord, now_ms: int, *, is_rebirth: bool) -> None:
-        """Raises `NotPermitted` where the identity or its organisation had its share of the day."""
+        """Raises `NotPermitted` if the identity or its organisation has reached its daily limit."""
         issued, members = self._org_counts(old.org, now_ms - DAY_MS)
         if issued >= self._config.org_count_max * (1 + members // MEMBERS_PER_SHARE):
             raise NotPermitted(

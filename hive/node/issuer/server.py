@@ -51,7 +51,7 @@ class IssuerServer:
         self._log = log
 
     async def serve(self, stream: FrameStream, untrusted: bytes) -> bool:
-        """Answers paperwork, which only anonymous streams bring; True where the frame was some."""
+        """Answers an issuer request on an anonymous stream. Returns False for any other frame."""
         if not stream.is_anonymous:
             return False
         try:

@@ -75,17 +75,17 @@ DEVICE_UNAVAILABLE: Final = (
     "the device with the issuer's key is unavailable; see `hive doctor` on its node, then retry"
 )
 REFUSAL_COUNT_MAX: Final = 64
-"""Refusals that wait to be logged; strangers cause them."""
+"""The most refusals that wait to be logged. Anyone can cause them."""
 _LEDGER: Final = Array(Octets(1, 65_536), 4_096)
 NO_INVITES: Final = PutMeta(LEDGER_META, encode(()))
-"""For a copy: it cannot know which of the original's invites were spent since."""
+"""Clears the invites of a copied store, which cannot know which have been used since."""
 
 _device_leaf: Final = lru_cache(maxsize=256)(issue_leaf)
 """Anyone can replay a renewal request, and must not keep the device busy that way."""
 
 
 class IssuerService:
-    """Issues for one organisation; `is_open` where this node may."""
+    """Issues the records of one organisation. `is_open` says whether this node currently can."""
 
     def __init__(
         self,
@@ -115,12 +115,12 @@ class IssuerService:
         """The organisation that this issuer service speaks for."""
         return self._own.org
 
-    # Who issues.
+    # Signers.
 
     def issuer(self, wanted: bytes = b"") -> tuple[Signed[IssuerRecord], StoredKey] | None:
-        """The valid issuer record that lives longest, of keys in this node's custody.
+        """The valid issuer record with the latest expiry among those whose key this node holds.
 
-        With an id, that very record or none.
+        With `wanted`, only the record with that id.
         """
         now_ms = signing.now_ms()
         found: tuple[Signed[IssuerRecord], StoredKey] | None = None
@@ -158,11 +158,11 @@ class IssuerService:
 
     @property
     def closed(self) -> NotPermitted | None:
-        """Why nobody is issued here though the issuer's key lies here: nowhere else is better."""
+        """The error to report if this node holds the issuer key but cannot use it."""
         return None if self.is_open else ended_issuer(self.trust, self._signers)
 
     def deputy(self) -> tuple[Signed[NodeRecord], StoredKey] | None:
-        """This node's own record, where it holds `issue_agent` and lives."""
+        """This node's own record and key, if the record is valid and grants `issue_agent`."""
         now_ms, record = signing.now_ms(), self._own.record
         signed, chain = self.trust.signed(record), self.trust.chain_of(record)
         named = self._signers.find(self._own.key.digest)
@@ -178,11 +178,11 @@ class IssuerService:
         return typed, named.signer
 
     def agent_parent(self) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey] | None:
-        """Who signs agents here: the issuer, else this node as its deputy."""
+        """The signer of new agents: the issuer, or else this node if it has `issue_agent`."""
         return self.issuer() or self.deputy()
 
     def require_agent_parent(self) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey]:
-        """The same; raises `NotPermitted` where this node may issue no agent."""
+        """Like `agent_parent`, but raises `NotPermitted` if there is none."""
         found = self.agent_parent()
         if found is None:
             raise self.closed or NotPermitted(
@@ -195,7 +195,7 @@ class IssuerService:
     def signer_for(
         self, subject: AgentRecord | NodeRecord
     ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey] | None:
-        """Who ends or rotates a member: the issuer, or this node where it issued that agent."""
+        """The signer that may revoke or rotate a member: the issuer, or the node that issued it."""
         issuer, deputy = self.issuer(), self.deputy()
         if issuer is not None or deputy is None or not isinstance(subject, AgentRecord):
             return issuer
@@ -208,7 +208,7 @@ class IssuerService:
         return self.is_open or (kind == RENEW_AGENT and self.deputy() is not None)
 
     def path_to(self, record: RecordId) -> tuple[bytes, ...]:
-        """The envelopes from R(0) to an admitted record, with the generations before each."""
+        """The envelopes from the first root to a record, with each one's earlier generations."""
         return what_rests_under(self.trust, [record])
 
     def leaf_for(self, record: RecordId) -> bytes:
@@ -244,7 +244,7 @@ class IssuerService:
         addresses: Sequence[str],
         hours: int,
     ) -> tuple[str, PutMeta]:
-        """A new invite as text, and the ledger to keep before it is given away."""
+        """Returns a new invite, and the ledger write to commit before handing it out."""
         if not 1 <= hours <= INVITE_HOURS_MAX:
             raise StateError(
                 f"{hours} hours", hint=f"an invite's lifetime must be 1 to {INVITE_HOURS_MAX} hours"
@@ -277,7 +277,7 @@ class IssuerService:
         return PutMeta(LEDGER_META, encode(self._ledger.export()))
 
     def enrol(self, letter: EnrolmentLetter) -> tuple[EnrolmentReply, PutMeta | None, bytes]:
-        """Answers a joiner: the reply, the ledger to keep first, and the new record's envelope."""
+        """Returns the reply, the ledger write to commit first, and the new record's envelope."""
         now_ms = signing.now_ms()
         try:
             judged = self._ledger.spend(letter.sealed, now_ms)
@@ -286,7 +286,7 @@ class IssuerService:
             return EnrolmentReply(b"", b""), None, b""
         if not isinstance(judged, Honoured):
             self.refusals.append(f"invite {judged.reason.value}: {judged.detail}")
-            is_counted = judged.reason is InviteReason.USED  # else strangers' letters cost writes
+            is_counted = judged.reason is InviteReason.USED  # or any stranger could cause a write
             return EnrolmentReply(b"", b""), self._kept() if is_counted else None, b""
         try:
             return self._enrol(judged)
@@ -316,7 +316,7 @@ class IssuerService:
         return EnrolmentReply(sealed, leaf), self._kept(), made.to_bytes()
 
     def _made_before(self, judged: Honoured, issuer: Signed[IssuerRecord]) -> RecordId | None:
-        """What the same letter was given before; said again it earns nothing new."""
+        """The record already issued for this request, so that a replay gets no new one."""
         found = self.newest_of(judged.request.key, issuer.record.org)
         if found is not None:
             chain = self.trust.chain_of(found)
@@ -367,9 +367,9 @@ class IssuerService:
             self.vouching.signed(record, clocks.read())
 
     def _place(self, invite: Invite, request: EnrolmentRequest) -> NodePlace:
-        """Where the invite binds the newcomer, else where it asks to be, else where there is room.
+        """The place that the invite names, else the one requested, else a cell with room.
 
-        Raises `ConfigError` for what names no place, and where no cell has room.
+        Raises `ConfigError` if the place is invalid or no cell has room.
         """
         region = invite.region or request.region
         cell = invite.cell or request.cell
@@ -415,7 +415,7 @@ class IssuerService:
         capabilities: Sequence[Capability],
         hours: int = 24,
     ) -> Signed[AgentRecord]:
-        """A new agent with narrowed capabilities; the record is still to be admitted."""
+        """Signs a record for a new agent. The caller must admit it."""
         parent, held = self.require_agent_parent()
         return issue_agent(
             parent,
@@ -434,10 +434,10 @@ class IssuerService:
     def renew(
         self, letter: RenewalLetter, *, may_be_legacy: bool = False
     ) -> tuple[RenewalReply, bytes]:
-        """Re-signs a record of this organisation for whoever holds its key.
+        """Renews a record of this organisation for the holder of its key.
 
-        Only the newest of an identity: a letter said again, by whoever overheard it, is answered
-        with what it earned before and mints nothing. `may_be_legacy`: the sender may run 0.1.
+        Only an identity's newest record is renewed, so a replayed request gets the earlier result.
+        `may_be_legacy` means that the sender may run release 0.1.
         """
         if may_be_legacy and self.vouching and letter.kind in (RENEW_NODE, REBIRTH):
             try:
@@ -464,7 +464,7 @@ class IssuerService:
     def answer(
         self, kind: str, make: Callable[[], tuple[RenewalReply, bytes]]
     ) -> tuple[RenewalReply, bytes]:
-        """What a letter of this kind earns; a refusal is counted and told."""
+        """Runs `make`, and turns its error into a refusal that is counted and logged."""
         try:
             answered = make()
         except HiveError as error:
@@ -528,7 +528,7 @@ class IssuerService:
         return RenewalReply(self.path_to(max(ranked)[2]), b"", "")
 
     def _found(self, letter: RenewalLetter) -> RenewalReply:
-        """The newest record of an agent, for who shows that it holds its key."""
+        """The newest record of an agent, for a requester that proves it holds the key."""
         _require_own_signature(letter)
         found = self.newest_of(letter.key, self._own.org)
         signed = self.trust.signed(found) if found else None
