@@ -32,14 +32,14 @@ from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import DeltaId, Inception, RecordId
 
 Proven: TypeAlias = BoundedMap[Check, None]
-"""Signatures that were found good."""
+"""A cache of signatures that verified."""
 
 
 @dataclass(slots=True)
-class Party:
-    """Own runs of one chain in a flight: after one that is refused the rest is abandoned.
+class Submission:
+    """One author's local runs within a batch. If one is refused, the later ones are abandoned.
 
-    `token` names them to whoever wrote them.
+    `token` identifies them to the author.
     """
 
     token: Token
@@ -50,20 +50,20 @@ class Party:
 
 @dataclass(slots=True)
 class IngressBatch:
-    """Judgements between step 9 and their end; `token` names what is asked of the driver."""
+    """The runs that passed step 9 together. `token` identifies the batch's driver requests."""
 
     token: Token
     judgements: list[Judgement]
     shared: tuple[Check, ...] = ()
-    """Of batches and receipts: other arrivals may rest on the same."""
+    """Batch and receipt signatures, which are cached because other arrivals may share them."""
 
     unshared: list[Check] = field(default_factory=list)
-    """Of runs that are signed delta by delta."""
+    """Signatures of single deltas, which are not cached."""
 
     bytes_count: int = 0
     is_verified: bool = False
-    parties: list[Party] = field(default_factory=list)
-    """Who shares a flight of own runs; none in a flight of peers' runs."""
+    parties: list[Submission] = field(default_factory=list)
+    """The submissions in a batch of local runs. Empty for runs from peers."""
 
     receipt: Receipt | None = None
     is_signing: bool = False
@@ -71,13 +71,13 @@ class IngressBatch:
 
     @property
     def is_ready(self) -> bool:
-        """Whether nothing is asked of the driver."""
+        """Whether no verification or signature is outstanding."""
         return self.is_verified and not self.is_signing
 
-    # Step 10: what must be verified, once each.
+    # Step 10: verifying each signature once.
 
     def claim(self, proven: Proven) -> tuple[Check, ...]:
-        """The signatures that are not proven yet; `mark` takes the verdicts in their order."""
+        """The signatures that are not cached yet. Pass their verdicts to `mark` in this order."""
         shared: dict[Check, None] = {}
         for judgement in self.judgements:
             author, receipt = judgement.author_checks, judgement.receipt_check
@@ -94,7 +94,7 @@ class IngressBatch:
         return (*self.shared, *self.unshared)
 
     def mark(self, verdicts: Sequence[bool], proven: Proven) -> None:
-        """The verdicts came."""
+        """Records the verdicts in each judgement, and caches the valid shared signatures."""
         pairs = zip(self.shared, verdicts, strict=False)
         valid = dict.fromkeys([check for check, is_good in pairs if is_good])
         proven.put_all(valid)
@@ -108,20 +108,20 @@ class IngressBatch:
             judgement.is_receipt_signed |= judgement.receipt_check in valid
         self.is_verified = True
 
-    # One receipt for an own flight.
+    # One receipt for a batch of local runs.
 
-    def take_in(self, party: Party) -> None:
-        """One more party; its signatures are claimed with those of the others."""
+    def take_in(self, party: Submission) -> None:
+        """Adds a submission, whose signatures are then verified with the others."""
         self.parties.append(party)
         self.judgements += party.judgements
 
     @property
     def passed(self) -> list[Judgement]:
-        """What passed so far, of all parties."""
+        """The judgements of all submissions that have passed so far."""
         return [judgement for party in self.parties for judgement in party.passed]
 
     def receipt_under(self, writer_record: RecordId, freshness_index: int) -> Receipt:
-        """What is to be signed for the runs that passed."""
+        """The unsigned receipt that covers the runs that passed."""
         passed = self.passed
         first, runs = passed[0], [judgement.run for judgement in passed]
         ids = [id for run in runs for id in run.ids]
@@ -138,7 +138,7 @@ class IngressBatch:
         )
 
     def receipts(self) -> Sequence[ReceiptProof]:
-        """What each run that passed gets of the one receipt."""
+        """The proof of the signed receipt for each run that passed."""
         assert self.receipt is not None
         passed = self.passed
         if len(passed) == 1:
@@ -148,19 +148,21 @@ class IngressBatch:
 
 
 def apart(judgement: Judgement) -> list[Arrival]:
-    """Each delta of a run as an arrival of its own."""
+    """Splits a run into one arrival per delta."""
     arrival = judgement.arrival
     return [replace(arrival, untrusted=delta.to_bytes()) for delta in judgement.run.deltas]
 
 
 @dataclass(frozen=True, slots=True)
 class Committer:
-    """How runs that passed become writes, of peers and of own authors alike."""
+    """Turns accepted runs, local or from peers, into store writes."""
 
     view: View
 
     def admit(self, judgement: Judgement, state: State, run: Run) -> list[Write]:
-        """Lays a run over the store, counts what a peer brought, and gives its writes."""
+        """Adds a run to the overlay, charges its quota if a peer sent it, and returns
+        its writes.
+        """
         if not judgement.is_own and judgement.leaf is not None:
             self._count(run, state, judgement.leaf.org)
         store = self.view.store
@@ -192,7 +194,7 @@ class Committer:
         return [PutDelta(delta, State.LIVE, is_repair=True), *forgets]
 
     def _count(self, run: Run, state: State, org: Inception) -> None:
-        """What a peer brought, as it is kept; a void that becomes live was counted without body."""
+        """Charges a peer's run to the quota. A void that becomes live is charged for its body."""
         store, shares, id = self.view.store, self.view.quotas, run.ids[0]
         if not store.holds(run):
             shares.charge(org, run)
@@ -202,13 +204,13 @@ class Committer:
                 shares.move(held)
 
     def charge(self, judgement: Judgement, *, is_back: bool = False) -> None:
-        """Counts an own run against the quota of its author's organisation, or gives it back."""
+        """Charges a local run to its organisation's quota, or with `is_back` refunds it."""
         if judgement.leaf is not None:
             shares, org = self.view.quotas, judgement.leaf.org
             (shares.refund if is_back else shares.charge)(org, judgement.run)
 
     def store(self, token: Token, writes: Sequence[Write], runs: Sequence[Run]) -> list[Output]:
-        """The writes of a flight and the runs that they bring to the disk."""
+        """The output that stores a batch's writes. Marks its runs as submitted in the overlay."""
         if not writes:
             return []
         self.view.store.depart(token, runs)
@@ -216,7 +218,7 @@ class Committer:
 
 
 def forgets_in(delta: Delta, leaf: Chain, region: str, at_ms: int) -> list[Write]:
-    """What a forget delta asks the store to keep for ever; nothing for other kinds."""
+    """The permanent `Forget` entries for a forget delta. Empty for other kinds."""
     if delta.header.kind != Kind.FORGET or not delta.body:
         return []
     try:

@@ -60,7 +60,7 @@ from hive.wire.ids import RecordId
 
 
 def session_is_live(judgement: Judgement, view: View) -> Verdict | None:
-    """It was when the bytes came; what waited here since is no fault of who lost its stream."""
+    """Deferred arrivals pass: their session was live when the bytes arrived."""
     arrival = judgement.arrival
     if arrival.sender is None or arrival.was_let_in or view.sessions(arrival.sender):
         return None
@@ -83,7 +83,7 @@ def budget_lasts(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def signatures_are_paid(judgement: Judgement, view: View) -> Verdict | None:
-    """The arrival paid for one signature before it was decoded; a run may have more."""
+    """Step 0 charged for one signature before decoding. This charges for a run's others."""
     sender, more = judgement.arrival.sender, judgement.run.signature_count - 1
     if sender is None or judgement.is_charged:
         return None
@@ -92,11 +92,11 @@ def signatures_are_paid(judgement: Judgement, view: View) -> Verdict | None:
     return None if lack is None else Refusal(LACKS[lack])
 
 
-# ── 11 · the disk has the log's end ────────────────────────────────────────────────────────
+# ── 11 · no cut of the log is in progress ──────────────────────────────────────────────────
 
 
 def log_is_open(judgement: Judgement, view: View) -> Verdict | None:
-    """A long log that was cut ends elsewhere on the disk until the last bit of the cut."""
+    """A log cannot be extended until the last batch of its cut has been submitted."""
     run, store = judgement.run, view.store
     if not store.cuts.is_closed(run.chain):
         return None
@@ -112,8 +112,7 @@ def log_is_open(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def quota_lasts(judgement: Judgement, view: View) -> Verdict | None:
-    """Room for the author's organisation; a delta that is held already takes none, but for the
-    body of a void that becomes live."""
+    """The author's organisation has room. A stored delta needs none, unless a void gains a body."""
     leaf, run, store = judgement.leaf, judgement.run, view.store
     if leaf is None:
         return None
@@ -133,7 +132,7 @@ def namespace_is_well_formed(judgement: Judgement, view: View) -> Verdict | None
 
 
 def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
-    """A delta with a lease was written under a policy, which may still be on its way here.
+    """A delta with a lease was written under a policy, which may not have arrived here yet.
 
     Older deltas wait while the log is fetched, or agents could read them before their policy came.
     """
@@ -146,7 +145,7 @@ def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def region_is_admissible(judgement: Judgement, view: View) -> Verdict | None:
-    """Nothing of a refused delta is kept, not even its id."""
+    """This node's region may hold the delta. If not, not even its id is kept."""
     return view.access.region_refusal(judgement.header)
 
 
@@ -191,7 +190,7 @@ def federation_is_ours(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def is_new(judgement: Judgement, view: View) -> Verdict | None:
-    """Chains have no holes, so nothing is held above the head of its own."""
+    """Logs have no gaps, so a delta above its log's head is always new."""
     run = judgement.run
     head = view.store.head(run.chain)
     if head is None or run.first.sequence > head.sequence or view.store.is_replacement(run):
@@ -218,7 +217,7 @@ def is_new(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def _is_held(run: Run, head: Head, view: View) -> bool:
-    """Whether a run of several is held to the last and with nothing missing of it."""
+    """Whether every delta of the run is stored, undamaged and with its body."""
     if run.last_sequence > head.sequence or any(view.store.damaged.have(run.ids)):
         return False
     return view.store.at(run.chain, run.last_sequence) == run.ids[-1] and view.store.is_whole(run)
@@ -228,7 +227,7 @@ def _is_held(run: Run, head: Head, view: View) -> bool:
 
 
 def records_are_resolved(judgement: Judgement, view: View) -> Verdict | None:
-    """Finds the chains that are cached; step 9 asks for the others and comes back here."""
+    """Looks up the trust chains. Step 9 requests missing ones, and the delta is then rechecked."""
     judgement.leaf = view.trust.chain_of(RecordId(judgement.header.leaf))
     judgement.writer = view.trust.chain_of(_writer_record(judgement, view))
     judgement.snapshot = view.snapshot
@@ -367,7 +366,7 @@ def is_fresh(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def is_not_revoked(judgement: Judgement, view: View) -> Verdict | None:
-    """A seal leaves good what lies before a position: the last of a run is good only with all."""
+    """A seal keeps a prefix of the log, so if a run's last delta is valid, all of it is."""
     run = judgement.run
     if not view.trust.revocation_index:
         return None
@@ -507,7 +506,7 @@ def durability_is_met(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def law_still_holds(judgement: Judgement, view: View) -> Verdict | None:
-    """7 and 8 once more, for a write that this node is about to acknowledge."""
+    """Repeats steps 7 and 8 for a local write that is about to be acknowledged."""
     if not judgement.is_own:
         return None
     for check in (epochs_are_in_force, is_fresh, is_not_revoked, is_not_quarantined):
@@ -559,10 +558,10 @@ STEPS: Final[tuple[Step, ...]] = (
 
 
 class Ingress:
-    """Runs the steps over judgements.
+    """Runs the steps on each arrival.
 
-    `sift` is steps 0 and 4 for what came before and is held whole: most of what gossip brings
-    again, told by one hash each.
+    `sift` is a fast path for steps 0 and 4. It recognises, with one hash each, the runs that are
+    already stored completely, which are most of the duplicates that gossip delivers.
     """
 
     def __init__(self, view: View, steps: tuple[Step, ...]) -> None:
@@ -574,7 +573,7 @@ class Ingress:
         self._sifts = any(step.run is is_new for step in steps)
 
     def sift(self, arrivals: Sequence[Arrival], now: Now) -> tuple[Sequence[Arrival], int]:
-        """The arrivals of one sender that must be judged, and how many others were duplicates."""
+        """Returns the arrivals of one sender that need checking, and the number of duplicates."""
         sender = arrivals[0].sender
         if not self._sifts or sender is None or not self.view.sessions(sender):
             return arrivals, 0
@@ -591,7 +590,7 @@ class Ingress:
         )
 
     def begin(self, arrival: Arrival, now: Now) -> tuple[Judgement, Verdict]:
-        """Steps 0–9. `Passed` or `Voided`: what must be verified stands in the judgement."""
+        """Runs steps 0–9. On `Passed` or `Voided`, the judgement holds the signatures to verify."""
         judgement = Judgement(arrival, now)
         verdict = self._run(self._opening, judgement)
         if isinstance(verdict, Passed | Voided):
@@ -599,7 +598,9 @@ class Ingress:
         return judgement, verdict
 
     def conclude(self, judgement: Judgement, now: Now) -> Verdict:
-        """Steps 10–13; steps 5–9 first where trust or quarantine moved since `begin`."""
+        """Runs steps 10–13, after repeating 5–9 if trust, quarantine or policy
+        changed meanwhile.
+        """
         judgement.now = now
         if judgement.snapshot != self.view.snapshot:
             judgement.void = None
@@ -609,13 +610,13 @@ class Ingress:
         return self._run(self._concluding, judgement)
 
     def acknowledge(self, judgement: Judgement) -> Verdict:
-        """Step 13 once more, with the receipt in hand, just before a write is acknowledged."""
+        """Repeats step 13 once the receipt is signed, just before a write is acknowledged."""
         return self._run(self._acknowledging, judgement)
 
     def _run(
         self, checks: tuple[Callable[[Judgement, View], Verdict | None], ...], judgement: Judgement
     ) -> Verdict:
-        """The first verdict that is not "go on"; a void is remembered and goes on."""
+        """Returns the first failing verdict. After `Voided`, the remaining checks still run."""
         for check in checks:
             verdict = check(judgement, self.view)
             if verdict is None:
@@ -626,7 +627,7 @@ class Ingress:
         return judgement.void or PASSED
 
     def _require_signatures(self, judgement: Judgement) -> None:
-        """Step 10's signatures: the author's, and the receipt's where there is one."""
+        """Sets the checks for step 10: the author's signatures, and the receipt's if it has one."""
         leaf, writer = judgement.leaf, judgement.writer
         if leaf is not None:
             key, claims = leaf.key, judgement.run.claims()

@@ -21,18 +21,19 @@ Position: TypeAlias = tuple[Digest, int]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeferredConfig:
-    """Bounds of the buffer, and of what waits for signatures."""
+    """Limits of the deferred queue, and of the arrivals awaiting verification."""
 
     count_max: int = 4_096
-    """Arrivals held. More survives worse reordering, less bounds memory. Sane: 64–65,536."""
+    """Arrivals held. Higher values tolerate more reordering. 64–65,536."""
     bytes_max: int = 32 * 1024 * 1024
-    """Bytes held. Sane: 1 MiB–1 GiB."""
+    """Bytes held. 1 MiB–1 GiB."""
 
     record_retry_us: int = SECOND_US // 2
-    """Between two requests for one record to one peer; less asks in vain while it is on its way."""
+    """Shortest time between two requests to one peer for the same record."""
     verifying_bytes_max: int = 64 * 1024 * 1024
-    """Bytes of arrivals whose signatures are being checked. Beyond it arrivals are dropped and
-    reconciled later. Less bounds memory under floods. Sane: 8 MiB–1 GiB."""
+    """Bytes of arrivals awaiting signature verification. Further arrivals are dropped, and
+    reconciled later. 8 MiB–1 GiB.
+    """
 
     def __post_init__(self) -> None:
         if min(self.count_max, self.bytes_max, self.verifying_bytes_max) < 1:
@@ -51,7 +52,7 @@ _Key: TypeAlias = tuple[DeltaId, PeerId | None]
 
 
 class DeferredQueue:
-    """Arrivals by what they wait for."""
+    """Deferred arrivals, indexed by the record, position or time that they wait for."""
 
     def __init__(self, config: DeferredConfig, org_of: Callable[[PeerId | None], bytes]) -> None:
         self.config = config
@@ -66,15 +67,15 @@ class DeferredQueue:
         return len(self._kept)
 
     def for_record(self, delta: DeltaId, arrival: Arrival, record: RecordId) -> None:
-        """Waits for a trust record."""
+        """Defers an arrival until a trust record is admitted."""
         self._keep(delta, _Kept(arrival, record, None, 0))
 
     def for_position(self, delta: DeltaId, arrival: Arrival, position: Position) -> None:
-        """Waits until its own position (chain, sequence) is the next of its chain."""
+        """Defers an arrival until its position (log, sequence) is the next in its log."""
         self._keep(delta, _Kept(arrival, None, position, 0))
 
     def until(self, delta: DeltaId, arrival: Arrival, wall_us: int) -> None:
-        """Waits for a wall time."""
+        """Defers an arrival until a wall-clock time."""
         self._keep(delta, _Kept(arrival, None, None, wall_us))
 
     def _keep(self, delta: DeltaId, kept: _Kept) -> None:
@@ -113,11 +114,11 @@ class DeferredQueue:
         return [arrival for key in keys if (arrival := self._take(key)) is not None]
 
     def release_record(self, record: RecordId) -> list[Arrival]:
-        """Everything that waited for this record."""
+        """Removes and returns the arrivals that waited for this record."""
         return self._release(list(self._by_record.get(record, {})))
 
     def release_run(self, chain: Digest, first: int) -> list[Arrival]:
-        """What waited at this position of a chain and at those that follow without a gap."""
+        """Removes and returns the arrivals at position `first` and at consecutive ones after it."""
         released: list[Arrival] = []
         while waiting := self._by_position.get((chain, first)):
             released += self._release(list(waiting))
@@ -125,5 +126,5 @@ class DeferredQueue:
         return released
 
     def release_due(self, wall_us: int) -> list[Arrival]:
-        """Everything whose time has come."""
+        """Removes and returns the arrivals whose time has come."""
         return self._release([key for key, until_us in self._timed.items() if until_us <= wall_us])

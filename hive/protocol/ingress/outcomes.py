@@ -16,7 +16,7 @@ from hive.wire.ids import Digest, PeerId, RecordId
 
 @dataclass(frozen=True, slots=True)
 class SignReceipt:
-    """Asks for the node's signature over a receipt."""
+    """Requests the node's signature over a receipt."""
 
     token: Token
     label: str
@@ -25,7 +25,7 @@ class SignReceipt:
 
 @dataclass(frozen=True, slots=True)
 class StoreWrites:
-    """Asks for these writes to become durable, all or none."""
+    """Requests that these writes be committed atomically."""
 
     token: Token
     writes: tuple[Write, ...]
@@ -33,7 +33,7 @@ class StoreWrites:
 
 @dataclass(frozen=True, slots=True)
 class DeltasAdmitted:
-    """These passed and are stored; `sender` brought them (None: admitted here)."""
+    """These runs were accepted and submitted to the store. `sender` is None for local ones."""
 
     runs: tuple[Run, ...]
     sender: PeerId | None
@@ -41,7 +41,7 @@ class DeltasAdmitted:
 
 @dataclass(frozen=True, slots=True)
 class DeltaRefused:
-    """Arrivals were refused, kept void or set aside; `delta` is empty where undecoded or many."""
+    """Deltas were refused, voided or deferred. `delta` is empty if undecoded or several."""
 
     refusal: Refusal
     sender: PeerId | None
@@ -51,7 +51,7 @@ class DeltaRefused:
 
 @dataclass(frozen=True, slots=True)
 class NotTaken:
-    """What a peer brought as the run of this name did not make it held: others may still."""
+    """A peer's copy of the run with this name was not stored, so another copy is still wanted."""
 
     name: bytes
 
@@ -66,7 +66,7 @@ class RecordsMissing:
 
 @dataclass(frozen=True, slots=True)
 class GapFound:
-    """A delta waits for earlier ones of its chain: `first..last` are missing."""
+    """A delta waits for the positions `first` to `last` of its log."""
 
     sender: PeerId | None
     header: Header
@@ -76,7 +76,7 @@ class GapFound:
 
 @dataclass(frozen=True, slots=True)
 class ForkFound:
-    """Two signed deltas at one position; verified and quarantined, to be kept and told."""
+    """A fork was verified and quarantined. Its proof must be stored and forwarded."""
 
     proof: ForkProof
     generation: int
@@ -84,16 +84,16 @@ class ForkFound:
 
 @dataclass(frozen=True, slots=True)
 class RevocationsMissing:
-    """A delta of a newer generation stands where an older one is held: a seal is missing."""
+    """Deltas of two key generations conflict at one position, so a revocation is missing."""
 
     sender: PeerId | None
 
 
 @dataclass(frozen=True, slots=True)
 class OwnConcluded:
-    """Own runs were decided: those admitted, and why the others were not.
+    """The result of a local submission: the runs admitted, and why the others were refused.
 
-    `token` names who wrote them, `flight` the write that brings those admitted to the disk.
+    `token` identifies the submission, and `flight` the write that stores the admitted runs.
     """
 
     token: Token

@@ -59,7 +59,7 @@ _OUTSIDE: Final = (refusals.OUTSIDE_RESIDENCY, refusals.OUTSIDE_POLICY_REGIONS)
 
 
 class IngressPipeline:
-    """One door for deltas, from peers and from own authors alike."""
+    """The single entry point for deltas, from peers and from local authors."""
 
     def __init__(
         self, ingress: Ingress, config: DeferredConfig, next_token: Callable[[], Token]
@@ -67,23 +67,23 @@ class IngressPipeline:
         self._ingress = ingress
         self._view = ingress.view
         self._next_token = next_token
-        self._flights: list[IngressBatch] = []
+        self._batches: list[IngressBatch] = []
         self._own = LocalBatches(ingress, next_token)
-        self._landing = Committer(ingress.view)
+        self._committer = Committer(ingress.view)
         self._verifying_bytes = 0
         self._released: list[Arrival] = []
         self.waiting = DeferredQueue(config, self._view.budgets.org_of)
         self._bodies: dict[DeltaId, None] = {}
-        """Those on their way to the disk, for headers that are held; each counts once."""
+        """Bodies being committed for stored headers, so that each is charged only once."""
         self._body_writes: dict[Token, DeltaId] = {}
         self._asked: BoundedMap[tuple[PeerId | None, RecordId], MonotonicUs] = BoundedMap(
             config.count_max
         )
 
-    # Doors.
+    # Entry points.
 
     def arrive(self, arrivals: Sequence[Arrival], now: Now) -> list[Output]:
-        """Deltas from peers: steps 0–9, then a flight."""
+        """Runs steps 0–9 on deltas from one peer, and batches those that pass."""
         if self._verifying_bytes > self.waiting.config.verifying_bytes_max:
             refusal = Refusal(refusals.CROWDED, "the verification queue is full")
             crowded = [DeltaRefused(refusal, arrivals[0].sender, b"")] if arrivals else []
@@ -93,30 +93,30 @@ class IngressPipeline:
         if known_count:
             refusal = Refusal(refusals.DUPLICATE)
             outputs.append(DeltaRefused(refusal, arrivals[0].sender, b"", known_count))
-        return [*outputs, *self._board(fresh, now), *self._drain(now)]
+        return [*outputs, *self._enqueue(fresh, now), *self._drain(now)]
 
-    def _board(self, arrivals: Sequence[Arrival], now: Now) -> list[Output]:
+    def _enqueue(self, arrivals: Sequence[Arrival], now: Now) -> list[Output]:
         outputs: list[Output] = []
-        flight = IngressBatch(self._next_token(), [])
+        batch = IngressBatch(self._next_token(), [])
         waiting = deque(arrivals)
         while waiting:
             arrival = waiting.popleft()
             judgement, verdict = self._ingress.begin(arrival, now)
             if isinstance(verdict, Passed | Voided):
-                flight.judgements.append(judgement)
-                flight.bytes_count += len(arrival.untrusted)
+                batch.judgements.append(judgement)
+                batch.bytes_count += len(arrival.untrusted)
             elif isinstance(verdict, Parted):
                 waiting.extendleft(reversed(apart(judgement)))
             else:
-                outputs += self._settle(judgement, verdict)
-        return [*outputs, *self._depart(flight)] if flight.judgements else outputs
+                outputs += self._on_verdict(judgement, verdict)
+        return [*outputs, *self._verify(batch)] if batch.judgements else outputs
 
     def is_judging(self, sender: PeerId) -> bool:
-        """Whether something that a peer brought is under way; what waits for a piece is not."""
+        """Whether a batch holds a delta from this peer. Deferred deltas do not count."""
         return any(
             judgement.arrival.sender == sender
-            for flight in self._flights
-            for judgement in flight.judgements
+            for batch in self._batches
+            for judgement in batch.judgements
         )
 
     def dry_run(self, run: Run, now: Now) -> Refusal | None:
@@ -128,30 +128,30 @@ class IngressPipeline:
         return None if isinstance(verdict, Passed) else refusal_of(verdict)
 
     def arrive_own(self, runs: Sequence[Run], token: Token, now: Now) -> list[Output]:
-        """Runs of this node's own authors; ends with `OwnConcluded` under this token."""
+        """Submits local runs. The result is an `OwnConcluded` with this token."""
         self._own.add(runs, token)
         return self._drain(now)
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> list[Output]:
-        """The signatures of a flight were checked."""
-        for flight in (*self._own.flights, *self._flights):
-            if flight.token == token and not flight.is_verified:
-                flight.mark(verdicts, self._view.proven)
+        """Handles the signature verdicts for a batch."""
+        for batch in (*self._own.batches, *self._batches):
+            if batch.token == token and not batch.is_verified:
+                batch.mark(verdicts, self._view.proven)
                 break
         return self._drain(now)
 
     def receipt_signed(self, token: Token, signature: bytes, now: Now) -> list[Output]:
-        """The receipt of an own flight was signed; empty where the key would not."""
+        """Handles the signature of a local batch's receipt. It is empty if signing failed."""
         self._own.signed(token, signature)
         return self._drain(now)
 
     def stored(self, token: Token) -> None:
-        """A flight's writes are durable."""
+        """Handles a write that became durable."""
         self._end_body_write(token)
         self._view.store.settle(token)
 
     def store_failed(self, token: Token) -> None:
-        """A write failed: nothing decided since counts; peers will send it again."""
+        """Drops the deltas of a failed write, and their successors. Peers will resend them."""
         self._end_body_write(token)
         self._view.store.fail(token)
 
@@ -160,7 +160,7 @@ class IngressPipeline:
             self._bodies.pop(id, None)
 
     def records_admitted(self, records: Sequence[RecordId], now: Now) -> list[Output]:
-        """New trust records: deltas that waited for them are judged again."""
+        """Rechecks the deltas that waited for these trust records."""
         self._released += [a for record in records for a in self.waiting.release_record(record)]
         return self._drain(now)
 
@@ -169,85 +169,87 @@ class IngressPipeline:
         return self.records_admitted((_POLICY,), now)
 
     def ticked(self, now: Now) -> list[Output]:
-        """Deltas that waited for time."""
+        """Rechecks the deltas that waited for a time that has now come."""
         self._released += self.waiting.release_due(now.wall_us)
         return self._drain(now)
 
-    # Step 10: what must be verified, once each.
+    # Step 10: verifying each signature once.
 
-    def _depart(self, flight: IngressBatch) -> list[Output]:
-        checks = flight.claim(self._view.proven)
-        (self._own.flights if flight.parties else self._flights).append(flight)
-        self._verifying_bytes += flight.bytes_count
+    def _verify(self, batch: IngressBatch) -> list[Output]:
+        checks = batch.claim(self._view.proven)
+        (self._own.batches if batch.parties else self._batches).append(batch)
+        self._verifying_bytes += batch.bytes_count
         if not checks:
-            flight.is_verified = True
+            batch.is_verified = True
             return []
-        return [Verify(flight.token, checks)]
+        return [Verify(batch.token, checks)]
 
     # Steps 10–13, first in, first out.
 
     def _drain(self, now: Now) -> list[Output]:
         outputs: list[Output] = []
         while True:
-            if self._own.flights and self._own.flights[0].is_ready:
-                outputs += self._land(self._own.flights, now)
-            elif self._own.can_board:
-                flight, told = self._own.board(now)
-                outputs += [*told, *self._depart(flight)]
-            elif self._flights and self._flights[0].is_ready:
-                outputs += self._land(self._flights, now)
+            if self._own.batches and self._own.batches[0].is_ready:
+                outputs += self._commit(self._own.batches, now)
+            elif self._own.can_begin:
+                batch, told = self._own.begin_next(now)
+                outputs += [*told, *self._verify(batch)]
+            elif self._batches and self._batches[0].is_ready:
+                outputs += self._commit(self._batches, now)
             elif self._released:
                 released = [replace(each, was_let_in=True) for each in self._released]
                 self._released = []
-                outputs += self._board(released, now)
+                outputs += self._enqueue(released, now)
             else:
                 return outputs
 
-    def _land(self, flights: list[IngressBatch], now: Now) -> list[Output]:
-        flight = flights[0]
-        outputs = (self._own.land if flight.parties else self._conclude)(flight, now)
-        if flight.is_signing:
+    def _commit(self, batches: list[IngressBatch], now: Now) -> list[Output]:
+        batch = batches[0]
+        outputs = (self._own.advance if batch.parties else self._conclude)(batch, now)
+        if batch.is_signing:
             return outputs
-        flights.pop(0)
-        self._verifying_bytes -= flight.bytes_count
+        batches.pop(0)
+        self._verifying_bytes -= batch.bytes_count
         return outputs
 
-    def _conclude(self, flight: IngressBatch, now: Now) -> list[Output]:
-        """What passes behind a fork may continue the log as the fork has it cut, so it is written
-        behind the cut."""
+    def _conclude(self, batch: IngressBatch, now: Now) -> list[Output]:
+        """Runs steps 10–13 on a batch from peers.
+
+        A fork splits the batch's write, because later deltas may continue the log from the cut.
+        """
         done: list[Output] = []
         outputs: list[Output] = []
         writes: list[Write] = []
         admitted: dict[PeerId | None, list[Run]] = {}
-        for judgement in flight.judgements:
+        for judgement in batch.judgements:
             verdict = self._ingress.conclude(judgement, now)
             if isinstance(verdict, Passed | Voided) and self._replaces(judgement.run):
-                writes += self._landing.replace(judgement, _kept(judgement.run, verdict), verdict)
+                writes += self._committer.replace(judgement, _kept(judgement.run, verdict), verdict)
                 continue
             if isinstance(verdict, Voided) and self._is_void(judgement):
                 verdict = Refusal(refusals.DUPLICATE)
             if isinstance(verdict, Forked):
-                done += [*self._landed(self._next_token(), writes, admitted), *outputs]
-                done += self._settle(judgement, verdict)
+                done += [*self._store_admitted(self._next_token(), writes, admitted), *outputs]
+                done += self._on_verdict(judgement, verdict)
                 outputs, writes, admitted = [], [], {}
                 continue
             if isinstance(verdict, Passed | Voided):
                 run = _kept(judgement.run, verdict)
                 state = State.LIVE if isinstance(verdict, Passed) else State.VOID
-                writes += self._landing.admit(judgement, state, run)
+                writes += self._committer.admit(judgement, state, run)
                 admitted.setdefault(judgement.arrival.sender, []).append(run)
             if not isinstance(verdict, Passed):
-                outputs += self._settle(judgement, verdict)
-        return [*done, *self._landed(flight.token, writes, admitted), *outputs]
+                outputs += self._on_verdict(judgement, verdict)
+        return [*done, *self._store_admitted(batch.token, writes, admitted), *outputs]
 
-    def _landed(
+    def _store_admitted(
         self, token: Token, writes: Sequence[Write], admitted: dict[PeerId | None, list[Run]]
     ) -> list[Output]:
         runs = [run for brought in admitted.values() for run in brought]
         told = [DeltasAdmitted(tuple(some), sender) for sender, some in admitted.items()]
         for run in runs:
             self._released += self.waiting.release_run(run.chain, run.last_sequence + 1)
-        return [*self._landing.store(token, writes, runs), *told]
+        return [*self._committer.store(token, writes, runs), *told]
 
     def _replaces(self, run: Run) -> bool:
         return self._view.store.is_replacement(run) and self._view.store.holds(run)
@@ -255,9 +257,9 @@ class IngressPipeline:
     def _is_void(self, judgement: Judgement) -> bool:
         return self._view.store.state(judgement.run.ids[0]) is State.VOID
 
-    # What a verdict other than `Passed` leads to.
+    # Handling verdicts other than `Passed`.
 
-    def _settle(self, judgement: Judgement, verdict: Verdict) -> list[Output]:
+    def _on_verdict(self, judgement: Judgement, verdict: Verdict) -> list[Output]:
         sender = judgement.arrival.sender
         match verdict:
             case Waiting():
@@ -265,12 +267,12 @@ class IngressPipeline:
             case Forked():
                 return self._fork(judgement, verdict.other)
             case BodyBrought():
-                return self._bring_body(judgement)
+                return self._store_body(judgement)
             case Refusal() | Voided():
                 refusal = refusal_of(verdict)
                 if sender is not None and refusal.is_blamed:
                     self._view.budgets.blame(sender, judgement.now.monotonic_us)
-                is_foreign = refusal.reason in _OUTSIDE  # no log may keep its id
+                is_foreign = refusal.reason in _OUTSIDE  # its id must not be logged here
                 id = b"" if is_foreign else judgement.lone_id
                 refused = DeltaRefused(refusal, sender, id, _count(judgement))
                 is_held = refusal.reason is refusals.DUPLICATE
@@ -304,7 +306,7 @@ class IngressPipeline:
     def _ask_for(
         self, records: Sequence[RecordId], sender: PeerId | None, now: Now
     ) -> list[Output]:
-        """A peer is asked for a record once in a while, not once for every delta that waits."""
+        """Requests missing records, at most once per `record_retry_us` for each peer and record."""
         wanted = []
         for record in records:
             asked_at = self._asked.get((sender, record))
@@ -316,7 +318,7 @@ class IngressPipeline:
         return [RecordsMissing(sender, tuple(wanted))] if wanted else []
 
     def _fork(self, judgement: Judgement, other: DeltaId) -> list[Output]:
-        """Quarantined and hidden at once, so that nothing in flight is built on it."""
+        """Handles a conflict. A fork is cut at once, so that no pending delta builds on it."""
         held = self._view.store.delta(other)
         if held is None or judgement.leaf is None:
             return []
@@ -324,9 +326,9 @@ class IngressPipeline:
         if theirs is None or ours is None:
             return [RevocationsMissing(judgement.arrival.sender)]
         if theirs < ours:
-            if self._is_founded(judgement.run):
+            if self._continues_stored_log(judgement.run):
                 return self._displace(judgement)
-            return self._settle(judgement, Refusal(refusals.BROKEN_CHAIN))
+            return self._on_verdict(judgement, Refusal(refusals.BROKEN_CHAIN))
         forking, generation = judgement.run.opening, judgement.leaf.generation
         refusal = DeltaRefused(Refusal(refusals.FORK), judgement.arrival.sender, forking.id)
         if theirs > ours:
@@ -338,15 +340,18 @@ class IngressPipeline:
         return [refusal, ForkFound(proof, generation)]
 
     def _generations_of(self, held: Delta) -> tuple[int, int] | None:
-        """An own delta has no receipt yet while this node signs it."""
+        """The key generations of a delta. A local one has no receipt while that is being signed."""
         receipt = parse_receipt_untrusted(held.receipt).receipt if held.receipt else None
         writer = RecordId(receipt.node_record) if receipt else self._view.writer_record()
         chain_of = self._view.trust.chain_of
         return _generations(chain_of(RecordId(held.header.leaf)), chain_of(writer))
 
-    def _is_founded(self, run: Run) -> bool:
-        """Whether a run continues what is held before it: else its author could have peers cut a
-        log and fetch it again for ever. What it rests on comes first, and displaces as much."""
+    def _continues_stored_log(self, run: Run) -> bool:
+        """Whether the run continues the stored delta before it.
+
+        Without this check, an author could make peers cut and refetch a log forever. A valid
+        replacement branch arrives in order, so its first delta passes.
+        """
         store, last = self._view.store, run.first.sequence - 1
         id = store.at(run.chain, last) if last else None
         before = store.delta(id) if id else None
@@ -354,16 +359,19 @@ class IngressPipeline:
         return continuation(run.ids[0], run.first, head, None) is Continuation.NEXT
 
     def _displace(self, judgement: Judgement) -> list[Output]:
-        """A later generation's word stands, sealed or not: else whoever has the former key, and
-        whoever withholds the seal, would have peers hold different logs for ever. An agent that
-        goes on at a node with a new key, where a seal cut what it wrote, is no forker either."""
+        """Cuts the log so that a later key generation's delta replaces an earlier one's.
+
+        This needs no seal. Otherwise a thief of the old key, or a peer that withholds the seal,
+        could keep replicas different forever. It also means that an agent which continues through a
+        node's new key, after a seal cut its log, has not forked.
+        """
         chain, last = judgement.run.chain, judgement.run.first.sequence - 1
         self._view.store.truncate(chain, last)
         self._released.append(replace(judgement.arrival, is_charged=True))
         return [StoreWrites(self._next_token(), (Truncate(chain, last),))]
 
-    def _bring_body(self, judgement: Judgement) -> list[Output]:
-        """A body fits its commitment; proof and receipt beside it are unverified, ours are not."""
+    def _store_body(self, judgement: Judgement) -> list[Output]:
+        """Stores a missing body. The arrival's unverified proof and receipt are ignored."""
         brought = judgement.run.opening
         held = self._view.store.delta(brought.id)
         if held is None:
@@ -392,12 +400,12 @@ class IngressPipeline:
 
 
 def _generations(leaf: Chain | None, writer: Chain | None) -> tuple[int, int] | None:
-    """Of the author, then of the node it wrote through; None where one is not known."""
+    """The key generations of the author and of the writer node, or None if one is unknown."""
     return None if leaf is None or writer is None else (leaf.generation, writer.generation)
 
 
 def _kept(run: Run, verdict: Verdict) -> Run:
-    """A void is a header only, here and wherever it is passed on to."""
+    """The run as it is stored and forwarded: for a void, only the header."""
     return alone(replace(run.opening, body=b"")) if isinstance(verdict, Voided) else run
 
 

@@ -35,14 +35,14 @@ from hive.wire.ids import DeltaId, FederationId, PeerId, RecordId
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IngressConfig:
-    """Bounds of ingress."""
+    """Sizes of the ingress caches."""
 
     seen_count_max: int = 65_536
-    """Verified ids remembered before the store is asked. More costs 100 B each. Sane: 2^10–2^20."""
+    """Verified ids cached to detect duplicates without reading the store. 100 B each. 2^10–2^20."""
     proven_count_max: int = 8_192
-    """Batch and receipt signatures remembered as verified. Sane: 2^8–2^16."""
+    """Batch and receipt signatures cached as verified. 2^8–2^16."""
     refused_leaf_count_max: int = 4_096
-    """Refused chains remembered a peer and leaf, so that step 9 is no open door."""
+    """(Peer, record) pairs cached as refused, so that step 9 does not request them again."""
 
     def __post_init__(self) -> None:
         if min(self.seen_count_max, self.proven_count_max, self.refused_leaf_count_max) < 1:
@@ -51,10 +51,10 @@ class IngressConfig:
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """Bytes at the door. `sender` is None where this node admits its own author's delta.
+    """An undecoded run submitted to ingress. `sender` is None for a local write.
 
-    `is_charged`: the cost was taken before (the delta waited for a missing piece). `was_let_in`: it
-    comes from inside, whatever became of its sender's stream meanwhile.
+    `is_charged` means that the sender already paid, before the arrival was deferred. `was_let_in`
+    means that it is being rechecked, so the sender's stream may have closed since.
     """
 
     untrusted: bytes
@@ -65,12 +65,12 @@ class Arrival:
 
 @dataclass(frozen=True, slots=True)
 class Passed:
-    """Every step passed: it may be stored, indexed, forwarded and answered from."""
+    """Every step passed. The run may be stored, indexed, forwarded and recalled."""
 
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """A missing piece was named: records of a chain, earlier deltas, or time."""
+    """The run must wait for trust records, earlier deltas, a policy or a time."""
 
     reason: Reason
     records: tuple[RecordId, ...] = ()
@@ -79,7 +79,7 @@ class Waiting:
 
 @dataclass(frozen=True, slots=True)
 class Voided:
-    """Kept in its chain as a header without body and effect."""
+    """The delta stays in its log as a header, with no body and no effect."""
 
     reason: Reason
 
@@ -93,12 +93,12 @@ class Forked:
 
 @dataclass(frozen=True, slots=True)
 class BodyBrought:
-    """A live, held delta lacked exactly this body."""
+    """The arrival supplies the missing body of a stored, live delta."""
 
 
 @dataclass(frozen=True, slots=True)
 class Parted:
-    """What was found does not hold for every delta of the run: each is to be judged alone."""
+    """The verdict may differ between the run's deltas, so each must be checked separately."""
 
 
 Verdict: TypeAlias = Passed | Refusal | Waiting | Voided | Forked | BodyBrought | Parted
@@ -111,18 +111,18 @@ LACKS: Final = {
     Lack.CROWDED: refusals.CROWDED,
     Lack.SHUNNED: refusals.SHUNNED,
 }
-"""The reason of step 0 for each way in which a cost was not paid."""
+"""The refusal reason of step 0 for each way in which a payment can fail."""
 
 
 @dataclass(slots=True)
 class Judgement:
-    """What is known about one arrival while it is judged."""
+    """The state of one arrival while it passes through the checks."""
 
     arrival: Arrival
     now: Now
     undecoded: UndecodedRun | None = None
     run: Run = field(init=False)
-    """There from step 1 on, as is the header of its first delta."""
+    """Set by step 1, like `header`, which is that of the run's first delta."""
     header: Header = field(init=False)
     receipt: ReceiptProof | None = None
     leaf: Chain | None = None
@@ -132,37 +132,37 @@ class Judgement:
     is_signed: bool = False
     is_receipt_signed: bool = False
     is_paid_in_full: bool = False
-    """Whether step 9 took the price of its signatures."""
+    """Whether step 9 charged the sender for all of the run's signatures."""
     snapshot: tuple[int, ...] = ()
     void: Voided | None = None
 
     def decoded(self, undecoded: UndecodedRun) -> None:
-        """Step 1 gave this."""
+        """Records the result of step 1."""
         self.undecoded, self.run = undecoded, undecoded.run
         self.header, self.receipt = undecoded.run.first, undecoded.run.receipt
 
     def of_one(self, verdict: Verdict) -> Verdict:
-        """A verdict that holds for one delta: of a run of several each must be asked."""
+        """`verdict` for a single delta, or `Parted` for a run of several."""
         return verdict if self.run.count == 1 else PARTED
 
     @property
     def lone_id(self) -> bytes:
-        """The id of its one delta; empty for a run of several, and for what did not decode."""
+        """The id of a single delta. Empty for a run of several or an undecoded arrival."""
         return b"" if self.undecoded is None or self.run.count > 1 else self.run.ids[0]
 
     @property
     def is_charged(self) -> bool:
-        """Whether its whole cost was taken, so that it may wait and come back for nothing."""
+        """Whether the sender has paid in full, so that a recheck after deferral is free."""
         return self.arrival.is_charged or self.is_paid_in_full or self.run.signature_count == 1
 
     @property
     def is_own(self) -> bool:
-        """Whether this node admits the delta itself."""
+        """Whether it is a local write."""
         return self.arrival.sender is None
 
     @property
     def admitted_at_ms(self) -> int:
-        """The time at which time-dependent steps are judged."""
+        """The time by which validity is judged: the receipt's, or now if there is none."""
         if self.receipt is None:
             return self.now.wall_us // MILLISECOND_US
         return self.receipt.receipt.admitted_at_ms
@@ -170,7 +170,7 @@ class Judgement:
 
 @dataclass(slots=True, kw_only=True)
 class View:
-    """What the steps read."""
+    """The state that the checks read."""
 
     federation: FederationId
     access: AccessPolicy
@@ -195,7 +195,7 @@ class View:
 
     @property
     def snapshot(self) -> tuple[int, ...]:
-        """What verdicts of steps 5–9 rest on: records, revocations, forks and policies."""
+        """A version of the inputs to steps 5–9: trust records, quarantine and policies."""
         return self.trust.version, self.quarantine.version, self.access.policies.revision
 
 
@@ -209,10 +209,10 @@ class Step:
 
 
 def reaches_further(brought: Delta, held: Delta, trust: TrustState) -> bool:
-    """Whether a forget may reach others' deltas under this receipt, and does not as it is held.
+    """Whether a forget's new receipt lets it erase others' deltas, and the stored one does not.
 
-    A receipt says when and from where its author forgot, and a writer can sign several: as the
-    first to arrive must not decide, the one that reaches furthest does.
+    A receipt gives the time and region for the capability check, and a writer can sign several. The
+    most permissive one wins, so that the result does not depend on the order of arrival.
     """
     if brought.header.kind != Kind.FORGET or not brought.body or brought.receipt == held.receipt:
         return False
@@ -220,7 +220,7 @@ def reaches_further(brought: Delta, held: Delta, trust: TrustState) -> bool:
 
 
 def _reaches_any(forget: Delta, trust: TrustState) -> bool | None:
-    """None where the records that say so are not known."""
+    """Whether the forget has `FORGET_ANY` under its receipt, or None if records are missing."""
     admitted = parse_receipt_untrusted(forget.receipt).receipt if forget.receipt else None
     leaf = trust.chain_of(RecordId(forget.header.leaf))
     writer = trust.chain_of(RecordId(admitted.node_record)) if admitted else None
@@ -231,7 +231,7 @@ def _reaches_any(forget: Delta, trust: TrustState) -> bool | None:
 
 
 def refusal_of(verdict: Verdict) -> Refusal:
-    """What a verdict other than `Passed` is to whoever wrote or sent the delta."""
+    """The refusal to report to the author or sender for a verdict other than `Passed`."""
     match verdict:
         case Refusal():
             return verdict

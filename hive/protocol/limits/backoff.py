@@ -15,7 +15,7 @@ from hive.wire.randomness import Stream
 K = TypeVar("K", bound=Hashable)
 
 FORGIVEN_MULTIPLE: Final = 4
-"""What was not tried for so many of its last pauses has the shortest again."""
+"""The delay resets to the shortest after this many times the last delay without an attempt."""
 _JITTER_DIVISOR: Final = 4
 
 
@@ -26,7 +26,9 @@ class _Pause(NamedTuple):
 
 
 class Backoff(Generic[K]):
-    """One pause a name, from `first_us` to `longest_us`; the oldest of `names_max` is forgotten."""
+    """A delay per name that doubles from `first_us` to `longest_us`, for up to
+    `names_max` names.
+    """
 
     def __init__(self, first_us: int, longest_us: int, names_max: int, stream: Stream) -> None:
         self._first_us = first_us
@@ -35,12 +37,12 @@ class Backoff(Generic[K]):
         self._stream = stream
 
     def is_over(self, name: K, now_us: int) -> bool:
-        """Whether the name may be tried."""
+        """Whether the name's delay has passed."""
         pause = self._pauses.get(name)
         return pause is None or pause.ends_at <= now_us
 
     def begin(self, name: K, now_us: int) -> None:
-        """The name is tried now."""
+        """Records an attempt and starts the next delay."""
         before = self._pauses.pop(name)
         length_us = self._first_us
         if before is not None and now_us - before.began_at <= FORGIVEN_MULTIPLE * before.length_us:
@@ -49,5 +51,5 @@ class Backoff(Generic[K]):
         self._pauses.put(name, _Pause(now_us, length_us, now_us + length_us + jitter_us))
 
     def end(self, name: K) -> None:
-        """It was not in vain: the next pause is the shortest again."""
+        """Resets the name's delay after a success."""
         self._pauses.pop(name)

@@ -16,11 +16,11 @@ K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
 
 DROPPED_DIVISOR: Final = 64
-"""A full map drops this part of itself beside what it must."""
+"""A full map evicts an extra `count_max / DROPPED_DIVISOR` entries, to amortise the cost."""
 
 
 class BoundedMap(Generic[K, V]):
-    """A map of at most `count_max` entries; a new one beyond that drops the oldest, or a few."""
+    """A map of at most `count_max` entries, which evicts the oldest when it is full."""
 
     __slots__ = ("_count_max", "_entries")
 
@@ -35,37 +35,35 @@ class BoundedMap(Generic[K, V]):
         return len(self._entries)
 
     def have(self, keys: Iterable[K]) -> list[bool]:
-        """For each key whether it is there; many at once for the price of few."""
+        """Whether each key is present. Faster than separate tests."""
         entries = self._entries
         return [key in entries for key in keys]
 
     def get(self, key: K) -> V | None:
-        """The value under the key, where it is still remembered."""
         return self._entries.get(key)
 
     def put(self, key: K, value: V) -> None:
-        """Remembers a value; an entry that was there keeps its age."""
+        """Sets a value. An existing key keeps its position in the eviction order."""
         if key not in self._entries and len(self._entries) >= self._count_max:
             self._make_room(1)
         self._entries[key] = value
 
     def put_all(self: BoundedMap[K, None], keys: Iterable[K]) -> None:
-        """Remembers many keys at once."""
+        """Adds many keys at once."""
         self._entries.update(dict.fromkeys(keys))
         if len(self._entries) > self._count_max:
             self._make_room(len(self._entries) - self._count_max)
 
     def _make_room(self, count: int) -> None:
-        """For so many, and at once for some that will come."""
+        """Evicts the oldest `count` entries, plus the extra share."""
         for key in tuple(islice(self._entries, count + (self._count_max - 1) // DROPPED_DIVISOR)):
             del self._entries[key]
 
     def pop(self, key: K) -> V | None:
-        """Forgets an entry and gives what it was."""
+        """Removes a key and returns its value, or None."""
         return self._entries.pop(key, None)
 
     def clear(self) -> None:
-        """Forgets everything."""
         self._entries.clear()
 
     def items(self) -> list[tuple[K, V]]:
@@ -76,8 +74,8 @@ class BoundedMap(Generic[K, V]):
 class SharedMap(Generic[K, V]):
     """A map bounded by count and bytes, in which every entry belongs to an organisation.
 
-    When it is full, the organisation that takes the largest share loses its oldest entry: whoever
-    comes in numbers displaces itself. Among equals the one that has been there longest gives way.
+    When it is full, the organisation with the largest share loses its oldest entry, so a flood
+    evicts only the flooder's entries. On a tie, the organisation that was added first loses.
     """
 
     __slots__ = ("_bytes", "_bytes_max", "_bytes_of", "_count_max", "_entries", "_keys_of")
@@ -97,12 +95,11 @@ class SharedMap(Generic[K, V]):
         return len(self._entries)
 
     def get(self, key: K) -> V | None:
-        """The value under the key, where it is still kept."""
         entry = self._entries.get(key)
         return None if entry is None else entry[1]
 
     def put(self, org: bytes, key: K, value: V, bytes_count: int = 0) -> list[tuple[K, V]]:
-        """Keeps a value as the newest of its organisation, and gives what that displaced."""
+        """Adds a value as its organisation's newest, and returns the entries evicted for it."""
         self.pop(key)
         self._entries[key] = (org, value, bytes_count)
         self._keys_of.setdefault(org, {})[key] = None
@@ -117,12 +114,12 @@ class SharedMap(Generic[K, V]):
         return displaced
 
     def _share_of(self, org: bytes) -> int:
-        """Of count or bytes, whichever it takes more of; both in one measure."""
+        """The larger of the organisation's shares of count and of bytes, on a common scale."""
         by_count = len(self._keys_of[org]) * self._bytes_max
         return max(by_count, self._bytes_of[org] * self._count_max)
 
     def pop(self, key: K) -> V | None:
-        """Forgets an entry and gives what it was."""
+        """Removes a key and returns its value, or None."""
         entry = self._entries.pop(key, None)
         if entry is None:
             return None
@@ -142,7 +139,7 @@ class SharedMap(Generic[K, V]):
 def in_turn(entries: Iterable[V], org_of: Callable[[V], bytes]) -> list[V]:
     """The first entry of each organisation, then the second of each, and so on.
 
-    Of what is cut to a few, no organisation then takes more than its share by numbers.
+    Any prefix of the result is thus shared fairly, however many entries an organisation has.
     """
     of_org: Counter[bytes] = Counter()
     turns: list[tuple[int, V]] = []

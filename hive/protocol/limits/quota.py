@@ -26,9 +26,9 @@ from hive.wire.ids import DIGEST_BYTES, Inception, RecordId
 META: Final = "shares"
 GIVEN_META: Final = "shares-given"
 NOTHING_COUNTED: Final = (PutMeta(META, b""), PutMeta(GIVEN_META, b""))
-"""Has the whole store counted anew at its next start."""
+"""The writes that make the next start recount the whole store."""
 ROW_BYTES: Final = 200
-"""What an entry takes beside header and body, in indexes and proofs; an estimate."""
+"""An estimate of the bytes per entry in indexes and proofs, besides header and body."""
 FULL: Final = 1_000
 _PAGE: Final = 256
 _NUMBER: Final = Integer(0, 2**63)
@@ -47,21 +47,22 @@ _Counts: TypeAlias = dict[Inception, dict[str, "Count"]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaConfig:
-    """How much one organisation may take of this node's store."""
+    """How much of this node's store one organisation may use."""
 
     namespace_bytes_max: int = 1 << 40
-    """Bytes of one organisation in one namespace. Less bounds one topic. Sane: 1 MiB–1 TiB."""
+    """Bytes per organisation and namespace. 1 MiB–1 TiB."""
     namespace_logs_max: int = 65_536
-    """Logs (author and node) of one organisation in one namespace. Sane: 16–2^20."""
+    """Logs (one per author and node) per organisation and namespace. 16–2^20."""
     namespace_entities_max: int = 1 << 20
-    """Entities that one organisation names in one namespace. Sane: 1,024–2^24."""
+    """Entities per organisation and namespace. 1,024–2^24."""
     org_namespaces_max: int = 4_096
-    """Namespaces that one organisation writes to; each costs some 200 B of memory."""
+    """Namespaces that one organisation may write to. Each costs about 200 B of memory."""
     reserved_permille: int = 250
-    """The part of the store that is kept for equal shares of all organisations. More guarantees
-    more to each, less leaves more to whoever comes first. Sane: 100–750."""
+    """The part of the store reserved for equal shares of all organisations. The rest is first come,
+    first served. 100–750.
+    """
     snapshot_every_count: int = 1_024
-    """Deltas between two notes of the counts; more costs a longer start. Sane: 256–65,536."""
+    """Deltas between checkpoints of the usage. Higher values make a start slower. 256–65,536."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -73,7 +74,9 @@ class QuotaConfig:
 
 @dataclass(slots=True)
 class Count:
-    """What an organisation has in a namespace, or altogether; `forget_bytes` are of the bytes."""
+    """An organisation's usage in one namespace or in total. `bytes_count` includes
+    `forget_bytes`.
+    """
 
     bytes_count: int = 0
     forget_bytes: int = 0
@@ -81,14 +84,14 @@ class Count:
     entities: int = 0
 
     def add(self, other: Count, sign: int) -> None:
-        """More, or less where `sign` is -1; never under nothing."""
+        """Adds `other`, or subtracts it if `sign` is -1. No field goes below zero."""
         self.bytes_count = max(0, self.bytes_count + sign * other.bytes_count)
         self.forget_bytes = max(0, self.forget_bytes + sign * other.forget_bytes)
         self.logs = max(0, self.logs + sign * other.logs)
         self.entities = max(0, self.entities + sign * other.entities)
 
     def taken_by(self, *, is_forget: bool) -> int:
-        """The bytes in forgets, or in all else."""
+        """The bytes used by forgets, or by all other deltas."""
         return self.forget_bytes if is_forget else self.bytes_count - self.forget_bytes
 
 
@@ -97,16 +100,16 @@ class _OrgOf(Protocol):
 
 
 class StorageQuotas:
-    """Who takes how much of one store."""
+    """Tracks each organisation's usage of one store, and checks it against the quotas."""
 
     def __init__(self, config: QuotaConfig, org_of: _OrgOf) -> None:
         self._config = config
         self._org_of = org_of
         self._counts: _Counts = {}
-        self._noted_row = 0
-        self._given: _Counts = {}
-        """What left rows up to the noted one since they were counted there."""
-        self._is_given_new = False
+        self._checkpoint_row = 0
+        self._removed: _Counts = {}
+        """Usage removed from checkpointed rows since the checkpoint."""
+        self._is_removed_unsaved = False
         self._totals: dict[Inception, Count] = {}
         self._record_bytes: dict[Inception, int] = {}
         self.cut_off_bytes: dict[bytes, int] = {}
@@ -116,12 +119,12 @@ class StorageQuotas:
         self._since_usage = 0
         self._unsaved_count = 0
 
-    # What is asked.
+    # Queries.
 
     def lack(self, org: Inception, run: Run) -> str:
-        """What this run would exceed, "" where there is room."""
+        """The limit that this run would exceed, or an empty string if it fits."""
         header, size = run.first, size_of_run(run)
-        is_forget = header.kind == Kind.FORGET  # these are never joined
+        is_forget = header.kind == Kind.FORGET  # a forget is always a run of one
         config, times = self._config, 1 + is_forget
         spaces = self._counts.get(org, {})
         count = spaces.get(header.namespace)
@@ -139,9 +142,9 @@ class StorageQuotas:
         return self._lacks_share(org, size, is_forget=is_forget)
 
     def lack_of_body(self, delta: Delta, size: int) -> str:
-        """What the body of a delta that is held without it would exceed, "" where there is room.
+        """The limit that adding a body to a stored header would exceed, or an empty string.
 
-        Else headers alone would pass, and bodies of any size after them.
+        Otherwise a sender could evade the quota by sending headers first.
         """
         org, header = self._org_of(RecordId(delta.header.leaf)), delta.header
         size = size_of_body(header.kind, size)
@@ -160,8 +163,8 @@ class StorageQuotas:
         return f"{most} bytes {'of forgets ' if is_forget else ''}in {namespace}"
 
     def _lacks_share(self, org: Inception, size: int, *, is_forget: bool) -> str:
-        """Fairness: where the open part is taken, only who is within its share goes on."""
-        if self._org_count < 2 or self._usage.is_full:  # alone; or full: the store says so itself
+        """Once the unreserved part is full, limits each organisation to its guaranteed share."""
+        if self._org_count < 2 or self._usage.is_full:  # a full store refuses by itself
             return ""
         most = self._usage.bytes_max
         used = self._usage.bytes_used + self._since_usage
@@ -176,28 +179,28 @@ class StorageQuotas:
 
     @property
     def guaranteed_bytes(self) -> int:
-        """What every organisation may take whatever the others took, and again for forgets."""
+        """The bytes that every organisation can always use. Forgets get the same amount again."""
         if self._org_count < 2:
             return self._usage.bytes_max
         reserved = self._usage.bytes_max * self._config.reserved_permille // FULL
         return reserved // self._org_count // 2
 
     def totals(self) -> list[tuple[Inception, Count]]:
-        """What each organisation takes altogether, sorted by its name."""
+        """Each organisation's total usage, sorted by its inception."""
         return sorted(self._totals.items())
 
     def by_namespace(self, org: Inception) -> list[tuple[str, Count]]:
-        """What an organisation takes in each namespace, sorted."""
+        """An organisation's usage in each namespace, sorted by name."""
         return sorted(self._counts.get(org, {}).items())
 
-    # What happened.
+    # Updates.
 
     def observe(self, usage: Usage, org_count: int) -> None:
-        """How full the store is now, and how many organisations share it."""
+        """Records how full the store is, and how many organisations share it."""
         self._usage, self._org_count, self._since_usage = usage, max(1, org_count), 0
 
     def charge(self, org: Inception, run: Run) -> None:
-        """A run was admitted."""
+        """Charges for an admitted run."""
         self._count(org, run, 1)
         self._since_usage += size_of_run(run)
 
@@ -208,7 +211,7 @@ class StorageQuotas:
         self._since_usage += size
 
     def refund(self, org: Inception, run: Run) -> None:
-        """A run that was charged for will not be stored."""
+        """Reverses `charge` for a run that will not be stored."""
         self._count(org, run, -1)
 
     def _count(self, org: Inception, run: Run, sign: int) -> None:
@@ -221,48 +224,52 @@ class StorageQuotas:
     def release(
         self, delta: Delta, bytes_count: int, *, is_cut: bool, row: int | None = None
     ) -> None:
-        """A body was erased, or with `is_cut` the whole delta was taken out of its log; `row` is
-        where it lay, None where it was not stored yet."""
+        """Refunds an erased body or, with `is_cut`, a whole delta that was cut from its log.
+
+        `row` is its row in the store, or None if it was not stored yet.
+        """
         org = self._org_of(RecordId(delta.header.leaf))
         if org is None:
             return
         released = _counted(delta, bytes_count, is_whole=is_cut)
         self._add(org, delta.header.namespace, released, -1)
         self._unsaved_count += 1
-        self._give(org, delta.header.namespace, row, released)
+        self._record_removal(org, delta.header.namespace, row, released)
 
     def move(self, held: Held) -> None:
-        """A delta gets a new row, and is counted there when a peer starts."""
+        """Removes a delta from the checkpoint because it gets a new row, which a start recounts."""
         org = self._org_of(RecordId(held.delta.header.leaf))
         if org is not None:
             moved = _counted(held.delta, size_of(held.delta), is_whole=True)
-            self._give(org, held.delta.header.namespace, held.row, moved)
+            self._record_removal(org, held.delta.header.namespace, held.row, moved)
 
-    def _give(self, org: Inception, namespace: str, row: int | None, count: Count) -> None:
-        if row is not None and row <= self._noted_row:
-            self._given.setdefault(org, {}).setdefault(namespace, Count()).add(count, 1)
-            self._is_given_new = True
+    def _record_removal(
+        self, org: Inception, namespace: str, row: int | None, count: Count
+    ) -> None:
+        if row is not None and row <= self._checkpoint_row:
+            self._removed.setdefault(org, {}).setdefault(namespace, Count()).add(count, 1)
+            self._is_removed_unsaved = True
 
     def _add(self, org: Inception, namespace: str, counted: Count, sign: int) -> None:
         spaces = self._counts.setdefault(org, {})
         count = spaces.setdefault(namespace, Count())
         count.add(counted, sign)
-        if count == Count():  # nothing is left there, and the organisation may begin another
+        if count == Count():  # frees a namespace slot
             del spaces[namespace]
         self._totals.setdefault(org, Count()).add(counted, sign)
 
-    # What is kept.
+    # Checkpoints.
 
     def recover(self, reader: StoreReader) -> None:
-        """Counts as kept, and what arrived since; so too after a write failed."""
-        self._counts, self._totals, self._given = {}, {}, {}
+        """Loads the checkpoint and counts the later rows. Also used after a failed write."""
+        self._counts, self._totals, self._removed = {}, {}, {}
         row, counts = _parse_kept(reader.meta(META))
         for org, namespace, *numbers in counts:
             self._add(Inception(org), namespace, Count(*numbers), 1)
-        self._noted_row = row
+        self._checkpoint_row = row
         for org, namespace, *numbers in _parse_kept(reader.meta(GIVEN_META))[1]:
             self._add(Inception(org), namespace, Count(*numbers), -1)
-            self._given.setdefault(Inception(org), {})[namespace] = Count(*numbers)
+            self._removed.setdefault(Inception(org), {})[namespace] = Count(*numbers)
         while page := reader.rows_after(Row(row), _PAGE):
             for held in page:
                 org = self._org_of(RecordId(held.delta.header.leaf))
@@ -272,23 +279,22 @@ class StorageQuotas:
         self._since_usage = 0
 
     def snapshot(self, reader: StoreReader) -> tuple[PutMeta, ...]:
-        """The counts to be kept, where enough happened since the last time.
+        """The writes for a new checkpoint, if `snapshot_every_count` changes have accumulated.
 
-        Only what is durable may be counted up to the row that is named: the caller asks when
-        nothing is on its way to the disk.
+        A checkpoint may count only durable rows, so call this when no write is in flight.
         """
         if self._unsaved_count < self._config.snapshot_every_count:
             return ()
-        self._unsaved_count, self._noted_row = 0, int(reader.last_row())
-        self._given, self._is_given_new = {}, False
-        return (self._note(META, self._counts), self._note(GIVEN_META, self._given))
+        self._unsaved_count, self._checkpoint_row = 0, int(reader.last_row())
+        self._removed, self._is_removed_unsaved = {}, False
+        return (self._note(META, self._counts), self._note(GIVEN_META, self._removed))
 
     def given(self) -> tuple[PutMeta, ...]:
-        """What is to be kept with writes that take something out of noted rows."""
-        if not self._is_given_new:
+        """The write that records removals from checkpointed rows. Commit it with the removals."""
+        if not self._is_removed_unsaved:
             return ()
-        self._is_given_new = False
-        return (self._note(GIVEN_META, self._given),)
+        self._is_removed_unsaved = False
+        return (self._note(GIVEN_META, self._removed),)
 
     def _note(self, name: str, noted: _Counts) -> PutMeta:
         counts: tuple[tuple[Any, ...], ...] = tuple(
@@ -296,11 +302,11 @@ class StorageQuotas:
             for org, spaces in sorted(noted.items())
             for namespace, count in sorted(spaces.items())
         )
-        return PutMeta(name, encode((self._noted_row, counts)))
+        return PutMeta(name, encode((self._checkpoint_row, counts)))
 
 
 def _parse_kept(kept: bytes | None) -> tuple[int, tuple[tuple[Any, ...], ...]]:
-    """The row and the counts of a note; none where there is none."""
+    """A checkpoint's row and counts, or (0, ()) if it is absent or damaged."""
     try:
         row, counts = decode_untrusted(kept or b"", _KEPT, bytes_max=_KEPT_BYTES_MAX)
     except MalformedFrame:
@@ -309,7 +315,7 @@ def _parse_kept(kept: bytes | None) -> tuple[int, tuple[tuple[Any, ...], ...]]:
 
 
 def _counted(delta: Delta, bytes_count: int, *, is_whole: bool) -> Count:
-    """What so many bytes of a delta are counted for; with `is_whole` the log and entity too."""
+    """The usage of `bytes_count` bytes of a delta; with `is_whole`, its log and entity too."""
     header = delta.header
     return Count(
         bytes_count,
@@ -320,12 +326,12 @@ def _counted(delta: Delta, bytes_count: int, *, is_whole: bool) -> Count:
 
 
 def size_of(delta: Delta) -> int:
-    """What a delta is counted for, in bytes."""
+    """The bytes charged for a delta."""
     return size_of_run(Alone(delta, None))
 
 
 def size_of_run(run: Run) -> int:
-    """What a run is counted for, in bytes."""
+    """The bytes charged for a run."""
     size = run.bytes_count + ROW_BYTES * run.count
     if run.first.kind != Kind.FORGET:
         return size
@@ -334,6 +340,6 @@ def size_of_run(run: Run) -> int:
 
 
 def size_of_body(kind: int, bytes_count: int) -> int:
-    """What a body of so many bytes is counted for: every target of a forget has an entry."""
+    """The bytes charged for a body. A forget also pays for one entry per target."""
     entries = bytes_count // DIGEST_BYTES if kind == Kind.FORGET else 0
     return bytes_count + ROW_BYTES * entries

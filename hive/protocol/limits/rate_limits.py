@@ -34,7 +34,7 @@ _REFILL_US_MIN: Final = 1_000
 
 
 class Lack(Enum):
-    """Why a cost was not paid; each is a refusal reason of step 0."""
+    """Why a payment failed. Each value maps to a refusal reason of step 0."""
 
     OVER_BUDGET = "the peer's own account lacks"
     CROWDED = "the account of its organisation or subnet lacks"
@@ -43,41 +43,41 @@ class Lack(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BudgetConfig:
-    """What one peer may cost; more admits bursts sooner, less bounds damage tighter."""
+    """Rate limits per peer. Higher values allow more traffic, and lower ones limit abuse."""
 
     bytes_per_second: int = 64 * 1024 * 1024
-    """Bytes of deltas and records a peer may send, sustained. Sane: 1 MiB–1 GiB."""
+    """Sustained bytes of deltas and records that a peer may send. 1 MiB–1 GiB."""
     verifications_per_second: int = 20_000
-    """Signatures a peer may make us verify, sustained. Sane: 100–50,000."""
+    """Sustained signature checks that a peer may cause. 100–50,000."""
     requests_per_second: int = 2_000
-    """Asks of a peer, sustained: records, deltas, steps of reconciliation. Sane: 50–20,000."""
+    """Sustained requests per peer, for records, deltas or reconciliation steps. 50–20,000."""
     served_bytes_per_second: int = 64 * 1024 * 1024
-    """Bytes of answers a peer may draw, sustained. Sane: 1 MiB–1 GiB."""
+    """Sustained bytes of replies to a peer. 1 MiB–1 GiB."""
     forgery_verifications: int = 100
-    """How many signatures that hold one costs that does not. More stops forgers sooner; but keys
-    rotate, and who passes on what it rightly verified must not run dry: a full cell of statements
-    under keys unknown here is to stay below a burst. Sane: 10–150."""
+    """The cost of an invalid signature, in valid ones. Higher values stop forgers sooner. But an
+    honest peer may forward a full cell's statements under rotated keys that are unknown here, and
+    that must fit in one burst. 10–150.
+    """
     org_multiple: int = 4
-    """All peers of one organisation together may cost so many peers. Sane: 1–64."""
+    """The limits of an organisation's peers together, as a multiple of one peer's. 1–64."""
     subnet_multiple: int = 16
-    """All peers in one subnet together may cost so many peers. Sane: 1–256."""
+    """The limits of a subnet's peers together, as a multiple of one peer's. 1–256."""
     burst_seconds: int = 4
-    """How many seconds of refill a full bucket holds. Sane: 1–60."""
+    """The size of each bucket, in seconds of refill. 1–60."""
     fault_cost_permille: int = 50
-    """How much of its refill a peer loses for one fault of its own. Sane: 1–500."""
+    """Health that a peer loses for one fault. 1–500."""
     excess_cost_permille: int = 5
-    """How much it loses for coming when its account is empty. Sane: 1–100."""
+    """Health that a peer loses for exceeding its own limit. 1–100."""
     recovery_permille_per_second: int = 5
-    """How much of its refill a well-behaved peer regains a second. Sane: 1–100."""
+    """Health that a peer regains per second. 1–100."""
     health_permille_min: int = 10
-    """The refill that even the worst peer keeps, so that it can recover. Sane: 1–100."""
+    """The lowest health, which keeps the refill rate above zero. 1–100."""
     shun_below_permille: int = 100
-    """A peer whose health falls below this is shunned. Sane: 20–400."""
+    """A peer whose health falls below this is shunned. 20–400."""
     shun_us: int = 30 * SECOND_US
-    """How long it is not served. Sane: 1 s–10 min."""
+    """How long a shunned peer's messages are refused. 1 s–10 min."""
     peer_count_max: int = 4_096
-    """Peers remembered, and accounts of each kind; the longest unseen is dropped first, those in
-    full health before others."""
+    """Accounts kept of each kind. The least recently used is evicted, healthy accounts first."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -90,7 +90,7 @@ class BudgetConfig:
 
     @classmethod
     def for_lan(cls) -> Self:
-        """Many nodes in one subnet: a laptop, a rack, a demo."""
+        """For many nodes in one subnet, as on a laptop or in a rack."""
         return cls(subnet_multiple=64)
 
     @classmethod
@@ -100,7 +100,7 @@ class BudgetConfig:
 
     @classmethod
     def for_simulation(cls) -> Self:
-        """Many machines in one process: few peers each."""
+        """For many simulated nodes in one process, with fewer peers each."""
         return cls(peer_count_max=1_024)
 
 
@@ -204,7 +204,7 @@ def _rates(config: BudgetConfig, multiple: int, health: int) -> tuple[Rate, ...]
 
 
 class _Accounts:
-    """The accounts of one kind, by name, least recently used first; who comes closes one."""
+    """The accounts of one kind, in LRU order. Each access may also drop one idle account."""
 
     __slots__ = ("_by_name", "_config", "_multiple")
 
@@ -217,12 +217,12 @@ class _Accounts:
         return len(self._by_name)
 
     def get(self, name: Hashable) -> _Account | None:
-        """The account, where one is open."""
+        """The account, or None if there is none."""
         return self._by_name.get(name)
 
     def of(self, name: Hashable, now: MonotonicUs) -> _Account:
-        """The account of that name, opened where there is none."""
-        self._close_one(now)
+        """The account for `name`, which is created if necessary."""
+        self._drop_idle(now)
         account = self._by_name.get(name)
         if account is None:
             if len(self._by_name) >= self._config.peer_count_max:
@@ -232,9 +232,8 @@ class _Accounts:
             self._by_name.move_to_end(name)
         return account
 
-    def _close_one(self, now: MonotonicUs) -> None:
-        """The longest unused one, where it is at rest; where it lacks something it has another turn
-        when all others had theirs."""
+    def _drop_idle(self, now: MonotonicUs) -> None:
+        """Drops the least recently used account if it is idle and full, or else requeues it."""
         oldest = next(iter(self._by_name), None)
         if oldest is None or not self._by_name[oldest].is_idle(now):
             return
@@ -249,7 +248,7 @@ class _Accounts:
 
 
 class Home(NamedTuple):
-    """With whom a peer pays."""
+    """The organisation and subnet whose accounts a peer shares."""
 
     org: Inception
     subnet: str
@@ -258,7 +257,7 @@ class Home(NamedTuple):
 class Budgets:
     """The accounts of peers, of their organisations and of their subnets.
 
-    `spared` is this node itself: what is wrong with a bundle is no fault of who imports it.
+    `spared` is this node, which is never penalised: a faulty bundle is not its importer's fault.
     """
 
     def __init__(self, config: BudgetConfig, spared: PeerId | None = None) -> None:
@@ -269,21 +268,21 @@ class Budgets:
         self._subnets = _Accounts(config, config.subnet_multiple)
         self._newly_shunned: list[PeerId] = []
         self.home_of: Callable[[PeerId], Home | None] = lambda peer: None
-        """With whom a peer pays; who makes contacts says so."""
+        """Returns a peer's organisation and subnet, or None if it is not a contact."""
 
     @property
     def peer_count_max(self) -> int:
-        """Peers remembered at most."""
+        """The most accounts kept of each kind."""
         return self._config.peer_count_max
 
     @property
     def forgery_verifications(self) -> int:
-        """How many signatures that hold one costs that does not."""
+        """The cost of an invalid signature, in valid ones."""
         return self._config.forgery_verifications
 
     @property
     def account_counts(self) -> dict[str, int]:
-        """Accounts by kind."""
+        """The number of accounts of each kind."""
         return {
             "peers": len(self._peers),
             "orgs": len(self._orgs),
@@ -292,18 +291,18 @@ class Budgets:
 
     @property
     def account_count(self) -> int:
-        """Accounts of all kinds: all that peers can make grow."""
+        """The total number of accounts, which is the only state here that peers can grow."""
         return sum(self.account_counts.values())
 
-    # Who belongs together.
+    # Shared accounts.
 
     def org_of(self, peer: PeerId | None) -> bytes:
-        """Whose peer it is as far as it is known; else nobody's, which all unknown ones share."""
+        """The peer's organisation, or empty bytes, which all unknown peers share."""
         home = None if peer is None else self.home_of(peer)
         return b"" if home is None else home.org
 
     def _shared_by(self, peer: PeerId, now: MonotonicUs) -> tuple[_Account, ...]:
-        """The accounts that the peer spends from beside its own."""
+        """The accounts of the peer's organisation and subnet."""
         home = self.home_of(peer)
         if home is None:
             return ()
@@ -320,17 +319,17 @@ class Budgets:
         *,
         requests: int = 0,
     ) -> Lack | None:
-        """Takes a cost from all the peer's accounts, or nothing and says what lacks.
+        """Charges all of the peer's accounts, or charges none and returns the reason.
 
-        Who comes with its own account empty loses a little health; what its organisation or
-        subnet used up is not held against it.
+        A peer that exceeds its own limit loses a little health. It is not penalised if its
+        organisation or subnet is over the limit.
         """
         own = self._peers.of(peer, now)
         own.refill(now)
         if own.shunned_until > now:
             return Lack.SHUNNED
         if not own.can_pay(bytes_count, verifications, requests):
-            self._hurt(peer, self._config.excess_cost_permille, now)
+            self._penalise(peer, self._config.excess_cost_permille, now)
             return Lack.OVER_BUDGET
         shared = self._shared_by(peer, now)
         for account in shared:
@@ -343,16 +342,16 @@ class Budgets:
         return None
 
     def charge(self, peer: PeerId, bytes_count: int, verifications: int, now: MonotonicUs) -> bool:
-        """`pay` for those who need no reason: whether it was paid."""
+        """Like `pay`, but returns only whether it succeeded."""
         return self.pay(peer, bytes_count, verifications, now) is None
 
     def repay(self, peer: PeerId, verifications: int) -> None:
-        """Gives back what was taken in advance; the next refill caps it."""
+        """Refunds signature checks that were charged in advance. The next refill caps the level."""
         for account in self._open_of(peer):
             account.verifications.spend(-verifications)
 
     def served(self, peer: PeerId, bytes_count: int, now: MonotonicUs) -> None:
-        """An answer of so many bytes goes to the peer; it may leave its accounts in debt."""
+        """Charges for the bytes of a reply. This may leave the peer's accounts in debt."""
         if not bytes_count:
             return
         for account in (self._peers.of(peer, now), *self._shared_by(peer, now)):
@@ -362,10 +361,10 @@ class Budgets:
     # Faults.
 
     def blame(self, peer: PeerId, now: MonotonicUs) -> None:
-        """The peer's own fault: its buckets shrink, at once and for the time to come."""
-        self._hurt(peer, self._config.fault_cost_permille, now)
+        """Lowers the peer's health for a fault, which shrinks its buckets and their refill rate."""
+        self._penalise(peer, self._config.fault_cost_permille, now)
 
-    def _hurt(self, peer: PeerId, cost_permille: int, now: MonotonicUs) -> None:
+    def _penalise(self, peer: PeerId, cost_permille: int, now: MonotonicUs) -> None:
         own = self._peers.of(peer, now)
         own.refill(now)
         if own.shunned_until > now or peer == self._spared:
@@ -377,35 +376,35 @@ class Budgets:
             account.weaken(share, max(_GROUP_HEALTH_MIN, self._config.health_permille_min))
         if own.health < self._config.shun_below_permille:
             own.shunned_until = now + self._config.shun_us
-            own.health = 2 * self._config.shun_below_permille  # probation: no second chance soon
+            own.health = 2 * self._config.shun_below_permille  # on probation
             self._newly_shunned.append(peer)
 
     def newly_shunned(self) -> list[PeerId]:
-        """Peers shunned since the last call; their streams are to be closed."""
+        """Returns the peers shunned since the last call. Their streams should be closed."""
         news, self._newly_shunned = self._newly_shunned, []
         return news
 
     def is_shunned(self, peer: PeerId, now: MonotonicUs) -> bool:
-        """Whether nothing of the peer is served now."""
+        """Whether all of the peer's messages are currently refused."""
         return self.shunned_until(peer) > now
 
     def shunned_until(self, peer: PeerId) -> int:
-        """When the peer is heard again; 0 where it was not shunned lately."""
+        """When the peer's ban ends, or 0 if it was not shunned recently."""
         own = self._peers.get(peer)
         return own.shunned_until if own else 0
 
     def health(self, peer: PeerId) -> int:
-        """The peer's refill in permille of the full one; 1000 where it is unknown."""
+        """The peer's health in permille. 1000 for an unknown peer."""
         own = self._peers.get(peer)
         return own.health if own else FULL_HEALTH
 
     def left_permille(self, peer: PeerId, now: MonotonicUs) -> int:
-        """What all accounts that the peer pays from still hold, of the scarcest kind of token."""
+        """The level of the emptiest bucket in any of the peer's accounts, in permille."""
         left = (account.left_permille(now) for account in self._open_of(peer))
         return min(left, default=FULL_HEALTH)
 
     def _open_of(self, peer: PeerId) -> list[_Account]:
-        """Of the accounts that the peer pays from, those that are open."""
+        """The peer's accounts that currently exist."""
         found, home = [self._peers.get(peer)], self.home_of(peer)
         if home is not None:
             found += [self._orgs.get(home.org), self._subnets.get(home.subnet)]

@@ -1,10 +1,11 @@
-"""Keeps what a cut removes from a log, and lets only a deliberate erasure destroy it (P17).
+"""Keeps the deltas that a cut removes from a log, until a deliberate erasure destroys them (P17).
 
-Every cut is stamped with its time, so the store keeps the bodies. They leave when the keep period
-ends, when retention or residency requires it, or when any version or copy of the memory is
-forgotten. A forget of an original also reaches its restored copies, in whatever order they arrive.
+Every cut is stamped with its time, so the store keeps the bodies. They are erased when the keep
+period ends, when retention or residency requires it, or when any version or copy of the memory is
+forgotten. A forget of an original also applies to its restored copies, in whatever order they
+arrive.
 
-These consequences are derived from what is durable: at once after the write that causes them, and
+These erasures are derived from durable state: immediately after the write that causes them, and
 again by a periodic sweep, which covers crashes and failed writes.
 """
 
@@ -93,7 +94,7 @@ def predecessors(header: Header) -> list[DeltaId]:
 
 
 class CutOffKeeper:
-    """Decides what is kept of a cut, and when it goes."""
+    """Decides which cut-off deltas are kept, and when they are erased."""
 
     def __init__(self, core: Core, config: ExpiryConfig, expiry: Expiry) -> None:
         self._core, self._config, self._expiry = core, config, expiry
@@ -138,7 +139,7 @@ class CutOffKeeper:
         return DropBody(kept.delta.id) if is_due else None
 
     def _goes_alone(self, kept: CutOff) -> bool:
-        """Whether it has expired or was dropped. Neither reaches its later versions."""
+        """Whether it has expired or was dropped. Neither affects its later versions."""
         header = replace(kept.delta.header, kind=Kind.MEMORY)  # a cut-off forget can be dropped
         is_dropped = self._is_named_by_forget(drop_target(kept.delta.id), header)
         return is_dropped or self._expiry.has_ended(kept.delta.header)

@@ -122,7 +122,7 @@ class Inspector:
             return True
         try:
             targets = ForgetBody.from_body_untrusted(delta.body).targets
-        except MalformedFrame:  # as its author wrote it
+        except MalformedFrame:  # the author signed a malformed body
             return True
         kept = (self._reader.forgets_of(DeltaId(target)) for target in targets)
         return all(any(each.forgetting == delta.id for each in forgets) for forgets in kept)
@@ -141,7 +141,7 @@ def is_in_log(reader: StoreReader, id: DeltaId, at: Location) -> bool:
 
 
 def lacks_body(reader: StoreReader, held: Held) -> bool:
-    """Whether a body should be there and is not."""
+    """Whether a live delta is missing a body that was not deliberately dropped."""
     return held.state is State.LIVE and not held.delta.body and not is_dropped(reader, held)
 
 

@@ -162,6 +162,7 @@ class Deadlines:
                 continue
             if may_expire(core, leaf, writer.region, receipt.admitted_at_ms, earlier):
                 found[id] = held
-                if not 0 < expires_at_ms(earlier) <= expires_at_ms(header):  # else it does this
+                # Else its own expiry covers them.
+                if not 0 < expires_at_ms(earlier) <= expires_at_ms(header):
                     pending += replaced_by(earlier)
         return is_complete

@@ -31,13 +31,14 @@ _BEGINNING: Final = (Hlc(0), b"")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExpiryConfig:
-    """How soon after its end a body leaves."""
+    """Settings for removing expired bodies and cut-off deltas."""
 
     sweep_interval_us: int = 60 * SECOND_US
-    """Between two looks at what ended. Recall leaves out what ended at once. Sane: 1 s–1 h."""
+    """Time between sweeps for expired bodies. Recall hides them even before a sweep. 1 s–1 h."""
     looked_at_max: int = 1_024
-    """Deltas looked at in one sweep, and twice as many at most; while there are more, sweeps follow
-    each second. More ends a backlog sooner and delays the peer longer at a time. Sane: 64–8,192."""
+    """Deltas examined per sweep (at most twice this). While more remain, sweeps run every second.
+    Higher values clear a backlog sooner but block the peer for longer. 64–8,192.
+    """
     cut_off_keep_ms: int = 30 * 86_400_000
     """How long the deltas that a fork or a seal cut off are kept."""
 
@@ -47,7 +48,7 @@ class ExpiryConfig:
 
 
 class Expiry:
-    """What has ended, as of the event at hand."""
+    """Decides which deltas have expired, as of the current event."""
 
     def __init__(self, core: Core, config: ExpiryConfig) -> None:
         self._core = core
@@ -57,15 +58,15 @@ class Expiry:
         self.has_backlog = False
         """Whether the last sweep was cut short."""
         self._reached: dict[str, tuple[Hlc, bytes]] = {}
-        """The last delta looked at in each namespace."""
+        """The last delta examined in each namespace."""
         self._left_off = ""
-        """The last namespace of a sweep that was cut short; the next one begins behind it."""
+        """The namespace at which the last sweep stopped early. The next one starts after it."""
         self.dropped_count = 0
         self.deadlines = Deadlines(core)
         self._deadlines_at = 0
 
     def now_is(self, now: Now) -> None:
-        """Which time is judged by."""
+        """Sets the time by which expiry is judged."""
         self._now = now
 
     @property
@@ -74,14 +75,14 @@ class Expiry:
         return self._now.wall_us if self._now else 0
 
     def is_past(self, at_ms: int) -> bool:
-        """Whether a time has passed, by a clock that is not in doubt."""
+        """Whether `at_ms` has passed. Always False while the local clock is not trusted."""
         now = self._now
         return (
             now is not None and at_ms * MILLISECOND_US <= now.wall_us and self._is_clock_good(now)
         )
 
     def has_ended(self, header: Header) -> bool:
-        """Whether the life of a delta is over, by its signed time and the law."""
+        """Whether the delta has expired, by its own expiry or its namespace's retention."""
         if (at_ms := expires_at_ms(header)) and self.is_past(at_ms):
             return True
         return header.kind != Kind.FORGET and self._is_over(header)
@@ -109,9 +110,9 @@ class Expiry:
         return freshness.is_fresh(now) and not freshness.is_clock_ahead(now)
 
     def settle(self, writes: tuple[Write, ...]) -> tuple[Write, ...]:
-        """The writes without bodies whose end has passed.
+        """Returns the writes, adjusted so that they store no expired body.
 
-        While the clock is in doubt all bodies are kept, also where sweeps have been already.
+        While the clock is not trusted, all bodies are stored, so the sweep position is reset.
         """
         if self._reached and self._now is not None and not self._is_clock_good(self._now):
             self.begin_again()
@@ -128,7 +129,7 @@ class Expiry:
         return tuple(settled)
 
     def _ended_in(self, write: Write) -> list[Delta]:
-        """The new live deltas of a write whose end has passed."""
+        """The new live deltas in a write that have already expired."""
         match write:
             case PutDelta(delta=delta, state=State.LIVE):
                 return [delta] if self.has_ended(delta.header) else []
@@ -138,7 +139,9 @@ class Expiry:
                 return []
 
     def ended_of(self, run: Run) -> list[Delta]:
-        """The deltas of a run whose end has passed; stamps rise along it."""
+        """The expired deltas of a run. Timestamps increase along it, so the first is
+        checked first.
+        """
         if not (self._is_over(run.first) or has_expiring(run)):
             return []
         return [delta for delta in run.deltas if self.has_ended(delta.header)]
@@ -156,7 +159,7 @@ class Expiry:
         return self._sweep_at == 0
 
     def sweep(self, now: Now) -> tuple[DropBody, ...]:
-        """The bodies to be dropped now."""
+        """The writes that drop bodies past their retention, if a sweep is due."""
         if now.monotonic_us < self._sweep_at:
             return ()
         self._sweep_at = now.monotonic_us + self._config.sweep_interval_us
@@ -188,17 +191,19 @@ class Expiry:
         return writes
 
     def _in_turn(self) -> list[str]:
-        """The namespaces whose deltas end, those behind the last one first."""
+        """The namespaces with a retention period, starting after the one where the last sweep
+        ended.
+        """
         names = [name for name in self._core.reader.namespaces() if self._life_us(name)]
         return sorted(names, key=lambda name: (name <= self._left_off, name))
 
     def begin_again(self) -> None:
-        """The next sweep looks at everything: bodies may lie where earlier ones were through."""
+        """Resets the sweep position, because ranges that were swept may hold bodies again."""
         self.deadlines.reload()
         self._reached.clear()
 
     def _page_of(self, namespace: str, now: Now) -> tuple[Summary, ...]:
-        """What reached its end since the last look, or the oldest of it."""
+        """The oldest deltas that passed their retention since the last sweep, up to a page."""
         first, behind = self._reached.get(namespace, _BEGINNING)
         last = hlc_at(max(0, now.wall_us - self._life_us(namespace)))
         if first > last:

@@ -24,29 +24,33 @@ from hive.wire.ids import Inception, RecordId
 from hive.wire.schema import Record
 
 KEPT_COUNT_MAX: Final = 16_384
-"""Ids remembered of records that are stored; for a forgotten one the store is asked."""
+"""Ids of stored records that are cached. For any other id, the store is read."""
 LATE_COUNT_MAX: Final = 4_096
 LATE_BYTES_MAX: Final = 8 * 1024 * 1024
-"""Records admitted last: each may make room for others before the delta that needs it is judged."""
+"""Limit on recently admitted records, kept in case the trust state evicts one that a
+delta needs.
+"""
 
 
 class RecordRetention:
-    """The records of nodes, agents and sessions that are stored, and those that may have to be."""
+    """Stores node, agent and session records when a stored delta or record depends on them."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
         self._kept: BoundedMap[RecordId, None] = BoundedMap(KEPT_COUNT_MAX)
-        self._coming: dict[RecordId, None] = {}
-        """Those on their way to the disk: each is counted once."""
-        self._late: SharedMap[RecordId, Signed[Record]] = SharedMap(LATE_COUNT_MAX, LATE_BYTES_MAX)
+        self._committing: dict[RecordId, None] = {}
+        """Records being committed, so that each is charged only once."""
+        self._recent: SharedMap[RecordId, Signed[Record]] = SharedMap(
+            LATE_COUNT_MAX, LATE_BYTES_MAX
+        )
         if core.trust.stored is not None:
             core.trust.on_drop = self._dropped
 
     def _dropped(self, org: bytes, signed: Signed[Record]) -> None:
         """A delta that cites the record may be between its checks and the store."""
         if signed.id not in self._kept:
-            self._late.pop(signed.id)
-            self._late.put(org, signed.id, signed, len(signed.body))
+            self._recent.pop(signed.id)
+            self._recent.put(org, signed.id, signed, len(signed.body))
 
     def recover(self, stored: RecordArchive) -> None:
         """Charges other organisations for their stored records."""
@@ -57,15 +61,19 @@ class RecordRetention:
                 core.quotas.charge_record(Inception(org), usage.bytes_count, usage.record_count)
 
     def admitted(self, signed: Signed[Record]) -> list[Write]:
-        """What is stored of a new record at once."""
+        """The writes for a newly admitted record. Empty if it is stored only when needed."""
         envelope = signed.to_bytes()
         if self._is_kept_at_once(signed):
             return [PutRecord(signed.id, envelope)]
-        self._late.put(self._core.trust.org_of(signed.id) or b"", signed.id, signed, len(envelope))
+        self._recent.put(
+            self._core.trust.org_of(signed.id) or b"", signed.id, signed, len(envelope)
+        )
         return []
 
     def _is_kept_at_once(self, signed: Signed[Record]) -> bool:
-        """All but what other organisations sign without end."""
+        """False only for other organisations' node, agent and session records, which
+        are unbounded.
+        """
         core, record = self._core, signed.record
         if not isinstance(record, NodeRecord | AgentRecord | SessionRecord):
             return True
@@ -73,35 +81,37 @@ class RecordRetention:
         return org == core.own.org or core.custody.holds(record.key.digest)
 
     def charge(self, signed: Signed[Record]) -> None:
-        """The store has this record from now on."""
+        """Charges a newly stored record to its organisation's quota."""
         org = self._core.trust.org_of(signed.id)
         if org is not None and not self._is_kept_at_once(signed):
             self._core.quotas.charge_record(org, len(signed.to_bytes()))
 
     def stored(self, brought: Iterable[PutRecord]) -> None:
-        """The disk has these: no earlier, or a delta would come without its records."""
+        """Marks records as durable. Any earlier, and a delta could be stored without
+        its records.
+        """
         for write in brought:
-            if write.id in self._coming:
-                del self._coming[write.id]
+            if write.id in self._committing:
+                del self._committing[write.id]
                 self._kept.put(write.id, None)
                 self.charge(parse_untrusted(write.envelope))
 
     def refused(self, brought: Iterable[PutRecord]) -> None:
-        """The disk did not take these."""
+        """Forgets records whose write failed."""
         for write in brought:
-            self._coming.pop(write.id, None)
+            self._committing.pop(write.id, None)
 
     def under(self, writes: Sequence[Write]) -> tuple[PutRecord, ...]:
-        """The records on which these writes rest and which the store lacks."""
+        """The records that these writes depend on and that the store lacks."""
         found: dict[RecordId, PutRecord] = {}
         for write in writes:
             for cited in _cited_by(write):
-                self._take_up(cited, found)
-        self._coming |= dict.fromkeys(found)
+                self._add_with_dependencies(cited, found)
+        self._committing |= dict.fromkeys(found)
         return tuple(found.values())
 
-    def _take_up(self, cited: RecordId, found: dict[RecordId, PutRecord]) -> None:
-        """A record behind all that it rests on: so they are verified again when a peer starts."""
+    def _add_with_dependencies(self, cited: RecordId, found: dict[RecordId, PutRecord]) -> None:
+        """Adds a record after its dependencies, the order in which a restart verifies them."""
         path = [cited]
         while path:
             signed = None if path[-1] in found else self._lacking(path[-1])
@@ -115,17 +125,17 @@ class RecordRetention:
                 found[signed.id] = PutRecord(signed.id, signed.to_bytes())
 
     def _lacking(self, id: RecordId) -> Signed[Record] | None:
-        """The record, unless the store has it."""
+        """The record, or None if the store already has it."""
         if id in self._kept:
             return None
         if self._core.reader.record(id) is not None:
             self._kept.put(id, None)
             return None
-        return self._core.trust.signed(id) or self._late.get(id)
+        return self._core.trust.signed(id) or self._recent.get(id)
 
 
 def _cited_by(write: Write) -> Iterator[RecordId]:
-    """The records that a write names."""
+    """The trust records that a write refers to."""
     match write:
         case PutRecord():
             yield from named_by(parse_untrusted(write.envelope).record)

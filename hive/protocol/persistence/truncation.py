@@ -25,21 +25,21 @@ from hive.wire.schema import Record
 
 _PAGE: Final = 256
 _Heads: TypeAlias = Callable[[], list[Head]]
-"""Every log; read only where somebody's logs cannot be told otherwise."""
+"""Lists the heads of all logs. It is costly, so it is called only when no index can be used."""
 
 
 class Truncation:
-    """The part of a peer that carries out seals."""
+    """Cuts the logs that a revocation's seal excludes."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
 
     def after(self, signed: Signed[Record]) -> list[Write]:
-        """The cuts that an admitted record asks for, in force here at once; none but of seals."""
+        """The cuts that a newly admitted revocation requires. They hide the deltas immediately."""
         return self._after(signed, self._heads)
 
     def anew(self) -> list[Write]:
-        """The cuts of all revocations, for a store that may be older than some of them."""
+        """The cuts of all revocations, for a store that may predate some of them."""
         revocations, heads = self._core.trust.records_of(RevocationRecord), cache(self._heads)
         return [cut for signed in revocations for cut in self._after(signed, heads)]
 
@@ -66,7 +66,7 @@ class Truncation:
         is_expelled = is_by_root and record.subject == core.own.org
         return is_expelled and not core.access.holders.is_shared(head.namespace)
 
-    # Which logs.
+    # Finding the affected logs.
 
     def _logs_of(self, record: RevocationRecord, heads: _Heads) -> list[Head]:
         subject = Inception(record.subject)
@@ -81,7 +81,7 @@ class Truncation:
         return self._signed_by(subject, heads)
 
     def _is_by_online_key(self, record: RevocationRecord) -> bool:
-        """Issuers and nodes end no organisation and no issuer, for which all logs are read."""
+        """Whether an issuer or node signed it. These cannot revoke an organisation or an issuer."""
         signer = self._core.trust.signed(RecordId(record.signer_record))
         return signer is not None and isinstance(signer.record, IssuerRecord | NodeRecord)
 
@@ -90,7 +90,7 @@ class Truncation:
         return any(getattr(issuer.record, "inception", b"") == subject for issuer in issuers)
 
     def _signed_by(self, identity: Inception, heads: _Heads) -> list[Head]:
-        """The logs of an author, and those written through it where it is a node."""
+        """The logs that `identity` authored or, if it is a node, that were written through it."""
         undecided = self._core.pending.undecided_heads()
         own = {head.chain: head for head in self._core.reader.heads_of(identity)}
         own |= {head.chain: head for head in undecided if identity in (head.author, head.writer)}
@@ -109,20 +109,20 @@ class Truncation:
         return list(heads.values())
 
     def _may_be_of(self, head: Head, org: Inception) -> bool:
-        """Whether author or writer of a log are of the org: true of all its deltas or of none.
+        """Whether the log's author or writer belongs to `org`, judged by its first delta.
 
-        Of a log whose first delta the disk changed it may be so.
+        If that delta is damaged or its records are unknown, the answer is True.
         """
         first = next(self._deltas_of(head.chain, 1, 1), None)
         chains = [self._core.trust.chain_of(RecordId(each)) for each in _records_of(first)]
         return first is None or any(chain is None or chain.org == org for chain in chains)
 
-    # Where they are cut.
+    # Finding the position of the cut.
 
     def _first_bad(self, head: Head, record: RevocationRecord, end: int) -> int:
-        """The first position from `end` on that revocations leave out; 0 where all is good.
+        """The first position from `end` on that a revocation excludes, or 0 if there is none.
 
-        Each pair of records is looked at once.
+        Each (author record, node record) pair is resolved only once.
         """
         reached: dict[tuple[bytes, ...], bool] = {}
         org, expected = Inception(record.org), max(end, 1)
@@ -141,7 +141,7 @@ class Truncation:
     def _first_unread(
         self, head: Head, record: RevocationRecord, unread: range, last_id: bytes
     ) -> int:
-        """The same for damaged entries, judged by the newest records of the author and writer.
+        """Like `_first_bad` for damaged entries, using the newest records of author and writer.
 
         Left in the log, they could never be repaired, because the other holders cut them off.
         """
@@ -184,7 +184,7 @@ class Truncation:
 
 
 def _records_of(delta: Delta | None) -> tuple[bytes, ...]:
-    """The leaf, and the node record whose receipt the delta carries; empty where there is none."""
+    """The ids of the author's record and of the receipt's node record (empty if no receipt)."""
     if delta is None:
         return ()
     proof = parse_receipt_untrusted(delta.receipt) if delta.receipt else None

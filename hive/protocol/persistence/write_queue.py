@@ -44,70 +44,76 @@ from hive.wire.clock import SECOND_US, Hlc, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 OBSERVE_INTERVAL_US: Final = SECOND_US
-"""Between two looks at how full the store is."""
+"""Time between checks of how full the store is."""
 AWAITED_COUNT_MAX: Final = 4_096
-"""Forgotten ids remembered that are not held, so that their bodies are not counted."""
+"""Forgets remembered for targets not yet stored, so that their bodies are not charged
+on arrival.
+"""
 _PAGE: Final = 256
 _NO_END: Final = 2**64
 
 Change: TypeAlias = tuple[str, Hlc | None]
-"""A namespace, and where on its time axis something changed (None: anywhere)."""
+"""A namespace, and the timestamp at which something changed in it (None: anywhere)."""
 
 
 class WriteQueue:
-    """The writes of one peer that are not durable yet."""
+    """A peer's writes that are not durable yet."""
 
     def __init__(self, core: Core, config: ExpiryConfig, leaves: RecordRetention) -> None:
         self._core = core
         self.expiry = Expiry(core, config)
         self.cut_off = CutOffKeeper(core, config, self.expiry)
         self._affected: dict[Token, tuple[DeltaId, ...]] = {}
-        self._leaves = leaves
+        self._records = leaves
         self._changes: dict[Token, tuple[Change, ...]] = {}
         self._merged: dict[Token, tuple[Token, ...]] = {}
-        self._duties: dict[Token, tuple[Write, ...]] = {}
-        self._brought: dict[Token, tuple[PutRecord, ...]] = {}
-        """Records that came with what rests on them; a refused delta brings its own again."""
-        self._owed: list[Write] = []
+        self._retry_writes: dict[Token, tuple[Write, ...]] = {}
+        self._added_records: dict[Token, tuple[PutRecord, ...]] = {}
+        """Records added for the deltas that need them. Not retried: a resent delta adds
+        them again.
+        """
+        self._retries: list[Write] = []
         self._sweeps: dict[Token, None] = {}
-        self._cuts_on: Token | None = None
-        """The store that carries out a bit of a long cut."""
+        self._cut_token: Token | None = None
+        """The transaction that is removing a batch of a long cut."""
         self._erased: dict[DeltaId, Token] = {}
-        """Bodies whose end is on its way to the disk; each gives its room back once."""
+        """Bodies whose erasure is being committed, so that each is refunded only once."""
         self._cut_from: dict[Digest, tuple[int, Token]] = {}
-        """The same of logs: the first position that a cut under way takes out."""
+        """Likewise for logs: the first position that a cut in progress removes."""
         self._awaited: BoundedMap[tuple[DeltaId, bytes], Forget] = BoundedMap(AWAITED_COUNT_MAX)
-        """Forgets whose targets are still to come, by whose deltas they reach."""
+        """Forgets whose targets have not arrived, by target and the author or organisation they
+        cover.
+        """
         self._is_miscounted = False
-        """Whether a write failed that was counted, or was cut on its way to the disk. A full store
-        refuses every write, and to count anew at each would cost more than all else; and what is
-        on its way would be left out."""
+        """Whether the quota counts are wrong, after a failed write or a cut of pending deltas. The
+        recount waits until no write is in flight: it is costly, and a full store fails every write.
+        """
         self._observe_at = 0
 
     def store(self, token: Token, writes: tuple[Write, ...]) -> Store:
-        """A store whose completion tells what changed; no body is kept behind its end."""
+        """Builds a `Store`, with the records, notes and expiries that the writes require."""
         return self._store(token, self._core.pending.cuts.without_put_off(writes))
 
     def _store(self, token: Token, writes: tuple[Write, ...]) -> Store:
         writes = self.cut_off.keeping(self.expiry.settle(writes))
         if affected := self.cut_off.affected_by(writes):
             self._affected[token] = affected
-        brought = self._leaves.under(writes)
+        brought = self._records.under(writes)
         self._changes[token] = self._changed_by(writes)
         self._release(writes, token)
         writes += self._core.quotas.given()
         if [header for header in _headers_in(writes) if self._core.access.rules.add_header(header)]:
             writes += (self._core.access.rules.signed_regions_write(),)
-        duties = tuple(filter(_is_duty, writes))
+        duties = tuple(filter(_must_retry, writes))
         if brought:
-            self._brought[token] = brought
+            self._added_records[token] = brought
         if duties:
-            self._duties[token] = self._leaves.under(duties) + duties
+            self._retry_writes[token] = self._records.under(duties) + duties
         self._core.pending.cuts.begin(token, writes)
         return Store(token, brought + writes)
 
     def _changed_by(self, writes: Sequence[Write]) -> tuple[Change, ...]:
-        """One change for all deltas of a leaf bucket: buckets are what reconciliation compares."""
+        """The changes to report to reconciliation, one per leaf bucket touched."""
         changes: dict[Change, None] = {}
         leaves: dict[tuple[str, int], Hlc] = {}
         forked: dict[Digest, str] = {}
@@ -143,22 +149,22 @@ class WriteQueue:
         return {(header.namespace, leaf_of(header.hlc)): header.stamp for header in headers}
 
     def _cut_in(self, chain: Digest) -> tuple[str, ...]:
-        """The namespace of a chain that is cut; where its head is known no more, all of them."""
+        """The namespace of a log being cut, or all namespaces if its head is gone."""
         head = self._core.reader.head(chain) or self._core.pending.head(chain)
         return (head.namespace,) if head is not None else self._core.reader.namespaces()
 
     def in_one(self, effects: Effects) -> Effects:
-        """All writes of one event in one `Store`; before it only what no failure may swallow.
+        """Merges an event's `Store` effects into one, after the effects that do not depend on it.
 
-        Several stores would let the writes of a later event overtake the second one, since the
-        driver hands it over only when the first is durable. What stands behind a store that
-        fails is dropped: asks to verify or sign, refusals, and who is trusted now, must not be.
+        The driver submits a second store only when the first is durable, so a later event's writes
+        could overtake it. The driver also drops the effects after a failed store, so requests to
+        verify or sign, refusals and issuer changes go first.
         """
         stores = [effect for effect in effects if isinstance(effect, Store)]
         if not stores:
             return effects
-        first = [effect for effect in effects if _stands_alone(effect)]
-        rest = [e for e in effects if not isinstance(e, Store) and not _stands_alone(e)]
+        first = [effect for effect in effects if _is_independent_of_store(effect)]
+        rest = [e for e in effects if not isinstance(e, Store) and not _is_independent_of_store(e)]
         if len(stores) == 1:
             return [*first, stores[0], *rest]
         token = self._core.tokens.fresh()
@@ -167,13 +173,13 @@ class WriteQueue:
         return [*first, Store(token, writes), *rest]
 
     def settled(self, merged: Token) -> list[tuple[Token, tuple[Change, ...]]]:
-        """The disk has a store: the tokens in it, and what each changed."""
+        """Handles a durable store. Returns each token merged into it, with its changes."""
         done = []
         for token in self._merged.pop(merged, (merged,)):
-            self._cuts_on = None if token == self._cuts_on else self._cuts_on
-            self._duties.pop(token, None)
+            self._cut_token = None if token == self._cut_token else self._cut_token
+            self._retry_writes.pop(token, None)
             self.cut_off.stored(self._affected.pop(token, ()))
-            self._leaves.stored(self._brought.pop(token, ()))
+            self._records.stored(self._added_records.pop(token, ()))
             self._sweeps.pop(token, None)
             done.append((token, self._changes.pop(token, ())))
         self._end_erasing({token: None for token, _ in done})
@@ -187,28 +193,30 @@ class WriteQueue:
             self._cut_from = {chain: cut for chain, cut in cuts if cut[1] not in tokens}
 
     def failed(self, merged: Token) -> tuple[Token, ...]:
-        """The disk did not take a store: its duties are owed; the tokens in it."""
+        """Handles a failed store: queues the writes that must be retried, and returns
+        its tokens.
+        """
         tokens = self._merged.pop(merged, (merged,))
         if any(token in self._sweeps for token in tokens):
             self.expiry.begin_again()
         for token in tokens:
-            self._cuts_on = None if token == self._cuts_on else self._cuts_on
+            self._cut_token = None if token == self._cut_token else self._cut_token
             self._changes.pop(token, None)
             self._sweeps.pop(token, None)
             self._affected.pop(token, None)
-            self._leaves.refused(self._brought.pop(token, ()))
-            self._owed += self._duties.pop(token, ())
+            self._records.refused(self._added_records.pop(token, ()))
+            self._retries += self._retry_writes.pop(token, ())
         self._end_erasing(tokens)
         self._is_miscounted = True
         return tokens
 
     def cut_on(self) -> Effects:
-        """The next bit of what is to be cut, once the last one is on the disk."""
+        """Stores the next batch of deferred cuts, once the previous one is durable."""
         cuts = self._core.pending.cuts
-        if self._cuts_on is not None or not (bits := cuts.next_bits()):
+        if self._cut_token is not None or not (bits := cuts.next_bits()):
             return []
-        self._cuts_on = self._core.tokens.fresh()
-        return [self._store(self._cuts_on, (*bits, cuts.note()))]
+        self._cut_token = self._core.tokens.fresh()
+        return [self._store(self._cut_token, (*bits, cuts.note()))]
 
     def after_commit(self) -> Effects:
         """The writes that follow from those that have just become durable."""
@@ -220,19 +228,19 @@ class WriteQueue:
     # Quotas.
 
     def recover(self) -> None:
-        """Who takes how much of the store, as it stands."""
+        """Recomputes the quota usage from the store."""
         self._core.quotas.recover(self._core.reader)
         # Without the note, even an empty one, every start reads the heads of all logs.
         is_large = self._core.reader.last_row() > _PAGE
         if (self._core.access.rules.signed_regions or is_large) and self._core.reader.meta(
             REGIONS_META
         ) is None:
-            self._owed.append(self._core.access.rules.signed_regions_write())
+            self._retries.append(self._core.access.rules.signed_regions_write())
         self._observe()
 
     def owe(self, writes: Iterable[Write]) -> None:
-        """These are to be stored with the next tick."""
-        self._owed += writes
+        """Queues writes to be stored on the next tick."""
+        self._retries += writes
 
     def _observe(self) -> None:
         reader, shares = self._core.reader, self._core.quotas
@@ -240,34 +248,36 @@ class WriteQueue:
         shares.cut_off_bytes = reader.cut_off_bytes()
 
     def _release(self, writes: Sequence[Write], token: Token) -> None:
-        """What forgets and cuts give back, and what a body takes that came after its header."""
+        """Adjusts quotas: refunds forgets and cuts, and charges bodies that follow
+        their headers.
+        """
         reader, shares = self._core.reader, self._core.quotas
         for write in writes:
             match write:
                 case PutForget():
-                    self._give_back_target(write.forget, token)
+                    self._refund_forget_target(write.forget, token)
                 case PutDelta(delta=delta, state=State.LIVE) if len(self._awaited):
-                    self._give_back_forgotten((delta,), token)
+                    self._refund_forgotten((delta,), token)
                 case PutRun() if len(self._awaited):
-                    self._give_back_forgotten(write.run.deltas, token)
+                    self._refund_forgotten(write.run.deltas, token)
                 case DropBody():
                     ended = reader.delta(write.delta)
                     if ended is not None:
-                        self._give_back(ended.delta, ended.row, token)
+                        self._refund(ended.delta, ended.row, token)
                 case PutBody():
-                    bare = self._core.pending.delta(write.delta)  # perhaps on its way to the disk
+                    bare = self._core.pending.delta(write.delta)  # may be pending
                     if bare is not None and not bare.body:
                         size = size_of_body(bare.header.kind, len(write.body))
                         shares.release(bare, -size, is_cut=False)
                         if (held := reader.delta(write.delta)) is not None:
                             shares.move(held)
                 case Truncate():
-                    self._give_back_log(write, token)
+                    self._refund_cut(write, token)
                 case _:
                     pass
 
-    def _give_back_log(self, cut: Truncate, token: Token) -> None:
-        """What the disk holds. More of it may be on its way there: then all is counted anew."""
+    def _refund_cut(self, cut: Truncate, token: Token) -> None:
+        """Refunds the stored part of a cut. If other writes are in flight, requests a recount."""
         self._is_miscounted |= len(self._changes) > 1
         first, (end, _) = cut.last_sequence + 1, self._cut_from.get(cut.chain, (_NO_END, token))
         self._cut_from[cut.chain] = min(first, end), token
@@ -281,8 +291,8 @@ class WriteQueue:
                 self._core.quotas.release(held.delta, size, is_cut=True, row=held.row)
             first = page[-1].delta.header.sequence + 1
 
-    def _give_back_target(self, forget: Forget, token: Token) -> None:
-        """The target may be held, on its way to the disk, or still to come."""
+    def _refund_forget_target(self, forget: Forget, token: Token) -> None:
+        """Refunds a forgotten body, whether it is stored, pending or has not arrived."""
         held, pending = self._core.reader.delta(forget.target), self._core.pending
         delta = held.delta if held else pending.delta(forget.target)
         if delta is None:
@@ -292,25 +302,25 @@ class WriteQueue:
         elif forget.binds(delta.header, self._core.trust.org_of):
             state = held.state if held else pending.state(forget.target)
             if state is State.LIVE:
-                self._give_back(delta, held.row if held else None, token)
+                self._refund(delta, held.row if held else None, token)
 
-    def _give_back_forgotten(self, deltas: Sequence[Delta], token: Token) -> None:
-        """Bodies of new deltas that were forgotten before they came are not kept."""
+    def _refund_forgotten(self, deltas: Sequence[Delta], token: Token) -> None:
+        """Refunds the bodies of new deltas that were forgotten before they arrived."""
         for delta in deltas:
             org = self._core.trust.org_of(RecordId(delta.header.leaf)) or b""
             for author in (org, delta.header.author):
                 forget = self._awaited.get((delta.id, author))
                 if forget is not None and forget.binds(delta.header, self._core.trust.org_of):
-                    self._give_back(delta, None, token)
+                    self._refund(delta, None, token)
 
-    def _give_back(self, delta: Delta, row: int | None, token: Token) -> None:
+    def _refund(self, delta: Delta, row: int | None, token: Token) -> None:
         end, _ = self._cut_from.get(delta.header.chain, (_NO_END, token))
         if delta.id not in self._erased and delta.header.sequence < end:
             self._erased[delta.id] = token
             self._core.quotas.release(delta, len(delta.body), is_cut=False, row=row)
 
     def ticked(self, now: Now) -> Effects:
-        """Owed duties, and from time to time what each organisation takes."""
+        """Runs retries, deferred cuts and sweeps, and periodically checkpoints the quota usage."""
         effects = [*self.pay_owed(), *self.cut_on(), *self._store_any(self.cut_off.sweep(now))]
         if ended := (*self.expiry.sweep(now), *self.expiry.sweep_deadlines(now)):
             token = self._core.tokens.fresh()
@@ -319,27 +329,27 @@ class WriteQueue:
         if now.monotonic_us >= self._observe_at:
             self._observe_at = now.monotonic_us + OBSERVE_INTERVAL_US
             self._observe()
-            if not self._changes and (notes := self._noted_counts()):
+            if not self._changes and (notes := self._quota_checkpoint()):
                 effects.append(self.store(self._core.tokens.fresh(), notes))
         return effects
 
-    def _noted_counts(self) -> tuple[Write, ...]:
-        """Who takes how much, to be kept from time to time; nothing may be on its way."""
+    def _quota_checkpoint(self) -> tuple[Write, ...]:
+        """The writes for a quota checkpoint, if one is due. Call only with no write in flight."""
         if self._is_miscounted:
             self._is_miscounted = False
             self._core.quotas.recover(self._core.reader)
         return self._core.quotas.snapshot(self._core.reader)
 
     def pay_owed(self) -> Effects:
-        """Duties that a failed store left undone, once more."""
-        if not self._owed:
+        """Retries the writes that a failed store left undone."""
+        if not self._retries:
             return []
-        owed, self._owed = tuple(self._owed), []
+        owed, self._retries = tuple(self._retries), []
         return [self.store(self._core.tokens.fresh(), owed)]
 
 
 def _headers_in(writes: Sequence[Write]) -> Iterator[Header]:
-    """Of each new delta, or of the first of a run: what binds it to regions is common to all."""
+    """The header of each new delta, or the first of a run, whose deltas share their regions."""
     for write in writes:
         match write:
             case PutDelta():
@@ -350,14 +360,14 @@ def _headers_in(writes: Sequence[Write]) -> Iterator[Header]:
                 pass
 
 
-def _is_duty(write: Write) -> bool:
+def _must_retry(write: Write) -> bool:
     if isinstance(write, PutMeta):
         return write.name in (REGIONS_META, CUTS_META) or write.name.startswith(WITHDRAWAL_META)
     return isinstance(write, PutRecord | PutFork)
 
 
 def _leaves_of(run: Run) -> dict[tuple[str, int], Hlc]:
-    """The leaf buckets of a run; stamps rise along it, and mostly all stand in one."""
+    """The leaf buckets that a run touches, usually one, each with a timestamp in it."""
     namespace, stamps = run.first.namespace, run.stamps
     last = leaf_of(run.last_stamp)
     if leaf_of(stamps[0]) == last:
@@ -365,8 +375,8 @@ def _leaves_of(run: Run) -> dict[tuple[str, int], Hlc]:
     return {(namespace, leaf_of(hlc)): Hlc(hlc) for hlc in stamps}
 
 
-def _stands_alone(effect: Effect) -> bool:
-    """Whether an effect claims nothing about what is stored."""
+def _is_independent_of_store(effect: Effect) -> bool:
+    """Whether an effect is valid even if the store fails."""
     if isinstance(effect, Reply):
         return isinstance(effect.answer, Declined)
     return isinstance(effect, Verify | SignAs | IssuersChanged)

@@ -1,7 +1,7 @@
-"""A gate to attack: the real ingress and intake over a real trust state, with every key at hand.
+"""A test rig with the real ingress pipeline and trust state, and every private key available.
 
-`Gate` does what a driver does, inline: it verifies, signs receipts and stores. `forge` makes a
-delta with any field wrong; what is not named is right, down to signature and receipt.
+`Gate` acts as the driver, inline: it verifies, signs receipts and stores. `Pen.write` builds a
+delta with any chosen field wrong and everything else valid, including signature and receipt.
 """
 
 from __future__ import annotations
@@ -60,12 +60,12 @@ from tests.protocol.peer.peer_federation import EU, found, key
 SENDER = PeerId(b"s" * 20)
 START_MS = FOUNDED_MS + 3_600_000
 ADMITTED_MS = START_MS - 1_000
-"""What an honest receipt says where a test does not care."""
+"""The default admission time in receipts."""
 
 
 @dataclass
 class Pen:
-    """An agent writing through a node, with both keys."""
+    """An agent and the node that it writes through, with both private keys."""
 
     federation: Federation
     agent: Signed[AgentRecord]
@@ -89,7 +89,7 @@ class Pen:
         encode_header: Callable[[Header], bytes] = Header.to_body,
         **header_changes: Any,
     ) -> Delta:
-        """A delta behind `after`; every named thing is taken as told, true or not."""
+        """A delta that follows `after`. The given fields are used as they are, even if invalid."""
         plain = (body or MemoryBody(_salt(text), text, "test", (), 0, 0)).to_body()
         header = Header(
             self.federation.id,
@@ -145,7 +145,7 @@ def _salt(text: str) -> bytes:
 
 @dataclass
 class Gate:
-    """Intake of acme's node `gate`, driven inline."""
+    """The ingress pipeline of acme's node `gate`, driven inline."""
 
     steps: tuple[Step, ...] = STEPS
     law: Any = field(default_factory=CapabilityRules)
@@ -155,7 +155,7 @@ class Gate:
     trust_class: type[TrustState] = TrustState
     delay_receipt_us: int = 0
     skew_us: int = 0
-    """How far its clock on the wall is ahead."""
+    """How far its wall clock is ahead."""
 
     def __post_init__(self) -> None:
         self.federation = found("acme", "bell", threshold=1)
@@ -200,16 +200,16 @@ class Gate:
         self.concluded: list[OwnConcluded] = []
         self.index = 0
 
-    # Cast.
+    # Identities.
 
     def knows(self, *records: Signed[Any]) -> None:
-        """The gate's trust state admits these."""
+        """Admits these records to the trust state."""
         for record in records:
             verdict = self.trust.admit(record.to_bytes(), START_MS)
             assert isinstance(verdict, Admitted), verdict
 
     def refuses(self, record: Signed[Any]) -> str:
-        """The sender presents a record that is refused; the negative cache hears of it."""
+        """Presents a record from the sender, caches its refusal and returns the reason."""
         verdict = self.trust.admit(record.to_bytes(), START_MS)
         if isinstance(verdict, TrustRefusal):
             self.view.refused_leaves.put((SENDER, record.id), None)
@@ -223,7 +223,7 @@ class Gate:
         *,
         is_known: bool = True,
     ) -> Pen:
-        """An acme agent through acme's node `acme-1`, both known at the gate."""
+        """A pen for an acme agent and node, by default `ann` on `acme-1`."""
         agent = agent or self.acme.agent("ann")
         node = node or self.acme.node("acme-1", EU)
         if is_known:
@@ -231,7 +231,7 @@ class Gate:
         return Pen(self.federation, agent, node, key(agent.record.name), key(node.record.name))
 
     def own_pen(self) -> Pen:
-        """An acme agent writing through the gate itself."""
+        """A pen for an acme agent that writes through this node."""
         return self.pen(node=self.node)
 
     # Driving.
@@ -240,7 +240,7 @@ class Gate:
         return Now(MonotonicUs(self.now_us), WallUs(self.now_us + self.skew_us))
 
     def state_fresh(self, at_ms: int | None = None, root: Digest | None = None) -> None:
-        """An issuer that the root names states its knowledge: the gate's own, or another."""
+        """Delivers a freshness statement, by default for now and for this node's revocations."""
         self.index += 1
         statement = state_freshness(
             self.bell.issuer,
@@ -254,17 +254,17 @@ class Gate:
         self.view.freshness.hear(statement, self.now())
 
     def send(self, *deltas: Delta | bytes, sender: PeerId = SENDER) -> None:
-        """A peer brings these together."""
+        """Delivers deltas from a peer in one message."""
         envelopes = [d if isinstance(d, bytes) else d.to_bytes() for d in deltas]
         arrivals = [Arrival(envelope, sender) for envelope in envelopes]
         self._perform(self.ingress.arrive(arrivals, self.now()))
 
     def submit(self, *deltas: Delta) -> OwnConcluded:
-        """The gate's own author writes these."""
+        """Submits deltas as local writes."""
         return self.submit_runs(*map(alone, deltas))
 
     def submit_runs(self, *runs: Run) -> OwnConcluded:
-        """The same, joined."""
+        """Submits runs as local writes."""
         token = Token(10_000 + len(self.outputs))
         self._perform(self.ingress.arrive_own(runs, token, self.now()))
         return self.concluded[-1]
@@ -303,24 +303,24 @@ class Gate:
     # Outcome.
 
     def is_live(self, delta: Delta) -> bool:
-        """Whether it passed as live: admitted, to be forwarded, not void."""
+        """Whether the delta was admitted and is not void."""
         held = self.store.delta(delta.id)
         return delta.id in self.admitted and (held is None or held.state is not State.VOID)
 
     @property
     def health(self) -> int:
-        """What the sender's budget is worth, in permille."""
+        """The sender's health, in permille."""
         return self.view.budgets.health(SENDER)
 
 
 def without(*names: str) -> tuple[Step, ...]:
-    """The steps of the product but for those named."""
+    """The product's steps without the named ones."""
     assert all(any(step.name == name for step in STEPS) for name in names), names
     return tuple(step for step in STEPS if step.name not in names)
 
 
 def with_step(name: str, run: Callable[..., Any], *removed: str) -> tuple[Step, ...]:
-    """The steps with one check replaced by a laxer one."""
+    """The product's steps with one check replaced, and without those in `removed`."""
     return tuple(
         replace(step, run=run) if step.name == name else step for step in without(*removed)
     )

@@ -1,4 +1,4 @@
-"""Runs as told: what their deltas say, how they are signed and admitted."""
+"""Builds runs of deltas with chosen contents, signatures and receipts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ COUNT = 12
 
 @dataclass
 class Script:
-    """What the deltas of a run say, and how it is signed and admitted; all of it as told."""
+    """The parameters of a run. They are used as given, even if invalid."""
 
     count: int = COUNT
     is_batch: bool = True
@@ -34,7 +34,7 @@ class Script:
     changes: dict[str, Any] = field(default_factory=dict)
 
     def deltas(self, pen: Pen, after: Delta | None = None, name: str = "text") -> list[Delta]:
-        """The deltas, each with its own proofs."""
+        """The run's deltas, each with its own signature proof and receipt proof."""
         made: list[Delta] = []
         last = after
         for at in range(self.count):

@@ -1,8 +1,7 @@
-"""One real attack for every way an ingress step can refuse, with what stops it.
+"""One real attack for every way in which an ingress step can refuse a delta.
 
-A case runs the attack against a gate and says whether it succeeded. `removed` names the checks
-that stop it; where several back each other up (defence in depth) all of them are named and `also`
-says why.
+A case runs its attack against a `Gate` and returns whether it succeeded. `removed` names the checks
+that stop it. If several checks back each other up, all are named and `also` says why.
 """
 
 from __future__ import annotations
@@ -46,7 +45,7 @@ Attack = Callable[[Gate], bool]
 
 @dataclass(frozen=True)
 class Case:
-    """An attack, the reason that refuses it, and its mutation twin."""
+    """An attack, its expected refusal code, and the weakened steps (`twin`) that let it through."""
 
     name: str
     code: str
@@ -61,7 +60,7 @@ CASES: list[Case] = []
 
 
 def case(code: str, *removed: str, also: str = "", **options: Any) -> Callable[[Attack], Attack]:
-    """Registers an attack; its name is the function's."""
+    """Registers the decorated function as an attack."""
 
     def register(attack: Attack) -> Attack:
         twin = options.pop("twin", None) or without(*removed)
@@ -73,13 +72,13 @@ def case(code: str, *removed: str, also: str = "", **options: Any) -> Callable[[
 
 
 def succeeds(gate: Gate, *deltas: Delta) -> bool:
-    """Sends them one by one; whether the last came through."""
+    """Sends the deltas one by one, and returns whether the last became live."""
     for delta in deltas:
         gate.send(delta)
     return gate.is_live(deltas[-1])
 
 
-# 0
+# Step 0.
 
 
 @case("no_session", "session")
@@ -135,7 +134,7 @@ def a_peer_that_sent_one_forgery_after_another(gate: Gate) -> bool:
 
 
 def _decodes_anything(judgement: Judgement, view: View) -> None:
-    """Step 1 without arity, types and sizes: msgpack and nothing else."""
+    """A weakened step 1 that unpacks msgpack without checking arity, types or sizes."""
     envelope = msgpack.unpackb(judgement.arrival.untrusted, use_list=False)
     header_bytes, proof, body, receipt = envelope
     plain = msgpack.unpackb(header_bytes, use_list=False)
@@ -163,7 +162,7 @@ class _Plain:
         return self.octets
 
 
-# 1, 2, 3
+# Steps 1–3.
 
 
 def _unchecked(header: Header) -> bytes:
@@ -185,7 +184,7 @@ def a_region_name_longer_than_its_bound(gate: Gate) -> bool:
 
 
 def _wide(header: Header) -> bytes:
-    """The sequence in nine bytes where one says the same."""
+    """Encodes the header with a nine-byte sequence number, where one byte is canonical."""
     plain = header.to_body()
     before = (Header.LABEL, Header.VERSION, *header.to_plain()[:5])
     at = 3 + sum(len(encode(each)) for each in before)
@@ -223,7 +222,7 @@ def a_replay_under_another_federation(gate: Gate) -> bool:
     return succeeds(gate, gate.pen().write(federation=other, receipt_changes=ours))
 
 
-# 4
+# Step 4.
 
 
 @case("duplicate", "verified-seen set", "log", also="a held position is no news to step 11 either")
@@ -234,7 +233,7 @@ def the_same_delta_twice(gate: Gate) -> bool:
     return gate.admitted == [delta.id, delta.id]
 
 
-# 5
+# Step 5.
 
 
 @case("bad_namespace", "namespace grammar")
@@ -299,7 +298,7 @@ def a_delta_of_another_organisations_private_namespace(gate: Gate) -> bool:
     return succeeds(gate, gate.pen().write())
 
 
-# 6
+# Step 6.
 
 
 @case("receipt_missing", "receipt present")
@@ -372,7 +371,7 @@ def an_own_write_with_a_clock_ten_minutes_ahead(gate: Gate) -> bool:
     return bool(gate.submit(delta).admitted)
 
 
-# 7, 8
+# Steps 7 and 8.
 
 
 @case("wrong_epoch", "epochs and lease")
@@ -450,7 +449,7 @@ _LATE_US = 41_000_000
 
 @case("not_fresh", "freshness", "7 and 8 again", also="step 13 asks step 8 once more")
 def an_own_write_when_old_statements_are_told_one_by_one(gate: Gate) -> bool:
-    """Each is newer than the one before, and heard just now."""
+    """The statement arrives just now, but was signed too long ago."""
     gate.state_fresh(at_ms=START_MS - _LATE_US // 1_000)
     return bool(gate.submit(gate.own_pen().write(has_receipt=False)).admitted)
 
@@ -549,11 +548,11 @@ def a_branch_that_its_writer_withdrew(gate: Gate) -> bool:
 
 
 def _cut(gate: Gate, delta: Delta) -> None:
-    """What the peer does with a fork: the log ends before it."""
+    """Cuts the forked log, as `Peer` would."""
     gate.store.apply((Truncate(delta.header.chain, 0),))
 
 
-# 9
+# Step 9.
 
 
 @case(
@@ -627,7 +626,7 @@ def an_agent_record_with_more_rights_than_its_issuer(gate: Gate) -> bool:
     return succeeds(gate, pen.write(namespace="bell/secrets"))
 
 
-# 10
+# Step 10.
 
 
 @case("forged_signature", "author's signature")
@@ -652,7 +651,7 @@ def a_swapped_body(gate: Gate) -> bool:
     return succeeds(gate, replace(pen.write("true"), body=pen.write("false").body))
 
 
-# 11
+# Step 11.
 
 
 @case("gap", "log", also="the store refuses what does not continue its chain once more")
@@ -697,7 +696,7 @@ def a_next_delta_whose_stamp_goes_back(gate: Gate) -> bool:
     return succeeds(gate, first, pen.write("second", after=first, hlc=first.header.hlc))
 
 
-# 12, 13
+# Steps 12 and 13.
 
 
 class NothingDurable:

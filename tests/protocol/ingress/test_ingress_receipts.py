@@ -1,4 +1,4 @@
-"""One delta under several receipts of its writer: what counts does not hang on which came first."""
+"""With several receipts for one delta, the result does not depend on which arrives first."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ EARLY_MS = ADMITTED_MS - 2_000
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
-def test_a_forget_reaches_as_far_as_any_of_its_receipts_says(order: tuple[int, ...]) -> None:
+def test_a_forget_takes_effect_under_its_most_permissive_receipt(order: tuple[int, ...]) -> None:
     gate = Gate()
     of_another = gate.pen().write("somebody else's")
     gate.send(of_another)
@@ -33,4 +33,4 @@ def test_a_forget_reaches_as_far_as_any_of_its_receipts_says(order: tuple[int, .
     assert target is not None
     assert held is not None
     assert target.state is State.FORGOTTEN
-    assert held.delta == forgets[0]  # whoever hears it from here is bound as well
+    assert held.delta == forgets[0]  # so other peers get the permissive receipt too

@@ -1,4 +1,4 @@
-"""The refusal corpus: every reason has an attack, and every attack a twin that succeeds (P1)."""
+"""Every refusal reason has an attack, and every attack succeeds without its check (P1)."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ from tests.protocol.peer.peer_federation import found, key
 from tests.protocol.peer.peer_world import Node, World
 
 NOT_BY_STEPS = {"store_full", "store_failed"}
-"""Refusals by the disk: their twin is a driver that answers before it stored."""
+"""Refusals by the disk. Their control is a driver that replies even though the write failed."""
 
 NEVER_SIGNED = {"log_ahead", "parent_ahead", "log_handed_over", "replication_lag"}
-"""What authorship refuses, so that no step sees it."""
+"""Refusals made by authoring, before any ingress step."""
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
@@ -42,7 +42,7 @@ def test_attack_is_refused_for_its_reason(case: Case) -> None:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_attack_succeeds_where_the_check_is_removed(case: Case) -> None:
+def test_an_attack_succeeds_when_its_check_is_removed(case: Case) -> None:
     assert case.attack(Gate(steps=case.twin, **case.twin_gate)), case.also
 
 
@@ -51,8 +51,8 @@ def test_every_reason_has_a_case() -> None:
     assert covered == set(refusals.REASONS)
 
 
-def test_every_check_of_the_product_stops_a_case() -> None:
-    """A check whose removal lets nothing in would be a check that does nothing."""
+def test_every_check_is_needed_by_some_case() -> None:
+    """A check that can be removed without letting any attack through would be useless."""
     names = {step.name for step in STEPS}
     kept = [{step.name for step in case.twin if step in STEPS} for case in CASES]
     lax = {"records"}
@@ -60,7 +60,7 @@ def test_every_check_of_the_product_stops_a_case() -> None:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_only_the_senders_own_fault_costs_it_budget(case: Case) -> None:
+def test_only_a_senders_own_fault_lowers_its_health(case: Case) -> None:
     gate = Gate(**case.gate)
     case.attack(gate)
     at_fault = [r for r in gate.refused if refusals.REASONS[r].fault is Fault.SENDER]
@@ -69,7 +69,7 @@ def test_only_the_senders_own_fault_costs_it_budget(case: Case) -> None:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_what_is_refused_is_neither_live_nor_passed_on_with_a_body(case: Case) -> None:
+def test_a_refused_delta_is_never_stored_live_or_with_a_body(case: Case) -> None:
     gate = Gate(**case.gate)
     case.attack(gate)
     refused = [o.delta for o in gate.outputs if getattr(o, "refusal", None) is not None]
@@ -81,7 +81,7 @@ def test_what_is_refused_is_neither_live_nor_passed_on_with_a_body(case: Case) -
         assert held.delta.body == b""
 
 
-def test_seen_is_marked_only_after_step_10() -> None:
+def test_a_forged_copy_does_not_mark_a_delta_as_seen() -> None:
     gate = Gate()
     good = gate.pen().write()
     gate.send(replace(good, proof=replace(good.proof, signature=bytes(64))))
@@ -90,7 +90,7 @@ def test_seen_is_marked_only_after_step_10() -> None:
     assert gate.is_live(good)
 
 
-def test_a_forged_twin_does_not_displace_what_waits_for_its_records() -> None:
+def test_a_forged_copy_does_not_displace_a_deferred_delta() -> None:
     gate = Gate()
     pen = gate.pen(is_known=False)
     good = pen.write()
@@ -103,7 +103,7 @@ def test_a_forged_twin_does_not_displace_what_waits_for_its_records() -> None:
     assert gate.is_live(good)
 
 
-def test_a_long_run_that_waited_is_admitted_at_once_and_without_recursion() -> None:
+def test_a_long_deferred_log_is_admitted_without_recursion() -> None:
     gate = Gate()
     pen = gate.pen()
     run = [pen.write("0")]
@@ -114,8 +114,8 @@ def test_a_long_run_that_waited_is_admitted_at_once_and_without_recursion() -> N
     assert gate.admitted == [delta.id for delta in run]
 
 
-def test_a_body_brings_nothing_but_itself() -> None:
-    """A forged receipt beside a true body must not decide how far a forget reaches."""
+def test_a_late_body_does_not_replace_the_stored_receipt_or_proof() -> None:
+    """A forged receipt sent with a valid body must not change what a forget may erase."""
     gate = Gate()
     pen, other = gate.pen(), gate.pen(gate.acme.agent("bob"))
     target = other.write("of somebody else")
@@ -136,7 +136,7 @@ def test_a_body_brings_nothing_but_itself() -> None:
     assert passed_on.proof == forget.proof
 
 
-def test_a_void_is_a_header_only_and_becomes_live_once_a_receipt_justifies_it() -> None:
+def test_a_void_delta_becomes_live_when_a_valid_receipt_arrives() -> None:
     gate = Gate()
     pen = gate.pen()
     voided = pen.write(receipt_changes={"epochs": (1, 2)})
@@ -151,7 +151,7 @@ def test_a_void_is_a_header_only_and_becomes_live_once_a_receipt_justifies_it() 
     assert gate.view.store.head(voided.header.chain).delta == second.id
 
 
-def test_a_void_with_another_vain_receipt_is_not_passed_on_again() -> None:
+def test_a_void_delta_with_another_invalid_receipt_is_not_forwarded_again() -> None:
     gate = Gate()
     pen = gate.pen()
     gate.send(pen.write(receipt_changes={"epochs": (1, 2)}))
@@ -159,7 +159,7 @@ def test_a_void_with_another_vain_receipt_is_not_passed_on_again() -> None:
     assert len(gate.admitted) == 1
 
 
-def test_what_flies_behind_a_fork_is_not_built_on_it() -> None:
+def test_deltas_after_a_fork_in_the_same_batch_are_quarantined() -> None:
     gate = Gate()
     pen = gate.pen()
     first = pen.write("first")
@@ -170,7 +170,7 @@ def test_what_flies_behind_a_fork_is_not_built_on_it() -> None:
     assert gate.view.store.head(first.header.chain).delta == first.id
 
 
-def test_a_durable_write_lifts_nothing_of_the_writes_behind_it() -> None:
+def test_a_durable_write_leaves_later_pending_writes_in_the_overlay() -> None:
     gate = Gate()
     pen = gate.pen()
     first = pen.write()
@@ -183,19 +183,17 @@ def test_a_durable_write_lifts_nothing_of_the_writes_behind_it() -> None:
     assert gate.view.store.head(first.header.chain).delta == second.id
 
 
-# The disk's refusals, on whole peers.
+# Failed disk writes, on complete peers.
 
 
 @pytest.mark.parametrize("code", sorted(NOT_BY_STEPS))
-@pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_a_write_that_the_disk_refuses_is_declined_unless_answers_come_before_the_store(
-    code: str, is_twin: bool
-) -> None:
-    world, node, agent = _lonely_world(answers_first=is_twin, is_full=code == "store_full")
+@pytest.mark.parametrize("is_mutant", [False, True], ids=["product", "mutant"])
+def test_a_write_that_the_disk_refuses_is_declined(code: str, is_mutant: bool) -> None:
+    world, node, agent = _lonely_world(answers_first=is_mutant, is_full=code == "store_full")
     request = world.remember(node, agent, "x" * 2_000)
     world.run(1)
     answer = node.answers[request]
-    if is_twin:
+    if is_mutant:
         assert isinstance(answer, Authored)
         assert node.store.delta(answer.ids[0]) is None
     else:
@@ -204,7 +202,7 @@ def test_a_write_that_the_disk_refuses_is_declined_unless_answers_come_before_th
 
 
 class Hasty(World):
-    """A driver that, as a twin, performs what stands behind a store that failed."""
+    """A driver that, with `answers_first`, wrongly performs the effects after a failed store."""
 
     answers_first = False
 
@@ -235,7 +233,7 @@ def _lonely_world(*, answers_first: bool, is_full: bool) -> tuple[World, Node, S
     return world, node, agent
 
 
-def test_signatures_that_are_never_verified_hold_bounded_memory_and_blame_nobody() -> None:
+def test_a_stalled_verifier_bounds_its_queue_and_blames_no_peer() -> None:
     class Deaf(Gate):
         def _perform(self, outputs: Sequence[Output]) -> None:
             self.outputs += outputs
@@ -251,7 +249,7 @@ def test_signatures_that_are_never_verified_hold_bounded_memory_and_blame_nobody
     assert gate.health == 1_000
 
 
-def test_a_body_that_comes_while_its_header_is_verified_is_kept() -> None:
+def test_a_body_that_arrives_while_its_header_is_being_verified_is_kept() -> None:
     gate = Gate()
     delta = gate.pen().write()
     gate.send(replace(delta, body=b""), delta)

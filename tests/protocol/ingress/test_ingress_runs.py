@@ -1,4 +1,4 @@
-"""A run that travels joined gets the verdicts that its deltas get alone, whatever happens to it."""
+"""A joined run gets the same verdicts as its deltas would get separately."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Prepare = Callable[[Gate, Pen, list[Delta]], None]
 
 @dataclass
 class Scene:
-    """What stands at the gate before the run comes, and how many of it end live there."""
+    """The state of the gate before a run arrives, and how many of its deltas must end up live."""
 
     live: int
     script: Script = field(default_factory=Script)
@@ -155,7 +155,7 @@ def an_author_whose_records_come_later(gate: Gate, pen: Pen, deltas: list[Delta]
 
 
 def outcome(scene: Scene, deltas: Sequence[Delta], gate: Gate) -> tuple[object, ...]:
-    """What the store holds, what counts, and which reasons were given."""
+    """The deltas' stored states, the log's head, the time index and the refusal reasons."""
     held = [gate.store.delta(delta.id) for delta in deltas]
     states = [(each.state, each.delta.body != b"") if each else None for each in held]
     head = gate.view.store.head(deltas[0].header.chain)
@@ -181,7 +181,7 @@ def sent(scene: Scene, is_joined: bool) -> tuple[Gate, list[Delta]]:
 
 
 @pytest.mark.parametrize("name", SCENES)
-def test_a_joined_run_ends_as_its_deltas_do_alone(name: str) -> None:
+def test_a_joined_run_has_the_same_outcome_as_its_separate_deltas(name: str) -> None:
     scene = SCENES[name]
     ends = [outcome(scene, *sent(scene, is_joined)[::-1]) for is_joined in (False, True)]
     assert ends[0] == ends[1]
@@ -196,7 +196,7 @@ def test_a_run_that_passes_is_one_write() -> None:
     assert [type(write) for write in writes] == [PutRun]
 
 
-# What only a run can try.
+# Attacks that are specific to runs.
 
 
 def altered(run: Joined, **changes: Any) -> bytes:
@@ -208,7 +208,7 @@ def fresh_gate(**options: Any) -> tuple[Gate, Pen]:
     return gate, gate.pen()
 
 
-def test_one_forged_signature_costs_what_stands_behind_it_and_not_what_stands_before() -> None:
+def test_a_forged_signature_in_a_run_blocks_only_that_delta_and_later_ones() -> None:
     gate, pen = fresh_gate()
     deltas = Script(is_batch=False).deltas(pen)
     run = run_of(deltas)
@@ -219,7 +219,7 @@ def test_one_forged_signature_costs_what_stands_behind_it_and_not_what_stands_be
     assert gate.health < 1_000
 
 
-def test_a_forged_signature_over_a_batch_lets_nothing_in_unless_its_check_is_gone() -> None:
+def test_a_forged_batch_signature_blocks_the_whole_run() -> None:
     for steps, count in ((None, 0), (without("author's signature"), COUNT)):
         gate, pen = fresh_gate(**({"steps": steps} if steps else {}))
         gate.send(altered(run_of(Script().deltas(pen)), signatures=(bytes(64),)))
@@ -227,7 +227,7 @@ def test_a_forged_signature_over_a_batch_lets_nothing_in_unless_its_check_is_gon
 
 
 @pytest.mark.parametrize("column", ["bodies", "stamps", "kinds"])
-def test_a_changed_column_is_under_no_signature_and_no_receipt(column: str) -> None:
+def test_a_run_with_a_modified_column_does_not_match_its_receipt(column: str) -> None:
     gate, pen = fresh_gate()
     run = run_of(Script().deltas(pen))
     values = list(getattr(run.columns, column))
@@ -239,7 +239,7 @@ def test_a_changed_column_is_under_no_signature_and_no_receipt(column: str) -> N
     assert gate.refused == ["receipt_foreign"]
 
 
-def test_a_run_under_the_receipt_of_another_is_refused_unless_its_check_is_gone() -> None:
+def test_a_run_with_another_runs_receipt_is_refused() -> None:
     for steps, count in ((None, 0), (without("receipt by writer"), COUNT)):
         gate, pen = fresh_gate(**({"steps": steps} if steps else {}))
         run, other = (run_of(Script().deltas(pen, name=name)) for name in ("one", "other"))
@@ -247,7 +247,7 @@ def test_a_run_under_the_receipt_of_another_is_refused_unless_its_check_is_gone(
         assert len(gate.admitted) == count
 
 
-def test_a_run_that_names_a_held_receipt_is_told_by_it_and_changes_nothing() -> None:
+def test_a_modified_run_under_a_stored_receipt_is_a_duplicate_and_changes_nothing() -> None:
     gate, pen = fresh_gate()
     run = run_of(Script().deltas(pen))
     gate.send(run.envelope)
@@ -258,7 +258,7 @@ def test_a_run_that_names_a_held_receipt_is_told_by_it_and_changes_nothing() -> 
     assert gate.store.lines("acme/notes", 0, 2**63, 100) == before
 
 
-def test_a_lie_about_a_receipt_does_not_hide_the_run_it_is_for() -> None:
+def test_a_modified_run_does_not_block_the_real_run_with_the_same_receipt() -> None:
     gate, pen = fresh_gate()
     run = run_of(Script().deltas(pen))
     lie = run.columns._replace(bodies=run.columns.bodies[::-1])
@@ -267,7 +267,7 @@ def test_a_lie_about_a_receipt_does_not_hide_the_run_it_is_for() -> None:
     assert gate.admitted == list(run.ids)
 
 
-def test_an_own_run_of_which_the_quota_takes_some_is_refused_whole_and_for_that_reason() -> None:
+def test_a_local_run_that_partly_exceeds_the_quota_is_refused_entirely() -> None:
     gate = Gate(quota=QuotaConfig(namespace_entities_max=2))
     script = Script(kinds=lambda at: 4, first_stamp=(START_MS << 16) + 1)
     pen = gate.own_pen()
@@ -279,8 +279,10 @@ def test_an_own_run_of_which_the_quota_takes_some_is_refused_whole_and_for_that_
     assert gate.view.store.head(run.chain) is None
 
 
-def test_a_run_that_waits_pays_for_its_signatures_all_the_same() -> None:
-    """Else whoever dates its runs a moment ahead has 64 signatures checked for the price of one."""
+def test_a_deferred_run_still_pays_for_its_signatures() -> None:
+    """Otherwise dating a run slightly ahead would get 64 signatures checked for the
+    price of one.
+    """
     gate = Gate(budget=BudgetConfig(verifications_per_second=4, burst_seconds=4))
     pen = gate.pen()
     soon = Script(count=40, is_batch=False, first_stamp=(START_MS + 100) << 16)
@@ -292,7 +294,7 @@ def test_a_run_that_waits_pays_for_its_signatures_all_the_same() -> None:
     assert not any(isinstance(output, Verify) for output in gate.outputs)
 
 
-def test_a_run_that_waited_is_judged_though_its_senders_stream_is_gone() -> None:
+def test_a_deferred_run_is_admitted_after_its_senders_stream_closes() -> None:
     gate = Gate()
     pen = gate.pen()
     soon = Script(count=40, is_batch=False, first_stamp=(START_MS + 100) << 16)

@@ -136,7 +136,7 @@ def test_a_record_that_the_disk_refused_is_stored_with_the_next_delta_that_rests
     node.store_fails = True
     for _ in range(20):
         tell(world, node, [Deltas((said.to_bytes(),))])
-    assert not node.peer.write_queue._owed, (
+    assert not node.peer.write_queue._retries, (
         "who is refused brings them again, however long it takes"
     )
     node.store_fails = False

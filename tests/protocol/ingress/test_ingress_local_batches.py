@@ -1,4 +1,4 @@
-"""Authors who write at once share a flight and its receipt, and nobody's refusal is another's."""
+"""Concurrent local writes share a batch and its receipt, but are refused separately."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hive.memory.delta import Delta
 from hive.memory.fork import fork_proof
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import alone
-from hive.protocol.ingress.local_batches import OWN_FLIGHTS_MAX, Boarding
+from hive.protocol.ingress.local_batches import BATCHES_MAX, LocalQueue
 from hive.protocol.ingress.outcomes import Output, OwnConcluded, SignReceipt
 from hive.protocol.machine import Token, Verify
 from tests.protocol.ingress.ingress_gate import START_MS, Gate, Pen
@@ -21,7 +21,7 @@ MS = START_MS
 
 @dataclass
 class BusyGate(Gate):
-    """A gate whose verifier and signer take their time: what they are asked waits for `go_on`."""
+    """A gate that holds back verification and signing requests until `go_on`."""
 
     is_mute: bool = False
     asked: list[Verify | SignReceipt] = field(default_factory=list)
@@ -32,11 +32,11 @@ class BusyGate(Gate):
         super()._perform([o for o in outputs if o not in asked])
 
     def writes(self, delta: Delta, token: int) -> None:
-        """An own author's delta arrives."""
+        """Submits a local delta under `token`."""
         self._perform(self.ingress.arrive_own((alone(delta),), Token(token), self.now()))
 
     def go_on(self) -> list[SignReceipt]:
-        """Answers everything; what was signed."""
+        """Answers all outstanding requests, and returns the receipt signing requests."""
         signed = []
         while self.asked:
             output = self.asked.pop(0)
@@ -70,21 +70,21 @@ def written_at_once(gate: BusyGate, count: int) -> list[Delta]:
     return deltas
 
 
-def test_authors_who_write_at_once_share_one_receipt_and_one_write() -> None:
+def test_concurrent_authors_share_one_receipt_and_one_write() -> None:
     gate, count = BusyGate(), 9
     deltas = written_at_once(gate, count)
-    assert len(gate.go_on()) == OWN_FLIGHTS_MAX + 1
+    assert len(gate.go_on()) == BATCHES_MAX + 1
     for token, delta in enumerate(deltas):
         assert [run.ids for run in of(gate, token).admitted] == [(delta.id,)]
     flights = [of(gate, token).flight for token in range(count)]
-    assert len({*flights[OWN_FLIGHTS_MAX:]}) == 1
-    held = [gate.store.delta(delta.id) for delta in deltas[OWN_FLIGHTS_MAX:]]
+    assert len({*flights[BATCHES_MAX:]}) == 1
+    held = [gate.store.delta(delta.id) for delta in deltas[BATCHES_MAX:]]
     bodies = {parse_receipt_untrusted(each.delta.receipt).body for each in held if each}
-    assert len(held) == count - OWN_FLIGHTS_MAX
+    assert len(held) == count - BATCHES_MAX
     assert len(bodies) == 1
 
 
-def test_each_of_those_who_share_a_receipt_travels_alone() -> None:
+def test_a_delta_with_a_shared_receipt_can_be_replicated_alone() -> None:
     gate, other = BusyGate(), Gate()
     other.knows(gate.node, *(pen.agent for pen in authors(gate, 9)))
     for delta in reversed(written_at_once(gate, 9)):
@@ -96,7 +96,7 @@ def test_each_of_those_who_share_a_receipt_travels_alone() -> None:
     assert other.refused == []
 
 
-def test_who_is_refused_costs_nobody_else_of_a_flight() -> None:
+def test_one_refused_author_does_not_affect_the_rest_of_its_batch() -> None:
     gate = BusyGate()
     gate.state_fresh()
     pens = authors(gate, 6)
@@ -111,14 +111,14 @@ def test_who_is_refused_costs_nobody_else_of_a_flight() -> None:
     assert gate.refused == ["forged_signature"]
 
 
-def test_law_that_changed_while_the_receipt_was_signed_refuses_its_author_alone() -> None:
+def test_a_quarantine_during_receipt_signing_refuses_only_that_author() -> None:
     gate = BusyGate()
     deltas = written_at_once(gate, 5)
     shared = 0
-    while shared < OWN_FLIGHTS_MAX + 1:
+    while shared < BATCHES_MAX + 1:
         output = gate.asked.pop(0)
         shared += isinstance(output, SignReceipt)
-        if shared <= OWN_FLIGHTS_MAX:
+        if shared <= BATCHES_MAX:
             Gate._perform(gate, [output])
     proof = fork_proof(deltas[3], fresh(authors(gate, 5)[3], lease=1))
     gate.view.quarantine.add(proof, 0, gate.acme.record.record.inception)
@@ -128,7 +128,7 @@ def test_law_that_changed_while_the_receipt_was_signed_refuses_its_author_alone(
     assert gate.view.store.head(deltas[3].header.chain) is None
 
 
-def test_a_node_whose_key_does_not_sign_tells_everybody_of_a_flight() -> None:
+def test_a_failed_receipt_signature_refuses_the_whole_batch() -> None:
     gate = BusyGate(is_mute=True)
     written_at_once(gate, 5)
     gate.go_on()
@@ -136,12 +136,12 @@ def test_a_node_whose_key_does_not_sign_tells_everybody_of_a_flight() -> None:
     assert {of(gate, token).refused[0].reason.code for token in range(5)} == {"receipt_missing"}
 
 
-# Who shares.
+# Forming batches.
 
 
 def boarded(*several: list[Delta] | Delta) -> list[int]:
-    """How many share each flight, of those that wait in this order."""
-    boarding = Boarding()
+    """Queues these submissions in order, and returns the size of each resulting batch."""
+    boarding = LocalQueue()
     for at, some in enumerate(several):
         runs = [alone(some)] if isinstance(some, Delta) else [run_of(some)]
         boarding.add(Token(at), runs)
@@ -151,7 +151,7 @@ def boarded(*several: list[Delta] | Delta) -> list[int]:
     return found
 
 
-def test_a_flight_takes_up_to_64_lone_deltas_of_one_residency_and_law() -> None:
+def test_a_batch_holds_up_to_64_single_deltas_with_equal_residency_epochs_and_lease() -> None:
     gate = Gate()
     pen = gate.own_pen()
     delta, joined = fresh(pen), Script(count=3).deltas(pen)
