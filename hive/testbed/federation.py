@@ -94,16 +94,17 @@ class Federation:
             added.append(member)
         return added
 
-    def enrol_second_nodes(self) -> list[Member]:
+    def enrol_second_nodes(self, rights: Callable[[str], object] = lambda org: []) -> list[Member]:
         """One more node each, with nothing but an invite of the organisation's first.
 
         An invite names the node that made it; here that is struck out, so that all start with the
-        one address.
+        one address. `rights` gives the capabilities of an organisation's invite.
         """
         added = []
         for (org, region), address in zip(SECOND, free_addresses(len(SECOND)), strict=True):
             member = self._member(org, f"{org}-2", region)
-            invite = self[f"{org}-1"].call("invite", name=member.name, region=region)["invite"]
+            wanted = {"name": member.name, "region": region, "capabilities": rights(org)}
+            invite = self[f"{org}-1"].call("invite", **wanted)["invite"]
             join(member.home, invite, listen=address)
             home = Home(member.home)
             config.write(home.config_file, replace(home.settings(), bootstrap=(self.bootstrap,)))

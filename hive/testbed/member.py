@@ -65,9 +65,9 @@ class Member:
                 start_new_session=True,
             )
 
-    def await_ready(self) -> None:
+    def await_ready(self, within_s: float = START_S) -> None:
         """Waits until it listens and answers."""
-        give_up_at = time.perf_counter() + START_S
+        give_up_at = time.perf_counter() + within_s
         while time.perf_counter() < give_up_at:
             if self.process is None or self.process.poll() is not None:
                 raise self.failure("exited during startup")
@@ -76,7 +76,7 @@ class Member:
                 return
             except OSError:
                 time.sleep(POLL_S)
-        raise self.failure(f"is not up after {START_S:.0f} s")
+        raise self.failure(f"is not up after {within_s:.0f} s")
 
     def connect(self) -> Client:
         """A connection of its own, for one thread; raises `OSError` where nobody listens."""
@@ -113,12 +113,12 @@ class Member:
             self.process.wait(STOP_S)
         self._forget()
 
-    def stop(self) -> None:
+    def stop(self, within_s: float = STOP_S) -> None:
         """SIGTERM, and SIGKILL where that is not heard."""
         if self.process is None:
             return
         try:
-            self.process.wait(STOP_S)
+            self.process.wait(within_s)
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait(STOP_S)

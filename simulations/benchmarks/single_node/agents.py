@@ -18,6 +18,7 @@ from hive.client.client import connect
 from hive.errors import StateError
 from hive.node import clocks
 
+from ..fixtures.agent_load import heap_mb
 from ..fixtures.homes import found_homes
 from ..fixtures.population import populate
 from ..fixtures.program import THIS_VERSION, cpu_s, environment, resident_bytes
@@ -88,7 +89,7 @@ def measure(
         with _started(THIS_VERSION, home.path) as (pid, start), connect(home.path) as hive:
             if not hive.recall("noted")["hits"]:
                 raise StateError("the node recalled none of the agents' memories")
-            memory, calls = (resident_bytes(pid) // 10**6, _heap_mb(pid)), {}
+            memory, calls = (resident_bytes(pid) // 10**6, heap_mb(pid)), {}
             for name, arguments in CALLS.items():
                 before = cpu_s(pid)
                 hive.call(name, **arguments)
@@ -120,8 +121,3 @@ def _started(program: Sequence[str], home: Path) -> Iterator[tuple[int, Start]]:
             yield pid, Start(wall_s, cpu_s(pid), resident_bytes(pid) // 10**6)
         finally:
             node.terminate()
-
-
-def _heap_mb(pid: int) -> int:
-    status = Path(f"/proc/{pid}/status").read_text(encoding="ascii")
-    return int(status.partition("RssAnon:")[2].split()[0]) * 1_024 // 10**6
