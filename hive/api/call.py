@@ -215,20 +215,22 @@ class Call:
         """The prefix of a query that the protocol runs with the agent's full rights."""
         return self.caller.task.confine(prefix) if self.caller.task else prefix
 
-    def namespaces(self, prefix: str | None = "") -> tuple[str, ...]:
+    def namespaces(self, prefix: str | None = "", count_max: int | None = None) -> tuple[str, ...]:
         """The stored namespaces at or below a prefix that the caller may read, sorted."""
         if not self.sees_everything:
-            return self.agent_namespaces(prefix or "")
+            return self.agent_namespaces(prefix or "", count_max)
         if prefix:
             require_namespace(prefix)
-        return tuple(x for x in self.node.store.namespaces() if covers_namespace(prefix or "", x))
+        return self.node.store.namespaces(prefix or "", "", count_max)
 
-    def agent_namespaces(self, prefix: str = "") -> tuple[str, ...]:
+    def agent_namespaces(self, prefix: str = "", count_max: int | None = None) -> tuple[str, ...]:
         """Like `namespaces`, but what the acting agent may read, even if the operator calls."""
         if prefix:
             require_namespace(prefix)
-        found = self.node.recaller.readable_namespaces(self._agent_chain, prefix, self.now_ms)
-        return tuple(filter(task.may_read, found)) if (task := self.caller.task) else found
+        task = self.caller.task
+        most = None if task else count_max
+        found = self.node.recaller.readable_namespaces(self._agent_chain, prefix, self.now_ms, most)
+        return tuple(filter(task.may_read, found))[:count_max] if task else found
 
     def get(self, id: bytes) -> Held | None:
         """The delta with this id, if it is stored and readable."""

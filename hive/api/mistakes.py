@@ -16,11 +16,12 @@ from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError
 from hive.graph.model import format_time, is_ambiguous_ms
 from hive.memory.namespaces import is_namespace
-from hive.trust.capability import covers_namespace
 from hive.trust.records import OrgRecord
 
 FILTER_TIMES: Final = ("since", "until", "valid_at", "as_of")
 FIELD_TIMES: Final = ("valid_from_ms", "valid_until_ms", "created_at_ms")
+SEARCHED_COUNT_MAX: Final = 256
+"""Namespaces that are searched for a suggestion."""
 SUGGESTION_COUNT: Final = 3
 
 _NUMBER: Final = re.compile(r"\s*\+?\d{1,10}(\.\d*)?\s*")
@@ -86,14 +87,13 @@ def namespace_warnings(call: Call, prefix: object, result: Mapping[str, Any]) ->
         return []
     if any(result.get(key) for key in ("hits", "memories", "links", "changes")):
         return []
-    stored = call.node.store.namespaces()
-    if any(covers_namespace(prefix, name) and call.may_read(name) for name in stored):
+    if call.namespaces(prefix, 1):
         return []
     inner = f"/{prefix}/"
     longer = {
         name[: at + len(inner) - 1]
-        for name in stored
-        if (at := f"{name}/".find(inner)) >= 0 and call.may_read(name)
+        for name in call.namespaces("", SEARCHED_COUNT_MAX)
+        if (at := f"{name}/".find(inner)) >= 0
     }
     names = sorted(longer, key=lambda name: (len(name), name))[:SUGGESTION_COUNT]
     default = call.default_namespace

@@ -101,7 +101,7 @@ class EvidenceReader:
         self.statements: dict[bytes, None] = {}
         """The ids of the links, invalidations and forgets used."""
         self._versions: dict[bytes, None] = {}
-        self.lineage = Lineage(index, index.deltas, dict(scope.namespaces))
+        self.lineage = Lineage(index, index.deltas, self.view.readable)
         self._marks: dict[str, list[Mark]] = {}
         self._families: dict[str, tuple[list[Version], list[Mark]]] = {}
         self._cited: dict[bytes, Held | None] = {}

@@ -50,6 +50,19 @@ class Version(NamedTuple):
     has_sources: bool = True
 
 
+class Readable(dict[str, int]):
+    """A scope's namespaces with their expiry. Records each other namespace that is asked for."""
+
+    def __init__(self, scope: Scope) -> None:
+        super().__init__(scope.namespaces)
+        self.refused: set[str] = set()
+
+    def __contains__(self, name: object) -> bool:
+        if not (is_inside := super().__contains__(name)):
+            self.refused.add(str(name))
+        return is_inside
+
+
 class View:
     """Reads the links and entity statements in a scope, within a budget of steps."""
 
@@ -57,7 +70,7 @@ class View:
         self._index = index
         self.scope = scope
         self.deltas = index.deltas
-        self._expired_ms = dict(scope.namespaces)
+        self.readable = self._expired_ms = Readable(scope)
         self.steps_left = steps
         as_of = _HLC_MAX if scope.as_of_ms is None else scope.as_of_ms << 16 | 0xFFFF
         self._values: dict[str, object] = {

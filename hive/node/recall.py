@@ -27,9 +27,11 @@ class Recaller:
     def __init__(self, driver: Driver, indexer: Indexer) -> None:
         self._driver, self._indexer = driver, indexer
 
-    def readable_namespaces(self, agent: Chain, prefix: str, now_ms: int) -> tuple[str, ...]:
+    def readable_namespaces(
+        self, agent: Chain, prefix: str, now_ms: int, count_max: int | None = None
+    ) -> tuple[str, ...]:
         """The stored namespaces at or below a prefix that the agent may read, sorted."""
-        return recall.readable_namespaces(self._driver.peer.core, agent, prefix, now_ms)
+        return recall.readable_namespaces(self._driver.peer.core, agent, prefix, now_ms, count_max)
 
     async def recall(self, asked: Recall, namespaces: tuple[str, ...]) -> Recalled:
         """The best hits in `namespaces`. A named prefix is also replicated here from now on."""

@@ -230,7 +230,7 @@ class Peer:
         placement = Placement(self.core, self.handshakes, self.governance.log.members)
         gossip = self.replication.disseminator
         self.receipts = ReceiptCollector(self.core, placement, self.replication.pins, gossip)
-        self.lag = LagMonitor(self.receipts, agents)
+        self.lag = LagMonitor(self.receipts)
         self.policy = PolicyService(self.governance.log, self.dispatcher, self.receipts, self.lag)
         for extension in (self.policy, self.policy.handover, self.policy.held_writes):
             self.register(extension)

@@ -293,8 +293,13 @@ class StoreReader(IndexedRecords, Protocol):
     def heads_of(self, author: Inception) -> tuple[Head, ...]:
         """The heads of all chains of one author, by chain digest."""
 
-    def namespaces(self) -> tuple[str, ...]:
-        """Every namespace that has a chain, sorted."""
+    def namespaces(
+        self, prefix: str = "", after: str = "", count_max: int | None = None
+    ) -> tuple[str, ...]:
+        """The namespaces with a log at or below a prefix and after a name, sorted.
+
+        The cost depends on the result, not on the number of other namespaces.
+        """
 
     def summaries(
         self, namespace: str, first: Hlc, last: Hlc, count_max: int, behind: bytes = b""

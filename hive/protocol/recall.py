@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
+from itertools import islice
 
 from hive.memory.delta import commitment_of
 from hive.memory.log import Held, State
@@ -18,6 +19,7 @@ from hive.protocol.core import Core
 from hive.protocol.events import RefusedNews
 from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.records import AGENT_LIFE_MS, DAY_MS, AgentRecord, IssuerRecord
@@ -30,13 +32,26 @@ SOUGHT_COUNT_MAX = 4_096
 _CORRUPTED = Refusal(refusals.BODY_MISMATCH, "corrupted on the local disk: run `hive repair`")
 
 
-def readable_namespaces(core: Core, agent: Chain, prefix: str, now_ms: int) -> tuple[str, ...]:
-    """The stored namespaces at or below a prefix that the agent may read, sorted."""
-    return tuple(
-        namespace
-        for namespace in core.reader.namespaces()
-        if covers_namespace(prefix, namespace) and core.access.may_recall(agent, namespace, now_ms)
-    )
+def readable_namespaces(
+    core: Core, agent: Chain, prefix: str, now_ms: int, count_max: int | None = None
+) -> tuple[str, ...]:
+    """The stored namespaces at or below a prefix that the agent may read, sorted.
+
+    Only those under the agent's capabilities and its organisation's reader grants are looked at.
+    """
+    policies = core.policies
+    granted = [each.prefix for each in agent.capabilities if each.actions & RECALL]
+    granted += [
+        name
+        for name in policies.prefixes
+        if all(agent.org in each.readers for each in policies.of(name).in_force)
+    ]
+    if any(covers_namespace(each, prefix) for each in granted):
+        scope = [prefix]
+    else:
+        scope = [each for each in granted if covers_namespace(prefix, each)]
+    names = namespaces_under(core.reader, scope)
+    return tuple(islice((n for n in names if core.access.may_recall(agent, n, now_ms)), count_max))
 
 
 def may_subscribe(core: Core, agent: RecordId | None, prefix: str, now: Now) -> bool:

@@ -104,6 +104,7 @@ class Replication:
             Stream(seed, "reconciliation", own.peer),
             lambda peer, checks, now_us: core.budgets.charge(peer, 0, checks, now_us),
             core.quarantine.knows,
+            core.access.prefixes_for,
         )
         self.reconciler.org_of = core.budgets.org_of
         self.reconciler.bodies.owner_of = self._owner_of

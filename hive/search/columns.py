@@ -37,12 +37,13 @@ class Columns:
         self.dimensions = dimensions
         self.count = 0
         self.live_count = 0
-        self._rows = np.zeros(CAPACITY_MIN, dtype=np.int64)
-        self._ids = np.zeros((CAPACITY_MIN, DELTA_ID_BYTES), dtype=np.uint8)
-        self._vectors = np.zeros((CAPACITY_MIN, dimensions), dtype=np.int8)
-        self._live = np.zeros(CAPACITY_MIN, dtype=np.bool_)
-        self._ends = np.zeros(CAPACITY_MIN, dtype=np.int64)
-        self._terms = np.zeros(CAPACITY_MIN, dtype=np.uint32)
+        # Room for one row: a node may have a namespace for each of its agents.
+        self._rows = np.zeros(1, dtype=np.int64)
+        self._ids = np.zeros((1, DELTA_ID_BYTES), dtype=np.uint8)
+        self._vectors = np.zeros((1, dimensions), dtype=np.int8)
+        self._live = np.zeros(1, dtype=np.bool_)
+        self._ends = np.zeros(1, dtype=np.int64)
+        self._terms = np.zeros(1, dtype=np.uint32)
         self.catalogue = Catalogue()
         self._postings = Postings()
 
@@ -220,7 +221,7 @@ class Columns:
 
     def _reserve(self, count: int, terms_count: int) -> None:
         if count > len(self._rows):
-            capacity = max(CAPACITY_MIN, count + count // 2)
+            capacity = count + count // 2
             self._rows = _grown(self._rows, capacity)
             self._ids = _grown(self._ids, capacity)
             self._vectors = _grown(self._vectors, capacity)

@@ -21,8 +21,11 @@ class SnapshotBroken(StoreError):
     """A saved file does not match its checksum or cannot be read; it is rebuilt."""
 
 
-def write_checked(path: Path, chunks: Iterable[Chunk]) -> str:
-    """Replaces `path` atomically by the chunks and their SHA-256 (returned in hex); durable."""
+def write_checked(path: Path, chunks: Iterable[Chunk], *, syncs_name: bool = True) -> str:
+    """Atomically and durably replaces `path` by the chunks and their SHA-256 (returned in hex).
+
+    Without `syncs_name` the caller syncs the directory, once for many files.
+    """
     temporary = path.with_name(path.name + ".new")
     hashed = hashlib.sha256()
     with temporary.open("wb") as file:
@@ -33,7 +36,8 @@ def write_checked(path: Path, chunks: Iterable[Chunk]) -> str:
         file.flush()
         system.fsync(file.fileno())
     temporary.replace(path)
-    sync_directory(path.parent)
+    if syncs_name:
+        sync_directory(path.parent)
     return hashed.hexdigest()
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import hashlib
 import heapq
 import json
+import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -25,6 +26,7 @@ from hive.search.snapshots import (
     SnapshotBroken,
     file_digest,
     read_checked,
+    sync_directory,
     write_checked,
     write_side_by_side,
 )
@@ -214,6 +216,7 @@ class VectorIndex:
         self._drop_forgotten()
         changed = [each for each in self._namespaces.items() if each[1].saved is None]
         write_side_by_side([partial(self._save, directory, *each) for each in changed])
+        sync_directory(directory)
         entries = [
             [name, each.columns_file, each.columns_digest, each.graph_file, each.graph_digest]
             for name, held in self._namespaces.items()
@@ -222,9 +225,8 @@ class VectorIndex:
         manifest = json.dumps([FORMAT, stamp, self.last_row, entries]).encode()
         write_checked(directory / MANIFEST, [manifest])
         kept = {MANIFEST, *(entry[1] for entry in entries), *(entry[3] for entry in entries)}
-        for path in sorted(directory.iterdir()):
-            if path.name not in kept:
-                path.unlink()
+        for name in sorted(set(os.listdir(directory)) - kept):
+            (directory / name).unlink()
 
     def _drop_forgotten(self) -> None:
         """Gives back the room of forgotten rows where they outnumber those that live.
@@ -307,7 +309,8 @@ class VectorIndex:
                 graph_file = f"{stem}.graph"
                 held.graph.save(directory / graph_file)
                 graph_digest = file_digest(directory / graph_file)
-            digest = write_checked(directory / f"{stem}.columns", held.columns.chunks())
+            chunks = held.columns.chunks()
+            digest = write_checked(directory / f"{stem}.columns", chunks, syncs_name=False)
         except OSError:
             for path in directory.glob(f"{stem}.*"):
                 path.unlink()

@@ -37,6 +37,7 @@ from hive.protocol.ports import (
 from hive.store.cut_off import CutOffWriter
 from hive.store.errors import full
 from hive.trust.archive import index_entries
+from hive.trust.capability import covers_namespace
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 
@@ -405,8 +406,11 @@ class MemoryStore:
         heads = self._heads_by.get(owner, {})
         return tuple(heads[chain] for chain in sorted(heads))
 
-    def namespaces(self) -> tuple[str, ...]:
-        return tuple(sorted(name for name, times in self._times.items() if times))
+    def namespaces(
+        self, prefix: str = "", after: str = "", count_max: int | None = None
+    ) -> tuple[str, ...]:
+        names = (name for name, times in self._times.items() if times and name > after)
+        return tuple(sorted(n for n in names if covers_namespace(prefix, n))[:count_max])
 
     def lines(self, namespace: str, first: Hlc, last: Hlc, count_max: int) -> bytes:
         return b"".join(

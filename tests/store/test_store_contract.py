@@ -151,6 +151,10 @@ def test_heads_are_found_by_namespace_and_by_author(store: AnyStore) -> None:
     heads = [head_after(deltas[-1]) for deltas in chains]
     by_chain = sorted(heads, key=lambda head: head.chain)
     assert store.namespaces() == ("acme", "acme/notes", "acme/notes2")
+    assert store.namespaces("acme") == store.namespaces()
+    assert store.namespaces("acme/notes") == store.namespaces("", "acme", 1) == ("acme/notes",)
+    assert store.namespaces("acme", "acme/notes") == ("acme/notes2",)
+    assert store.namespaces("acm") == store.namespaces("acme/notes", "acme/notes") == ()
     assert store.heads("acme/notes") == tuple(h for h in by_chain if h.namespace == "acme/notes")
     bob = inception("bob")
     assert store.heads_of(bob) == tuple(h for h in by_chain if h.author == bob)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, cast
+from functools import partial
+from typing import TYPE_CHECKING, Final, TypeVar, cast
 
 from hive.api.call import Call
 from hive.api.graph.stances import find_anywhere
@@ -38,6 +39,12 @@ from hive.trust.records import RevocationRecord
 from hive.trust.revocation import ROTATED
 from hive.wire.ids import RecordId
 
+if TYPE_CHECKING:
+    from hive.graph.index import GraphIndex
+
+T = TypeVar("T")
+
+FEW_NAMESPACES: Final = 32
 CITED_TEXT_MAX: Final = 1_000
 FLAW_COUNT_MAX: Final = 16
 ALIAS_STEP_COUNT_MAX: Final = 2_000
@@ -62,9 +69,10 @@ async def add_evidence(
     held = [by_id[hit["id"]] for hit in hits]
     copies = {bytes(each.held.delta.id): each.copies for each in answer.hits if each.copies}
     filter, is_confined = asked.filter, asked.is_exact or asked.filter.as_of_ms is not None
-    names = answer.namespaces if is_confined or not asked.prefix else _readable(call, asked)
-    scope = _scope(call, names, filter)
-    now_ms, wanted = reference_ms(scope, call.now_ms), _link_filter(asked)
+    # A recall runs as an agent, also for the operator. The dashboard's has none.
+    listed = call.agent_namespaces if asked.agent else call.namespaces
+    names = answer.namespaces if is_confined or not asked.prefix else None
+    now_ms, wanted = reference_ms(_scope(call, (), filter), call.now_ms), _link_filter(asked)
 
     def read(reader: EvidenceReader) -> tuple[list[Evidence], list[LinkView]]:
         found = reader.read(held, copies)
@@ -78,13 +86,12 @@ async def add_evidence(
             gathering = Gathering(call, asked.prefix, remote[1] * REMOTE_TIME_SHARE)
             gathering.follow_up(remote[0])
             words = asked.text.encode()[:NAME_TEXT_BYTES_MAX].decode(errors="ignore")
+            scope = _scope(call, listed() if names is None else names, filter)
             everywhere = RemoteEvidence(call, gathering, scope, call.now_ms)
             found, links = await everywhere.read(read, [x.delta for x in held], [(WORDS, words)])
             gap = everywhere.gap
         else:
-            found, links = await call.node.graph.read(
-                lambda index: read(EvidenceReader(index, scope, call.now_ms))
-            )
+            found, links = await _read_locally(call, read, filter, held, listed, names)
     except StoreError as error:
         return [], await _without_graph(call, hits, filter, error)
     await _describe_all(call, hits, held, found, now_ms)
@@ -118,11 +125,11 @@ async def mark_memories(
     held = [each for each in stored if each]
     if not held:
         return
-    scope = _scope(call, call.namespaces("" if filter.as_of_ms is None else prefix), filter)
-    now_ms = reference_ms(scope, call.now_ms)
+    names = None if filter.as_of_ms is None else call.namespaces(prefix)
+    now_ms = reference_ms(_scope(call, (), filter), call.now_ms)
     try:
-        found = await call.node.graph.read(
-            lambda index: EvidenceReader(index, scope, call.now_ms).read(held, {})
+        found = await _read_locally(
+            call, lambda reader: reader.read(held, {}), filter, held, call.namespaces, names
         )
     except StoreError as error:
         gap = await _without_graph(call, memories, filter, error)
@@ -178,9 +185,43 @@ async def _without_graph(
     return str(error)
 
 
-def _readable(call: Call, asked: Recall) -> Sequence[str]:
-    """A recall runs as an agent, also for the operator. The dashboard's has none."""
-    return call.agent_namespaces() if asked.agent else call.namespaces()
+async def _read_locally(
+    call: Call,
+    read: Callable[[EvidenceReader], T],
+    filter: RecallFilter,
+    memories: Sequence[Held],
+    listed: Callable[[str, int], Sequence[str]],
+    names: Sequence[str] | None,
+) -> T:
+    """Reads the graph in `names`, or else in everything that `listed` says is readable.
+
+    A caller who may read many namespaces gets the same answer without listing them: the scope
+    starts with those of the memories, and grows while the read meets other readable ones.
+    """
+    if names is None and len(few := listed("", FEW_NAMESPACES + 1)) <= FEW_NAMESPACES:
+        names = few
+    is_complete = names is not None
+    known = dict.fromkeys(names or (), True)
+    met = set[str]() if is_complete else {each.delta.header.namespace for each in memories}
+
+    def attempt(scope: Scope, index: GraphIndex) -> tuple[T, set[str]]:
+        reader = EvidenceReader(index, scope, call.now_ms)
+        return read(reader), set() if is_complete else {
+            *reader.view.readable.refused,
+            *index.spaces,
+        }
+
+    def learn(others: set[str]) -> bool:
+        new = {name: name in listed(name, 1) for name in sorted(others - known.keys())}
+        known.update(new)
+        return any(new.values())
+
+    learn(met)
+    while True:
+        scope = _scope(call, sorted(name for name, may in known.items() if may), filter)
+        result, met = await call.node.graph.read(partial(attempt, scope))
+        if not learn(met):
+            return result
 
 
 def _scope(call: Call, readable: Iterable[str], filter: RecallFilter) -> Scope:

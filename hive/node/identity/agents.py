@@ -42,6 +42,7 @@ from hive.trust.keys import PublicKey
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
+from hive.wire.schema import Record
 
 ACTIVE_COUNT_MAX: Final = 4_096
 IDLE_AFTER_MS: Final = 10 * 60_000
@@ -213,7 +214,7 @@ class Agents:
         trust, now_ms = self._core.trust, signing.now_ms()
         named = trust.named(row.inception.hex(), now_ms)
         own = [each for each in named if each.record.inception == row.inception]
-        own.sort(key=lambda signed: trust.precedence(signed, now_ms))
+        own.sort(key=lambda signed: trust.precedence(cast("Signed[Record]", signed), now_ms))
         agents = cast("list[Signed[AgentRecord]]", own)
         if row.custody == DERIVED and len({each.record.generation for each in agents}) > 1:
             agents = [each for each in agents if self._key_of(each.record)]

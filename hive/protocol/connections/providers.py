@@ -44,6 +44,7 @@ from hive.trust.capability import covers_namespace
 from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId, digest, peer_id
 
+_HELD_COUNT_MAX: Final = 1_024
 _BOOT_BITS: Final = 32
 _ORG_MARK: Final = "@"
 """Begins the name of an organisation's records; no namespace contains it."""
@@ -230,7 +231,10 @@ class Providers:
         return dict.fromkeys([*org, *everything, *names][: self._config.provided_max])
 
     def _held(self) -> Iterator[str]:
-        return filter(self._belongs_here, self._core.reader.namespaces())
+        """The first namespaces under each prefix that all hold. No other name enters the DHT."""
+        reader, holders = self._core.reader, self._core.access.holders
+        for prefix in filter(holders.is_shared, holders.prefixes(self._core.own.org)):
+            yield from filter(self._belongs_here, reader.namespaces(prefix, "", _HELD_COUNT_MAX))
 
     def _belongs_here(self, namespace: str) -> bool:
         return self._core.access.rules.regions(namespace) == self._scope.regions

@@ -15,6 +15,7 @@ from hive.protocol.consensus.anchors import ANCHOR_COUNT_MAX
 from hive.protocol.consensus.finality import Finality
 from hive.protocol.core import Core
 from hive.protocol.ports import Row
+from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import covers_namespace
 from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import Digest
@@ -93,9 +94,10 @@ class UnanchoredLogs:
         row, self._row = self._row, reader.last_row()
         count_max = (self._row - row) * HEADS_PER_ROW
         heads: list[Head] = []
-        for name in reader.namespaces() if count_max else ():
-            if len(heads) < count_max and self.scope_of(name) is not None:
-                heads += reader.heads(name, count_max - len(heads))
+        for name in namespaces_under(reader, self.owned if count_max else ()):
+            heads += reader.heads(name, count_max - len(heads))
+            if len(heads) >= count_max:
+                break
         if len(heads) < count_max and not row:
             return sorted(heads, key=lambda head: head.hlc)
         if len(heads) < count_max:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
 from hive.memory.copies import LMDB, Copy, shortfall
@@ -19,6 +20,7 @@ from hive.protocol.commands import Declined, Done, ExtensionCommand
 from hive.protocol.core import Effects
 from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.commands import CheckWrite, MeasureLag
+from hive.protocol.durability.own_logs import OwnLogs
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.extension import Extension
@@ -26,13 +28,14 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import earliest
 from hive.protocol.messages import IDS_PER_CHECK
 from hive.protocol.refusals import Refusal
-from hive.trust.records import chain_digest
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_wall_us
 from hive.wire.codec import Array
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 from hive.wire.schema import Record, record
 
 LOG_COUNT_MAX: Final = 131_072
+SAMPLED_COUNT_MAX: Final = 4_096
+"""Namespaces that one measurement looks at."""
 PROBED_COUNT: Final = 3
 """Holders asked about one namespace."""
 PROBE_US: Final = SECOND_US // 2
@@ -71,9 +74,11 @@ class LagMonitor(Extension):
     frames = (WantLogHeads, LogHeads)
     commands = (CheckWrite, MeasureLag)
 
-    def __init__(self, collector: ReceiptCollector, agents: Iterable[Inception]) -> None:
+    def __init__(self, collector: ReceiptCollector, agents: Iterable[Inception] = ()) -> None:
+        """`agents` is ignored: the store says which logs this node writes."""
         super().__init__(collector.core)
-        self._collector, self._placement, self._agents = collector, collector.placement, agents
+        self._collector, self._placement = collector, collector.placement
+        self._logs = OwnLogs(self.core)
         collector.copied = self._receipt_counted
         self._confirmed: BoundedMap[tuple[Digest, bool], int] = BoundedMap(LOG_COUNT_MAX)
         """By log, and by whether only other regions count."""
@@ -85,14 +90,37 @@ class LagMonitor(Extension):
         self._probe_at_us = 0
 
     def own_heads(self, namespace: str = "") -> dict[str, list[Head]]:
-        """The logs that this node's agents write here, in one namespace or in all."""
+        """The logs that this node writes, in one namespace or in all. Reads every head there."""
         reader, own = self.core.reader, self.core.own.inception
-        found: dict[str, list[Head]] = {}
-        for agent in self._agents:
-            chain = chain_digest(agent, own, namespace)
-            for head in (reader.head(chain),) if namespace else reader.heads_of(agent):
-                if head and head.writer == own:
-                    found.setdefault(head.namespace, []).append(head)
+        names = (namespace,) if namespace else reader.namespaces()
+        found = {name: [h for h in reader.heads(name) if h.writer == own] for name in names}
+        return {name: heads for name, heads in found.items() if heads}
+
+    def _open_heads(self, namespace: str, now: Now, count_max: int | None = None) -> list[Head]:
+        """The first logs of a namespace that are at risk. Confirmed ones are no longer tracked."""
+        heads = filter(None, map(self.core.reader.head, self._logs.take(namespace)))
+        at_risk = [head for head, _ in islice(self._unconfirmed(heads, now), count_max)]
+        self._logs.put_back(namespace, (head.chain for head in at_risk))
+        return at_risk
+
+    def _follow(self, now: Now) -> None:
+        # With another set of holders, a copy that counted may no longer count.
+        self._logs.follow((self._placement.node_count(now), len(self.core.policies.versions)))
+
+    def _at_risk(self, namespace: str, now: Now) -> list[Head]:
+        self._follow(now)
+        self._logs.complete(namespace)
+        return self._open_heads(namespace, now)
+
+    def _sampled(self, now: Now) -> dict[str, list[Head]]:
+        """Up to one probe's worth of logs at risk, in turn."""
+        self._follow(now)
+        self._logs.scan_some()
+        found, room = {}, PAGE_COUNT
+        for name in self._logs.namespaces(SAMPLED_COUNT_MAX):
+            found[name] = self._open_heads(name, now, room)
+            if (room := room - len(found[name])) <= 0:
+                break
         return found
 
     def backlog(self, heads: list[Head], now: Now) -> Backlog:
@@ -108,10 +136,13 @@ class LagMonitor(Extension):
         holders = self._placement.holders(namespace, now).items()
         return {peer: copy for peer, copy in holders if copy.region != self.core.own.region}
 
-    def _unconfirmed(self, heads: list[Head], now: Now) -> Iterator[tuple[Head, int]]:
-        is_remote = bool(heads and self._remote_holders(heads[0].namespace, now))
+    def _unconfirmed(self, heads: Iterable[Head], now: Now) -> Iterator[tuple[Head, int]]:
+        """The logs of one namespace that are at risk, each with its confirmed length."""
+        is_remote = None
         row = max((each.row for each in self._collector.signer.backends.values()), default=0)
         for head in heads:
+            if is_remote is None:
+                is_remote = bool(self._remote_holders(head.namespace, now))
             if row and (held := self.core.pending.held(head.delta)) and held.row <= row:
                 self._confirm(head.delta, self.core.own.region)
             confirmed = self._confirmed.get((head.chain, is_remote)) or 0
@@ -170,7 +201,7 @@ class LagMonitor(Extension):
 
     def _excess(self, namespace: str, now: Now) -> Refusal | None:
         if bound_s := lag_bound_s(self.core, namespace):
-            lag_s = self.backlog(self.own_heads(namespace).get(namespace, []), now).lag_ms / 1_000
+            lag_s = self.backlog(self._at_risk(namespace, now), now).lag_ms / 1_000
             if lag_s > bound_s:
                 detail = f"{namespace} lags by {lag_s:.1f} s and its policy allows {bound_s} s"
                 return Refusal(refusals.REPLICATION_LAG, detail)
@@ -201,8 +232,9 @@ class LagMonitor(Extension):
     def _probe(self, namespace: str, now: Now, may_connect: bool = True) -> Effects:
         core, effects = self.core, Effects()
         wanted: dict[PeerId, list[Digest]] = {}
-        for name, heads in self.own_heads(namespace).items():
-            chains = [head.chain for head, _ in self._unconfirmed(heads, now)]
+        logs = {namespace: self._at_risk(namespace, now)} if namespace else self._sampled(now)
+        for name, heads in logs.items():
+            chains = [head.chain for head in heads]
             for peer in self._witnesses(name, now, may_connect) if chains else ():
                 wanted.setdefault(peer, []).extend(chains)
         for peer, chains in wanted.items():

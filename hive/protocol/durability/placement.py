@@ -66,6 +66,17 @@ class Placement:
     def holders(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
         """The known nodes that may hold the namespace, including this one."""
         core = self._core
+        self.node_count(now)
+        orgs, regions = core.access.holders.of(namespace), core.access.rules.regions(namespace)
+        return {
+            peer: copy
+            for peer, (org, copy) in self._nodes.items()
+            if org in orgs and admits(regions, copy.region)
+        }
+
+    def node_count(self, now: Now) -> int:
+        """How many unrevoked nodes are known. Rereads their records if the cache is old."""
+        core = self._core
         if now.monotonic_us >= self._cached_until_us:
             self._nodes = {
                 peer_id(node, org): (org, Copy(node, LMDB, region, self.zone_of(record)))
@@ -73,12 +84,7 @@ class Placement:
                 if not core.is_known_revoked(record)
             }
             self._cached_until_us = now.monotonic_us + CACHE_US
-        orgs, regions = core.access.holders.of(namespace), core.access.rules.regions(namespace)
-        return {
-            peer: copy
-            for peer, (org, copy) in self._nodes.items()
-            if org in orgs and admits(regions, copy.region)
-        }
+        return len(self._nodes)
 
     def _known_nodes(self) -> Iterator[tuple[Inception, Inception, str, RecordId]]:
         trust = self._core.trust

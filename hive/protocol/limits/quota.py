@@ -12,7 +12,7 @@ allowance of the same size, so an organisation at its quota can still forget.
 
 from __future__ import annotations
 
-from dataclasses import astuple, dataclass
+from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame
@@ -30,6 +30,8 @@ NOTHING_COUNTED: Final = (PutMeta(META, b""), PutMeta(GIVEN_META, b""))
 ROW_BYTES: Final = 200
 """An estimate of the bytes per entry in indexes and proofs, besides header and body."""
 FULL: Final = 1_000
+_COUNTS_PER_DELTA: Final = 8
+"""A checkpoint writes every count, so it becomes rarer as namespaces grow in number."""
 _PAGE: Final = 256
 _NUMBER: Final = Integer(0, 2**63)
 _KEPT: Final = Fields(
@@ -55,7 +57,7 @@ class QuotaConfig:
     """Logs (one per author and node) per organisation and namespace. 16–2^20."""
     namespace_entities_max: int = 1 << 20
     """Entities per organisation and namespace. 1,024–2^24."""
-    org_namespaces_max: int = 4_096
+    org_namespaces_max: int = 131_072
     """Namespaces that one organisation may write to. Each costs about 200 B of memory."""
     reserved_permille: int = 250
     """The part of the store reserved for equal shares of all organisations. The rest is first come,
@@ -130,15 +132,17 @@ class StorageQuotas:
         count = spaces.get(header.namespace)
         if count is None:
             if len(spaces) >= times * config.org_namespaces_max:
-                return f"{times * config.org_namespaces_max} namespaces"
+                return f"{times * config.org_namespaces_max} namespaces (quota_org_namespaces_max)"
             count = Count()
         if lack := self._lacks_bytes(count, header.namespace, size, is_forget=is_forget):
             return lack
         if header.sequence == 1 and count.logs >= times * config.namespace_logs_max:
-            return f"{times * config.namespace_logs_max} logs in {header.namespace}"
+            most = times * config.namespace_logs_max
+            return f"{most} logs in {header.namespace} (quota_namespace_logs_max)"
         entities = run.kinds.count(Kind.ENTITY)
         if entities and count.entities + entities > config.namespace_entities_max:
-            return f"{config.namespace_entities_max} entities in {header.namespace}"
+            most = config.namespace_entities_max
+            return f"{most} entities in {header.namespace} (quota_namespace_entities_max)"
         return self._lacks_share(org, size, is_forget=is_forget)
 
     def lack_of_body(self, delta: Delta, size: int) -> str:
@@ -160,7 +164,8 @@ class StorageQuotas:
         most = self._config.namespace_bytes_max
         if count.taken_by(is_forget=is_forget) + size <= most:
             return ""
-        return f"{most} bytes {'of forgets ' if is_forget else ''}in {namespace}"
+        what = "bytes of forgets" if is_forget else "bytes"
+        return f"{most} {what} in {namespace} (quota_namespace_mib_max)"
 
     def _lacks_share(self, org: Inception, size: int, *, is_forget: bool) -> str:
         """Once the unreserved part is full, limits each organisation to its guaranteed share."""
@@ -175,7 +180,7 @@ class StorageQuotas:
         share = self.guaranteed_bytes
         if taken + self._record_bytes.get(org, 0) + size <= share:
             return ""
-        return f"the limit of {share} bytes per organisation that applies as the store fills up"
+        return f"the limit of {share} bytes per organisation as the store fills up (map_mib_max)"
 
     @property
     def guaranteed_bytes(self) -> int:
@@ -283,7 +288,8 @@ class StorageQuotas:
 
         A checkpoint may count only durable rows, so call this when no write is in flight.
         """
-        if self._unsaved_count < self._config.snapshot_every_count:
+        size = sum(map(len, self._counts.values()))
+        if self._unsaved_count < max(self._config.snapshot_every_count, size // _COUNTS_PER_DELTA):
             return ()
         self._unsaved_count, self._checkpoint_row = 0, int(reader.last_row())
         self._removed, self._is_removed_unsaved = {}, False
@@ -298,7 +304,14 @@ class StorageQuotas:
 
     def _note(self, name: str, noted: _Counts) -> PutMeta:
         counts: tuple[tuple[Any, ...], ...] = tuple(
-            (bytes(org), namespace, *astuple(count))
+            (
+                bytes(org),
+                namespace,
+                count.bytes_count,
+                count.forget_bytes,
+                count.logs,
+                count.entities,
+            )
             for org, spaces in sorted(noted.items())
             for namespace, count in sorted(spaces.items())
         )

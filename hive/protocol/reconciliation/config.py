@@ -32,6 +32,9 @@ class ReconciliationConfig:
     """
     round_jitter_us: int = 5 * SECOND_US
     """Random addition to each interval, so that peers do not synchronise."""
+    rest_per_namespace_us: int = 2 * MILLISECOND_US
+    """The rest after a comparison of very many namespaces, for each of them. A comparison costs
+    about 50 µs per namespace, so this keeps it at a few per cent of a core."""
     round_peers: int = 3
     """Random connected peers probed per round. Higher values repair faster. 1–8."""
     greeting_us: int = 500 * MILLISECOND_US

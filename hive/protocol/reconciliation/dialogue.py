@@ -37,7 +37,7 @@ from hive.protocol.reconciliation.messages import (
     WantSymbols,
 )
 from hive.protocol.reconciliation.offers import Offers
-from hive.protocol.reconciliation.replica import Replica
+from hive.protocol.reconciliation.replica import FEW_NAMESPACES, Replica
 from hive.protocol.reconciliation.session import Comparison, Session, session_key
 from hive.protocol.reconciliation.slices import Work
 from hive.protocol.reconciliation.turns import Turn
@@ -93,6 +93,7 @@ class Dialogue:
     ) -> Work[list[Said]]:
         match message:
             case WantRoots():
+                yield from self._replica.refresh_page(session.peer, message.after)
                 return [self.roots(session, message.after)]
             case Roots() | Same() | Done():
                 return []
@@ -218,6 +219,8 @@ class Dialogue:
         if len(session.namespaces) >= self._config.session_namespaces_max:
             last = next(reversed(session.namespaces))
             self._turns[session.peer] = turn.left_off(message.after, last)
+        elif until is not None and session.is_long(self._config.session_messages_max):
+            self._turns[session.peer] = turn.left_off(message.after, until)
         elif (after := turn.next_page(message.after, until)) is not None:
             self._turns[session.peer] = turn
             session.awaiting += 1
@@ -227,19 +230,22 @@ class Dialogue:
     def _names(
         self, session: Session, after: str, until: str | None, theirs: dict[str, Root]
     ) -> list[str]:
-        own = self._replica.namespaces(session.peer)
-        both = dict.fromkeys([*own, *theirs])
-        return sorted(
+        own = dict.fromkeys(self._replica.between(session.peer, after, until))
+        others = [
             name
-            for name in both
-            if name > after
+            for name in theirs
+            if name not in own
+            and name > after
             and (until is None or name <= until)
             and self._replica.admissible(session.peer, name)
-        )
+        ]
+        return sorted([*own, *others])
 
     def _compare_root(
         self, session: Session, name: str, theirs: Root | None, now_us: MonotonicUs
     ) -> Work[list[Said]]:
+        if self._replica.shared_counts.get(session.peer, 0) > FEW_NAMESPACES:
+            yield from self._replica.digests.refresh_root(name)
         ours = self._replica.session_root(session.key, name)
         if ours == theirs or name in session.namespaces:
             return []

@@ -27,7 +27,7 @@ exchange (different interests, a quarantine) are skipped for `settled_us` unless
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import assert_never
 
 from hive.errors import MalformedFrame
@@ -64,7 +64,7 @@ from hive.protocol.reconciliation.messages import (
     parse_untrusted,
 )
 from hive.protocol.reconciliation.offers import Offers
-from hive.protocol.reconciliation.replica import Admissible, Replica
+from hive.protocol.reconciliation.replica import FEW_NAMESPACES, Admissible, Replica
 from hive.protocol.reconciliation.server import Answer, Server
 from hive.protocol.reconciliation.session import Session, session_key
 from hive.protocol.reconciliation.settled import Settled
@@ -94,6 +94,7 @@ class Reconciler:
         stream: Stream,
         charge: Charge = lambda peer, checks, now_us: True,
         is_standing: Callable[[Digest], bool] = lambda proof: True,
+        prefixes_for: Callable[[PeerId], Iterable[str]] = lambda peer: ("",),
     ) -> None:
         self._config = config
         self._charge = charge
@@ -104,7 +105,7 @@ class Reconciler:
         self._stream = stream
         self._digests = Digests(reader, config.namespaces_cached_max, config.leaves_cached_max)
         self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us)
-        self._replica = Replica(reader, admissible, self._digests, is_standing)
+        self._replica = Replica(reader, admissible, self._digests, is_standing, prefixes_for)
         self._fetcher = Fetcher(config, reader)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream)
         self._server = Server(config, self._replica)
@@ -112,6 +113,7 @@ class Reconciler:
         self._dialogue = Dialogue(config, self._replica, self._fetcher, self._offers, self._org_of)
         self._peers: dict[PeerId, int] = {}
         self._due: dict[PeerId, MonotonicUs] = {}
+        self._rests_until: dict[PeerId, MonotonicUs] = {}
         self._sessions: dict[tuple[PeerId, bool], Session] = {}
         self._settled = Settled(config)
         self._tallies: dict[PeerId, dict[str, list[int]]] = {}
@@ -214,6 +216,8 @@ class Reconciler:
         self._peers.pop(peer, None)
         self.uncompared.pop(peer, None)
         self._due.pop(peer, None)
+        self._rests_until.pop(peer, None)
+        self._replica.shared_counts.pop(peer, None)
         self._settled.forget(peer)
         self._dialogue.forget(peer)
         self._fetcher.forget(peer)
@@ -247,6 +251,7 @@ class Reconciler:
     def _request(self, peer: PeerId | None, now_us: MonotonicUs) -> None:
         for each in self._sample() if peer is None else [peer]:
             self._settled.invalidate(each)
+            self._rests_until.pop(each, None)
             self._open(each, now_us)
 
     def _sample(self) -> list[PeerId]:
@@ -265,6 +270,9 @@ class Reconciler:
 
     def _open(self, peer: PeerId, now_us: MonotonicUs) -> None:
         self._due.pop(peer, None)
+        if now_us < self._rests_until.get(peer, 0):
+            self._due[peer] = self._rests_until[peer]
+            return
         key = (peer, True)
         if peer in self._peers and not self._is_under_way(peer) and self._has_room(key):
             self._opening[peer] = None
@@ -375,6 +383,7 @@ class Reconciler:
         self._drop(key)
         if root == probe.root or self._settled.holds(sender, root, Digest(probe.root), now_us):
             self._send(sender, Same(probe.session, root == probe.root))
+            self._rest(sender)
             if root == probe.root:
                 self._agree(sender)
             return
@@ -430,7 +439,8 @@ class Reconciler:
                 self._end(session)
             elif not session.is_over:
                 self._end(session)
-                self._settled.compared(session, self._replica.root(session.peer), self._now_us)
+                if self._replica.shared_counts.get(session.peer, 0) <= FEW_NAMESPACES:
+                    self._settled.compared(session, self._replica.root(session.peer), self._now_us)
         elif isinstance(message, Same) and session.is_own:
             self._end(session)
             if message.is_equal:
@@ -468,6 +478,15 @@ class Reconciler:
         if self._sessions.get(key) is session:
             self._drop(key)
         self._flush(session.peer)
+        if len(session.namespaces) < self._config.session_namespaces_max:  # else it is catching up
+            self._rest(session.peer)
+
+    def _rest(self, peer: PeerId) -> None:
+        """Bounds the share of time that comparing takes, however many namespaces there are."""
+        count = self._replica.shared_counts.get(peer, 0)
+        if count > FEW_NAMESPACES and peer in self._peers:
+            rest_us = count * self._config.rest_per_namespace_us
+            self._rests_until[peer] = MonotonicUs(self._now_us + rest_us)
 
     def _agree(self, peer: PeerId) -> None:
         self.uncompared.pop(peer, None)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Final
 
 from hive.memory.log import Head
@@ -17,10 +18,15 @@ from hive.protocol.reconciliation.messages import (
     Root,
 )
 from hive.protocol.reconciliation.slices import Work
+from hive.protocol.state.namespace_scan import namespaces_under
 from hive.wire.ids import Digest, PeerId, digest
 
 ALL_SLOTS: Final = b"\xff" * (SLOT_COUNT // 8)
 NO_SLOTS: Final = bytes(SLOT_COUNT // 8)
+FEW_NAMESPACES: Final = 1_024
+"""Above this many shared namespaces, a comparison is sliced and followed by a rest."""
+_NAMESPACE_COST: Final = 16
+"""The work of checking and digesting one namespace, in lines of the time index."""
 Admissible = Callable[[PeerId, str], bool]
 
 
@@ -33,38 +39,60 @@ class Replica:
         admissible: Admissible,
         digests: Digests,
         is_standing: Callable[[Digest], bool] = lambda proof: True,
+        prefixes_for: Callable[[PeerId], Iterable[str]] = lambda peer: ("",),
     ) -> None:
         self.is_standing = is_standing
         """Whether a stored fork proof, by its id, is not void."""
         self.reader = reader
         self.admissible = admissible
         self.digests = digests
+        self.prefixes_for = prefixes_for
+        """Prefixes outside of which nothing is admissible for a peer."""
+        self.shared_counts: dict[PeerId, int] = {}
+        """How many namespaces each peer's last refresh covered."""
 
     def namespaces(self, peer: PeerId) -> list[str]:
-        """The stored namespaces that the peer may hold, sorted."""
-        return [name for name in self.reader.namespaces() if self.admissible(peer, name)]
+        """The namespaces held here that the peer may hold, sorted."""
+        return list(self.between(peer, ""))
+
+    def between(self, peer: PeerId, after: str, until: str | None = None) -> Iterator[str]:
+        """The same, lazily, after one name and up to another."""
+        for name in namespaces_under(self.reader, self.prefixes_for(peer), after):
+            if until is not None and name > until:
+                return
+            if self.admissible(peer, name):
+                yield name
 
     def refresh(self, peer: PeerId) -> Work[Digest]:
-        """Refreshes the digests of the peer's namespaces and returns `root`."""
-        for name in self.namespaces(peer):
+        """Updates the digests of what the peer may see, and returns one digest over all of it."""
+        parts = []
+        for name in self.between(peer, ""):
             yield from self.digests.refresh_root(name)
-        return self.root(peer)
+            parts.append(self._part(name))
+            self.digests.slice.spend(_NAMESPACE_COST * (len(parts) > FEW_NAMESPACES))
+            if len(parts) > FEW_NAMESPACES and self.digests.slice.is_spent:
+                yield
+        self.shared_counts[peer] = len(parts)
+        # Work that was spread over slices may have missed a change, so a short list is read again.
+        return self.root(peer) if len(parts) <= FEW_NAMESPACES else _root_of(parts)
 
     def root(self, peer: PeerId) -> Digest:
-        """One digest over all namespaces that the peer may hold, as of the last refresh."""
-        return digest(
-            "hive/roots",
-            b"".join(
-                digest("hive/name", name.encode())
-                + self.digests.heads(name)
-                + self.digests.root(name)
-                for name in self.namespaces(peer)
-            ),
-        )
+        """The same as of the last refresh."""
+        return _root_of(map(self._part, self.between(peer, "")))
+
+    def _part(self, name: str) -> bytes:
+        digests = self.digests
+        return digest("hive/name", name.encode()) + digests.heads(name) + digests.root(name)
+
+    def refresh_page(self, peer: PeerId, after: str) -> Work[None]:
+        """Updates a page's digests, because among many namespaces the probe was a while ago."""
+        if self.shared_counts.get(peer, 0) > FEW_NAMESPACES:
+            for name in list(islice(self.between(peer, after), ROOT_COUNT_MAX)):
+                yield from self.digests.refresh_root(name)
 
     def page_of_roots(self, peer: PeerId, key: bytes, after: str) -> tuple[tuple[Root, ...], bool]:
-        """The page of namespace roots after `after`, and whether it is the last."""
-        names = [name for name in self.namespaces(peer) if name > after]
+        """The next namespaces after a name with their session digests, and whether it ends."""
+        names = list(islice(self.between(peer, after), ROOT_COUNT_MAX + 1))
         page = tuple(self.session_root(key, name) for name in names[:ROOT_COUNT_MAX])
         return page, len(names) <= ROOT_COUNT_MAX
 
@@ -89,6 +117,10 @@ class Replica:
         """Whether a different delta is stored at the position of a peer's head, which is a fork."""
         held = self.reader.at(Digest(entry.chain), entry.sequence)
         return held is not None and held != entry.delta
+
+
+def _root_of(parts: Iterable[bytes]) -> Digest:
+    return digest("hive/roots", b"".join(parts))
 
 
 def entry_of(head: Head) -> HeadEntry:

@@ -63,6 +63,10 @@ class Session:
     dirty: deque[tuple[str, int, deque[Dirty]]] = field(default_factory=deque)
     window: Window | None = None
 
+    def is_long(self, messages_max: int) -> bool:
+        """True if further pages of roots should wait for the next session."""
+        return 2 * self.messages >= messages_max
+
 
 def session_key(initiator_salt: bytes, responder_salt: bytes) -> bytes:
     """The 32-byte key for a session's short digests and ids."""

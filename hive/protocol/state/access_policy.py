@@ -89,6 +89,11 @@ class AccessPolicy:
         is_above_held = any(covers_namespace(prefix, each) for each in held)
         return is_above_held and self.may_reside(peer, prefix)
 
+    def prefixes_for(self, peer: PeerId) -> tuple[str, ...]:
+        """Prefixes outside of which `may_hold` is false for a peer."""
+        org = self._contacts.org_of(peer)
+        return self.holders.prefixes(org) if org else ("",)
+
     def may_cite(self, namespace: str, cited: str) -> bool:
         """Whether every holder of `namespace` may hold `cited`, and so may learn its ids."""
         is_resident = self.may_be_in(self.rules.declared_regions(namespace), cited)

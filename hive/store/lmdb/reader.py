@@ -5,6 +5,7 @@ Each call uses its own short snapshot, so readers never wait and the writer can 
 
 from __future__ import annotations
 
+import itertools
 import struct
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -208,14 +209,25 @@ class LmdbReader:
         values = [(chain, txn.get(chain, db=tables.chains)) for chain in chains]
         return tuple(unpack_head(chain, value)[1] for chain, value in values)
 
-    def namespaces(self) -> tuple[str, ...]:
-        with View(self._file) as (txn, tables), txn.cursor(db=tables.spaces) as cursor:
-            return tuple(
-                name[1:].decode() for name, space in cursor if self._has_chain(txn, tables, space)
+    def namespaces(
+        self, prefix: str = "", after: str = "", count_max: int | None = None
+    ) -> tuple[str, ...]:
+        own, last = space_name(prefix), space_name(after)
+        below = own + b"/" if prefix else own
+        with (
+            View(self._file) as (txn, tables),
+            txn.cursor(db=tables.spaces) as cursor,
+            txn.cursor(db=tables.by_space) as logs,
+        ):
+            space = txn.get(own, db=tables.spaces) if own > last else None
+            following = cursor if cursor.set_range(max(below, last + b"\0")) else ()
+            children = takewhile(lambda entry: entry[0].startswith(below), following)
+            names = (
+                name[1:].decode()
+                for name, number in itertools.chain([(own, space)] if space else (), children)
+                if logs.set_range(number) and logs.key().startswith(number)
             )
-
-    def _has_chain(self, txn: Transaction, tables: Tables, space: bytes) -> bool:
-        return next(under(txn, tables.by_space, space), None) is not None
+            return tuple(islice(names, count_max))
 
     def summaries(
         self, namespace: str, first: Hlc, last: Hlc, count_max: int, behind: bytes = b""

@@ -141,8 +141,10 @@ class ArrayStore(MemoryStore):
     def head(self, chain: Digest) -> Head | None:
         return self._few.get(chain)
 
-    def namespaces(self) -> tuple[str, ...]:
-        return (NAMESPACE,)
+    def namespaces(
+        self, prefix: str = "", after: str = "", count_max: int | None = None
+    ) -> tuple[str, ...]:
+        return (NAMESPACE,) if after < NAMESPACE else ()
 
 
 def measure(

@@ -413,7 +413,10 @@ def test_a_namespace_takes_so_many_logs_of_one_organisation(is_one_frame: bool) 
     tell(world, node, [Deltas(sent)] if is_one_frame else [Deltas((each,)) for each in sent])
     assert [delta for delta in deltas if node.store.delta(delta.id) is None] == [deltas[2]]
     (refusal,) = (each.refusal for each in node.news if isinstance(each, RefusedNews))
-    assert (refusal.reason.code, refusal.detail) == ("over_quota", f"2 logs in {COMMONS}")
+    assert (refusal.reason.code, refusal.detail) == (
+        "over_quota",
+        f"2 logs in {COMMONS} (quota_namespace_logs_max)",
+    )
     assert node.peer.core.budgets.health(PEERS[0]) == 1_000
 
 
@@ -427,5 +430,5 @@ def test_own_agents_that_begin_at_once_get_no_more_logs_than_the_quota() -> None
         world.remember(node, agent, "first")
     world.run(2)
     (declined,) = (each for each in node.answers.values() if isinstance(each, Declined))
-    assert declined.refusal.detail == f"2 logs in {COMMONS}"
+    assert declined.refusal.detail == f"2 logs in {COMMONS} (quota_namespace_logs_max)"
     assert len(node.store.heads(COMMONS)) == 2

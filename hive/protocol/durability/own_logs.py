@@ -1,0 +1,86 @@
+"""Tracks which of this node's logs may lack a second copy, at a cost that follows the writes.
+
+New rows of the store add their logs. Logs from before the start are added a page at a time, or all
+at once for a namespace whose lag must be exact. The lag monitor removes what is confirmed.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Final
+
+from hive.protocol.core import Core
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.ports import Row
+from hive.wire.ids import Digest
+
+PAGE_COUNT: Final = 256
+BACKLOG_COUNT_MAX: Final = 16_384
+"""With more new rows than this, the heads are scanned instead."""
+NAMESPACE_COUNT_MAX: Final = 4_096
+
+
+class OwnLogs:
+    """Log digests by namespace; those that were looked at longest ago come first."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._logs: OrderedDict[str, OrderedDict[Digest, None]] = OrderedDict()
+        self._row = Row(0)
+        self._epoch: object = None
+        self._scan_after: str | None = ""
+        """Where the scan of stored logs continues; None when it is complete."""
+        self._completed: BoundedMap[str, None] = BoundedMap(NAMESPACE_COUNT_MAX)
+
+    def follow(self, epoch: object) -> None:
+        """Adds the logs with new rows. A new `epoch` starts the scan again."""
+        reader, own = self._core.reader, self._core.own.inception
+        last = reader.last_row()
+        if epoch != self._epoch or last - self._row > BACKLOG_COUNT_MAX:
+            self._epoch, self._row, self._scan_after = epoch, last, ""
+            self._completed.clear()
+        while self._row < last and (page := reader.rows_after(self._row, PAGE_COUNT)):
+            for header in (held.delta.header for held in page):
+                if header.writer == own:
+                    self._add(header.namespace, header.chain)
+            self._row = Row(page[-1].row)
+
+    def scan_some(self) -> None:
+        """Adds the stored logs of the next namespaces, unless many are already waiting."""
+        if self._scan_after is not None and len(self._logs) < NAMESPACE_COUNT_MAX:
+            names = self._core.reader.namespaces("", self._scan_after, PAGE_COUNT)
+            self._scan_after = names[-1] if len(names) == PAGE_COUNT else None
+            for name in names:
+                self._scan(name)
+
+    def complete(self, namespace: str) -> None:
+        """Adds the stored logs of one namespace, once."""
+        if namespace not in self._completed:
+            self._completed.put(namespace, None)
+            self._scan(namespace)
+
+    def _scan(self, namespace: str) -> None:
+        for head in self._core.reader.heads(namespace):
+            if head.writer == self._core.own.inception:
+                self._add(namespace, head.chain)
+
+    def _add(self, namespace: str, chain: Digest) -> None:
+        self._logs.setdefault(namespace, OrderedDict())[chain] = None
+
+    def namespaces(self, count_max: int) -> list[str]:
+        return list(islice(self._logs, count_max))
+
+    def take(self, namespace: str) -> Iterator[Digest]:
+        """Removes a namespace's logs as they are iterated. Call `put_back` afterwards."""
+        logs = self._logs.get(namespace)
+        while logs:
+            yield logs.popitem(last=False)[0]
+
+    def put_back(self, namespace: str, chains: Iterable[Digest]) -> None:
+        """Queues logs that are still at risk behind the others."""
+        logs = self._logs.pop(namespace, OrderedDict())
+        logs.update(dict.fromkeys(chains))
+        if logs:
+            self._logs[namespace] = logs
