@@ -9,7 +9,8 @@ from typing import Final
 from hive.memory.namespaces import prefixes_of
 from hive.protocol.ports import StoreReader
 
-PAGE_COUNT: Final = 512
+FIRST_PAGE_COUNT: Final = 16
+PAGE_COUNT: Final = 256
 
 
 def namespaces_under(
@@ -24,9 +25,10 @@ def namespaces_under(
 
 
 def _pages(reader: StoreReader, prefix: str, after: str) -> Iterator[str]:
+    count = FIRST_PAGE_COUNT
     while True:
-        page = reader.namespaces(prefix, after, PAGE_COUNT)
+        page = reader.namespaces(prefix, after, count)
         yield from page
-        if len(page) < PAGE_COUNT:
+        if len(page) < count:
             return
-        after = page[-1]
+        after, count = page[-1], min(2 * count, PAGE_COUNT)

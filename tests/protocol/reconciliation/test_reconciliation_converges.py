@@ -249,3 +249,17 @@ def test_simultaneous_probes_lead_to_one_session() -> None:
     assert one.digest() == two.digest()
     roots = [send for _, send in world.sent if send.payload[2:10] == b"rc-roots"]
     assert len(roots) == 1
+
+
+def test_many_namespaces_are_compared_over_several_sessions_with_rests_between() -> None:
+    config = ReconciliationConfig(session_messages_max=8, rest_per_namespace_us=100_000)
+    world, one, two = pair_of(config)
+    for number in range(1_300):
+        deltas = chain_of(pen_of(1, f"acme/n{number:04}"), [memory("x")])
+        for replica in (one,) if number == 1_290 else (one, two):
+            world.give(replica, deltas)
+    world.connect()
+    world.run(120 * SECOND_US)
+    assert len(two.store.namespaces()) == 1_299, "one session of four pages, then 130 s of rest"
+    world.run(900 * SECOND_US)
+    assert_equal(one, two)
