@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.compat.ranking import fuse, reciprocal
+from hive.compat.ranking import fuse
 from hive.errors import ConfigError
-from hive.memory.ranking import RankingConfig, inverse_document_frequency, log2_fixed
+from hive.memory.ranking import RankingConfig, inverse_document_frequency, log2_fixed, reciprocal
 
 ITEMS = [bytes([number]) * 32 for number in range(12)]
 CONFIG = RankingConfig()
