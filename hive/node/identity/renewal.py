@@ -296,7 +296,7 @@ class RecordRenewal:
         if follow_rotations(self._keyring, self._core.trust):
             self._signers.refresh()
 
-    def renew_solo_renewal(self) -> list[bytes]:
+    def renew_household(self) -> list[bytes]:
         """New root, org and issuer records that are due: signed by this keyring, or in advance."""
         now_ms = signing.now_ms()
         return self._solo_renewal.renewed(now_ms) or due_renewal(self._core, now_ms)
