@@ -13,7 +13,7 @@ from hive.errors import QuorumNotMet, StateError
 from hive.node import clocks, signing
 from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
-from hive.protocol.commands import ExtensionCommand
+from hive.protocol.commands import Command
 from hive.protocol.consensus.charter import ENABLE
 from hive.protocol.consensus.requests import NO_QUORUM
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex, SubmitCharter
@@ -25,7 +25,7 @@ KEY_WAIT_S: Final = 10
 POLL_S: Final = 0.01
 
 
-async def decide(node: Node, command: ExtensionCommand) -> int:
+async def decide(node: Node, command: Command) -> int:
     """Runs a governance command; returns its index. Raises `QuorumNotMet` or `StateError`."""
     outcome = NO_QUORUM
     with trio.move_on_after(ANSWER_TIMEOUT_S):

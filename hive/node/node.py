@@ -121,7 +121,6 @@ class Node:
         self.signers.refresh()
         self.is_copy = identity.is_copy or store.is_read_only
         self.peer = self._make_peer(identity.own)
-        self.peer.governance.log.is_copy = self.is_copy
         self.peer.recover(clocks.read(), is_restored=bool(store.meta(RESTORED)))
         core = self.peer.core
         vouching = Vouching(core, self.peer.governance.log)
@@ -182,7 +181,6 @@ class Node:
         self.eraser = Eraser(
             home, store, self.driver, self.driver.followers, settings.erase_within_s, self.postgres
         )
-        self.peer.erasure.on_disk = self.eraser.progress
         self.questions = Questions(self.driver, self.graph)
         self.driver.evaluate = self.questions.serve
         self.indexer.is_local = not (self.postgres and self.postgres.searches)
@@ -266,6 +264,8 @@ class Node:
                 epochs=OneEpoch(),
                 law=self.settings.rules(),
                 durability=ReplicatedDurability(),
+                is_copy=self.is_copy,
+                erasure_progress=lambda held: self.eraser.progress(held),
             ),
             seed=clocks.entropy(SEED_BYTES),
         )

@@ -10,7 +10,7 @@ being fetched or repaired after a revert (see `recovery`); only re-issued deltas
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
 from typing import Final
@@ -24,7 +24,8 @@ from hive.memory.namespaces import is_namespace
 from hive.memory.run import Run
 from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
-from hive.protocol.commands import Author, Authored, Declined
+from hive.protocol.commands import Author, Authored, Command, Declined
+from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SignAs
 from hive.protocol.ingress.outcomes import Output, OwnConcluded
@@ -61,10 +62,10 @@ _SAMPLE: Final = Draft(Kind.MEMORY, MemoryBody(bytes(SALT_BYTES), "sample", "", 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuthoringConfig:
-    """Bounds of own writing."""
+    """Limits on local writes."""
 
     queued_draft_count_max: int = 16_384
-    """Drafts that wait for a flight, over all chains; beyond it writers are told to wait."""
+    """Drafts queued over all logs. Further writes are refused until there is room."""
 
     def __post_init__(self) -> None:
         if self.queued_draft_count_max < BATCH_COUNT_MAX:
@@ -85,18 +86,25 @@ class _Request:
 
 @dataclass(slots=True)
 class _Job:
-    """One chain's writing: waiting requests, and the flight under way."""
+    """The queued requests of one log, and its batch in progress."""
 
     author: Inception
     namespace: str
     requests: deque[_Request] = field(default_factory=deque)
     unsigned: Unsigned | None = None
-    is_flying: bool = False
+    is_in_ingress: bool = False
     parked_until_us: int = 0
 
 
-class Authoring:
-    """The part of a peer that writes for its own agents."""
+class Authoring(Component):
+    """Writes for this node's agents.
+
+    `dispatch` turns ingress outputs into effects. `must_wait` says whether a log is being fetched
+    or repaired; `resume_delayed` asks it again.
+    """
+
+    version = ANY_VERSION
+    commands = (Author,)
 
     def __init__(
         self,
@@ -105,24 +113,25 @@ class Authoring:
         ingress: IngressPipeline,
         agents: dict[Inception, RecordId],
         sessions: dict[Inception, RecordId],
+        dispatch: Callable[[Sequence[Output], Now], Effects],
+        must_wait: Callable[[Inception, str, Now], bool],
     ) -> None:
-        self._core = core
+        super().__init__(core)
+        self._dispatch, self._must_wait = dispatch, must_wait
         self._config = config
         self._ingress = ingress
         self._leaves = (sessions, agents)
         self._jobs: dict[tuple[Inception, str], _Job] = {}
         self._signing: dict[Token, _Job] = {}
-        self._flying: dict[Token, _Job] = {}
-        self._unsettled: dict[Token, list[tuple[_Request, int, Ticket]]] = {}
+        self._in_ingress: dict[Token, _Job] = {}
+        self._storing: dict[Token, list[tuple[_Request, int, Ticket]]] = {}
         self._parked: dict[tuple[Inception, str], _Job] = {}
         self._delayed: dict[tuple[Inception, str], _Job] = {}
         self._queued = 0
-        self.delays: Callable[[Inception, str, Now], bool] = lambda author, namespace, now: False
-        """Whether a write to this log must wait; `resume_delayed` asks again."""
 
     @property
     def queued_count(self) -> int:
-        """Drafts that wait for their flight."""
+        """The number of queued drafts."""
         return self._queued
 
     @property
@@ -138,29 +147,29 @@ class Authoring:
     def resume_delayed(self, now: Now) -> Effects:
         """Retries the delayed logs."""
         delayed, self._delayed = self._delayed, {}
-        return [effect for job in delayed.values() for effect in self._fly(job, now)]
+        return [effect for job in delayed.values() for effect in self._start_batch(job, now)]
 
     def reissue(self, command: Author, now: Now) -> Effects:
         """Writes copies of cut-off deltas ahead of the log's other writes. Nobody is answered:
         the caller finds the outcome in the store once `is_reissuing` is false."""
         key = (command.agent, command.namespace)
         job = self._jobs.get(key) or _Job(*key)
-        if job.unsigned is not None or job.is_flying or self._command_refusal(command, now):
+        if job.unsigned is not None or job.is_in_ingress or self._command_refusal(command, now):
             return []
         self._jobs[key] = job
         job.requests.appendleft(_Request(_NOBODY, deque(command.drafts), is_reissue=True))
         self._queued += len(command.drafts)
-        return self._fly(job, now)
+        return self._start_batch(job, now)
 
     def is_reissuing(self, author: Inception, namespace: str) -> bool:
         """Whether a `reissue` is queued or not yet durable."""
         job = self._jobs.get((author, namespace))
-        storing = (request for each in self._unsettled.values() for request, _, _ in each)
+        storing = (request for each in self._storing.values() for request, _, _ in each)
         return any(each.is_reissue for each in (*(job.requests if job else ()), *storing))
 
     def in_flight(self) -> list[Ticket]:
         """The writes that were admitted and are not yet durable."""
-        return [ticket for each in self._unsettled.values() for _, _, ticket in each]
+        return [ticket for each in self._storing.values() for _, _, ticket in each]
 
     def is_writing(self, author: Inception, namespace: str) -> bool:
         """Whether any write to this log is queued or not yet durable."""
@@ -171,10 +180,11 @@ class Authoring:
     def resume(self, now: Now) -> Effects:
         """Retries the parked logs."""
         parked, self._parked = self._parked, {}
-        return [effect for job in parked.values() for effect in self._fly(job, now)]
+        return [effect for job in parked.values() for effect in self._start_batch(job, now)]
 
-    def ask(self, request: RequestId, command: Author, now: Now) -> Effects:
-        """Queues a command's drafts; refuses at once what can never be written."""
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        """Queues a command's drafts, or declines it at once if it cannot succeed."""
+        assert isinstance(command, Author)
         if refusal := self._command_refusal(command, now):
             return [_declined(request, refusal)]
         if not command.drafts:
@@ -183,13 +193,13 @@ class Authoring:
         job = self._jobs.setdefault(key, _Job(command.agent, command.namespace))
         job.requests.append(_Request(request, deque(command.drafts), presigned=command.presigned))
         self._queued += len(command.drafts)
-        return self._fly(job, now)
+        return self._start_batch(job, now)
 
     def dry_run(self, agent: Inception, namespace: str, now: Now) -> Refusal | None:
         """Why a short memory would be refused now. Nothing is signed, stored or counted."""
         if refusal := self._command_refusal(Author(agent, namespace, (_SAMPLE,)), now):
             return refusal
-        if not self._core.access.gate.has_lease(namespace, now):
+        if not self.core.access.gate.has_lease(namespace, now):
             return _no_lease(namespace)
         job, leaf = _Job(agent, namespace), self._leaf(agent, now)
         assert leaf is not None
@@ -207,7 +217,7 @@ class Authoring:
             return refusal
         job, leaf = _Job(command.agent, command.namespace), self._leaf(command.agent, now)
         assert leaf is not None
-        if not self._core.gate.has_lease(job.namespace, now):
+        if not self.core.access.gate.has_lease(job.namespace, now):
             return _no_lease(job.namespace)
         batches, stored = list[Unsigned](), self._head(job)
         if refusal := self._log_refusal(job, stored, now):
@@ -226,12 +236,12 @@ class Authoring:
             return Refusal(refusals.BAD_NAMESPACE, command.namespace[:64])
         if (leaf := self._leaf(command.agent, now)) is None:
             held = [leaves[command.agent] for leaves in self._leaves if command.agent in leaves]
-            return self._core.lack_of_leaf(held)
+            return self.core.lack_of_leaf(held)
         if self._queued + len(command.drafts) > self._config.queued_draft_count_max:
             return Refusal(refusals.OVER_BUDGET, "too many writes are queued")
         for draft in command.drafts:
             for id in draft.parents:
-                parent = self._core.pending.delta(id)
+                parent = self.core.pending.delta(id)
                 if parent and _is_ahead(parent.header.hlc, now):
                     detail = f"{id.hex()[:12]} is dated {iso_time(parent.header.hlc >> 16)}"
                     return Refusal(refusals.PARENT_AHEAD, detail)
@@ -244,7 +254,7 @@ class Authoring:
 
     def _policy_refusal(self, command: Author, leaf: Chain, now: Now) -> Refusal | None:
         """Ingress decides this again, but its refusal would fail other requests in the batch."""
-        core, name, at_ms = self._core, command.namespace, now.wall_us // MILLISECOND_US
+        core, name, at_ms = self.core, command.namespace, now.wall_us // MILLISECOND_US
         refusal = None
         if not core.policies.of(name):
             return None
@@ -265,7 +275,7 @@ class Authoring:
 
     def _park(self, job: _Job, now: Now) -> Effects:
         job.parked_until_us = job.parked_until_us or now.monotonic_us + PARKED_US_MAX
-        if self._core.access.gate.is_unavailable or now.monotonic_us >= job.parked_until_us:
+        if self.core.access.gate.is_unavailable or now.monotonic_us >= job.parked_until_us:
             del self._jobs[job.author, job.namespace]
             return self._fail(job, _no_lease(job.namespace))
         self._parked[job.author, job.namespace] = job
@@ -273,24 +283,24 @@ class Authoring:
 
     def _is_handed_over(self, job: _Job, head: Head | None) -> bool:
         """Whether other nodes have more of this log, so that continuing it here would fork it."""
-        if not self._core.policies.of(job.namespace).sets_residency:
+        if not self.core.policies.of(job.namespace).sets_residency:
             return False
-        chain = chain_digest(job.author, self._core.own.inception, job.namespace)
-        erased = self._core.reader.meta(handed_over_meta(chain))
+        chain = chain_digest(job.author, self.core.own.inception, job.namespace)
+        erased = self.core.reader.meta(handed_over_meta(chain))
         return int.from_bytes(erased or b"") > (head.sequence if head else 0)
 
     def _leaf(self, agent: Inception, now: Now) -> Chain | None:
-        """A session of the agent where one lives, else its own record."""
+        """The chain of the agent's session if it has a valid one, else of its own record."""
         for leaves in self._leaves:
             record = leaves.get(agent)
-            chain = self._core.live_chain(record, now) if record else None
+            chain = self.core.live_chain(record, now) if record else None
             if chain is not None:
                 return chain
         return None
 
-    def _fly(self, job: _Job, now: Now) -> Effects:
-        """Starts the next flight of a chain, where none is under way."""
-        if job.unsigned is not None or job.is_flying:
+    def _start_batch(self, job: _Job, now: Now) -> Effects:
+        """Starts a log's next batch, unless one is in progress."""
+        if job.unsigned is not None or job.is_in_ingress:
             return []
         self._parked.pop((job.author, job.namespace), None)
         self._delayed.pop((job.author, job.namespace), None)
@@ -301,10 +311,10 @@ class Authoring:
         if leaf is None:
             return self._fail(job, Refusal(refusals.LEAF_NOT_VALID))
         requests = list(takewhile(lambda each: each.is_reissue, job.requests))
-        if not requests and self.delays(job.author, job.namespace, now):
+        if not requests and self._must_wait(job.author, job.namespace, now):
             self._delayed[job.author, job.namespace] = job
             return []
-        if not self._core.access.gate.has_lease(job.namespace, now):
+        if not self.core.access.gate.has_lease(job.namespace, now):
             return self._park(job, now)
         job.parked_until_us = 0
         drafts = [draft for request in requests or job.requests for draft in request.drafts][
@@ -314,8 +324,8 @@ class Authoring:
         head = self._head(job)
         if refusal := self._log_refusal(job, head, now):
             return self._fail(job, refusal)
-        chain = chain_digest(job.author, self._core.own.inception, job.namespace)
-        newest = Hlc(max(newest, self._core.quarantine.withdrawn.last_hlc(chain)))
+        chain = chain_digest(job.author, self.core.own.inception, job.namespace)
+        newest = Hlc(max(newest, self.core.quarantine.withdrawn.last_hlc(chain)))
         drafts = [self.citing(draft, job.namespace) for draft in drafts]
         job.unsigned, provided = job.requests[0].presigned or (
             compose(self._pen(job, leaf), drafts, head, newest, wall_us),
@@ -324,9 +334,9 @@ class Authoring:
         if provided and job.unsigned.run.previous != (head.delta if head else ZERO_DIGEST):
             job.unsigned = None  # ingress would take it for a fork, and quarantine the agent
             return self._fail(job, Refusal(refusals.BROKEN_CHAIN, "the log has moved on"))
-        token = self._core.tokens.fresh()
+        token = self.core.tokens.fresh()
         self._signing[token] = job
-        outer = self._core.tokens.route("draft", token)
+        outer = self.core.tokens.route_delta(self, token)
         return [SignAs(outer, leaf.key.digest, job.unsigned.label, job.unsigned.subject, provided)]
 
     def citing(self, draft: Draft, namespace: str) -> Draft:
@@ -337,88 +347,83 @@ class Authoring:
         return replace(draft, parents=tuple(self._cited(id, namespace) for id in draft.parents))
 
     def _cited(self, parent: DeltaId, namespace: str) -> DeltaId:
-        held = self._core.pending.delta(parent)
-        if held is None or self._core.access.may_cite(namespace, held.header.namespace):
+        held = self.core.pending.delta(parent)
+        if held is None or self.core.access.may_cite(namespace, held.header.namespace):
             return parent
         return held.blinded_id
 
     def _pen(self, job: _Job, leaf: Chain) -> Pen:
-        policy = self._core.policies.of(job.namespace)
+        policy = self.core.policies.of(job.namespace)
         return Pen(
-            federation=self._core.federation,
+            federation=self.core.federation,
             namespace=job.namespace,
             author=job.author,
-            writer=self._core.own.inception,
+            writer=self.core.own.inception,
             leaf=leaf.leaf,
-            epochs=policy.epochs if policy else self._core.epochs.epochs(),
-            lease=self._core.access.gate.lease if policy else 0,
-            residency=self._core.access.regions_to_sign(job.namespace),
+            epochs=policy.epochs if policy else self.core.epochs.epochs(),
+            lease=self.core.access.gate.lease if policy else 0,
+            residency=self.core.access.regions_to_sign(job.namespace),
         )
 
     def _head(self, job: _Job) -> Head | None:
-        chain = chain_digest(job.author, self._core.own.inception, job.namespace)
-        return self._core.pending.head(chain)
+        chain = chain_digest(job.author, self.core.own.inception, job.namespace)
+        return self.core.pending.head(chain)
 
     def _time(self, now: Now, drafts: list[Draft]) -> tuple[Hlc, int]:
-        """The highest stamp to exceed (everything held, every parent), and the wall clock.
+        """The stamp that new deltas must exceed, and the wall clock.
 
-        What a clock that was ahead has stamped holds up nothing but its own log.
+        That is the newest stamp of the store and of the parents. The store's is ignored if it lies
+        in the future, so that a fast clock blocks only the log that it stamped.
         """
-        held_until = self._core.reader.newest_hlc()
+        held_until = self.core.reader.newest_hlc()
         newest = 0 if _is_ahead(held_until, now) else int(held_until)
         for draft in drafts:
             for parent in draft.parents:
-                held = self._core.pending.delta(parent)
+                held = self.core.pending.delta(parent)
                 newest = max(newest, held.header.hlc if held else 0)
         return Hlc(newest), now.wall_us
 
-    def signed(self, token: Token, signature: bytes, now: Now) -> list[Output]:
-        """The author's signature came: the flight goes through ingress.
-
-        An empty one says that the key would not sign; the flight ends there.
-        """
+    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
+        """Submits the signed batch to ingress, or fails it if the agent's key refused."""
         job = self._signing.pop(token, None)
         if job is None or job.unsigned is None:
             return []
+        unsigned, job.unsigned, job.is_in_ingress = job.unsigned, None, True
+        batch = self.core.tokens.fresh()
+        self._in_ingress[batch] = job
         if not signature:
-            job.unsigned, job.is_flying = None, True
-            flight = self._core.tokens.fresh()
-            self._flying[flight] = job
             refusal = Refusal(refusals.LEAF_NOT_VALID, "signing with the agent's key failed")
-            return [OwnConcluded(flight, flight, (), (refusal,))]
-        runs = sign_off(job.unsigned, signature)
-        job.unsigned, job.is_flying = None, True
-        flight = self._core.tokens.fresh()
-        self._flying[flight] = job
-        return self._ingress.arrive_own(runs, flight, now)
+            return self.concluded(OwnConcluded(batch, batch, (), (refusal,)), now)
+        outputs = self._ingress.arrive_own(sign_off(unsigned, signature), batch, now)
+        return self._dispatch(outputs, now)
 
     def concluded(self, outcome: OwnConcluded, now: Now) -> Effects:
-        """A chain's runs were decided; answers wait for the disk, the next ones start.
+        """Takes ingress's verdict on a batch, and starts the next one.
 
-        What was signed behind a write that the disk refused has a gap before it: it is written
-        anew, in the place of what was lost. So is what was signed under a past epoch or lease.
+        A batch is composed and signed again if it followed one that the disk refused, which leaves
+        a gap, or if its epoch or lease has ended.
         """
-        job = self._flying.pop(outcome.token, None)
+        job = self._in_ingress.pop(outcome.token, None)
         if job is None:
             return []
-        job.is_flying = False
-        effects = self._share(job, outcome.admitted, outcome.flight)
+        job.is_in_ingress = False
+        effects = self._assign_ids(job, outcome.admitted, outcome.flight)
         is_presigned = job.requests and job.requests[0].presigned
         retried = () if is_presigned else (refusals.GAP, refusals.NO_LEASE)
         if outcome.refused and outcome.refused[0].reason not in retried:
             effects += self._refused(job, outcome.refused[0], now)
-        return [*effects, *self._fly(job, now)]
+        return [*effects, *self._start_batch(job, now)]
 
     def _refused(self, job: _Job, refusal: Refusal, now: Now) -> Effects:
         """A refused re-issue fails alone. Writes that a fork overtook wait for its repair."""
         if job.requests and job.requests[0].is_reissue:
             return self._decline(job.requests.popleft(), refusal)
-        if refusal.reason in _OVERTAKEN and self.delays(job.author, job.namespace, now):
+        if refusal.reason in _OVERTAKEN and self._must_wait(job.author, job.namespace, now):
             return []
         return self._fail(job, refusal)
 
-    def _share(self, job: _Job, admitted: tuple[Run, ...], flight: Token) -> Effects:
-        """Gives each waiting request its deltas; those complete are answered behind the store."""
+    def _assign_ids(self, job: _Job, admitted: tuple[Run, ...], store: Token) -> Effects:
+        """Gives each request its delta ids. The replies to complete ones follow the store."""
         replies: Effects = []
         touched: dict[RequestId, tuple[_Request, int]] = {}
         for id in (id for run in admitted for id in run.ids):
@@ -432,20 +437,20 @@ class Authoring:
                 if not admitted[0].first.lease:
                     replies.append(Reply(request.id, Authored(tuple(request.written))))
         if admitted:
-            ticket = Ticket(admitted[0].first, self._core.access.gate.lease_until_us)
-            shares = [(request, count, ticket) for request, count in touched.values()]
-            self._unsettled.setdefault(flight, []).extend(shares)
+            ticket = Ticket(admitted[0].first, self.core.access.gate.lease_until_us)
+            entries = [(request, count, ticket) for request, count in touched.values()]
+            self._storing.setdefault(store, []).extend(entries)
         return replies
 
     def _fail(self, job: _Job, refusal: Refusal) -> Effects:
-        """Declines everything that waits on a chain."""
+        """Declines every queued request of a log."""
         effects: Effects = []
         while job.requests:
             effects += self._decline(job.requests.popleft(), refusal)
         return effects
 
     def _decline(self, request: _Request, refusal: Refusal) -> Effects:
-        """Answers a request once, naming what of it is durable."""
+        """Declines a request once, listing its deltas that are already durable."""
         self._queued -= len(request.drafts)
         request.drafts.clear()
         if request.is_declined:
@@ -454,11 +459,11 @@ class Authoring:
         already = tuple(request.written[: request.durable_count])
         return [Reply(request.id, Declined(refusal, already))]
 
-    def stored(self, flight: Token, now: Now) -> Effects:
-        """The flight is durable. Answers the writes that needed a lease; the others have theirs."""
+    def stored(self, token: Token, now: Now) -> Effects:
+        """Replies to the writes that needed a lease. The others' replies followed the store."""
         effects: Effects = []
-        gate = self._core.access.gate
-        for request, count, ticket in self._unsettled.pop(flight, ()):
+        gate = self.core.access.gate
+        for request, count, ticket in self._storing.pop(token, ()):
             request.durable_count = count
             if not ticket.header.lease or request.is_declined:
                 continue
@@ -473,10 +478,10 @@ class Authoring:
                 effects.append(Reply(request.id, Authored(tuple(request.written))))
         return effects
 
-    def store_failed(self, flight: Token, refusal: Refusal) -> Effects:
-        """The flight's writes were not taken; requests that lost a part of theirs are declined."""
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        """Declines every request that had a delta in the failed store."""
         effects: Effects = []
-        for request, _, _ in self._unsettled.pop(flight, ()):
+        for request, _, _ in self._storing.pop(token, ()):
             for job in self._jobs.values():
                 if request in job.requests:
                     job.requests.remove(request)
@@ -498,7 +503,7 @@ def _no_lease(namespace: str) -> Refusal:
 
 
 def _is_ahead(stamp: int, now: Now) -> bool:
-    """Whether a stamp lies further ahead than clocks may differ."""
+    """Whether a stamp is further in the future than clock skew allows."""
     return hlc_wall_us(Hlc(stamp)) - now.wall_us > HLC_AHEAD_MS_MAX * MILLISECOND_US
 
 

@@ -1,9 +1,8 @@
-"""What users ask of a peer, and the answers. They enter by the same door as everything else."""
+"""The base classes of commands and answers, and the commands of the basic components."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from hive.memory.authoring import Draft, Unsigned
 from hive.memory.filters import NO_FILTER, RecallFilter
@@ -12,9 +11,27 @@ from hive.protocol.refusals import Refusal
 from hive.wire.ids import DeltaId, Inception
 
 
+class Command:
+    """A request from this node to the component that lists its class in `commands`."""
+
+    __slots__ = ()
+
+
+class BackgroundCommand(Command):
+    """A command that writes nothing and may wait for peers, so it must not delay their frames."""
+
+    __slots__ = ()
+
+
+class Answer:
+    """The result of a command, carried by a `Reply`."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
-class Author:
-    """An agent of this node says things in one namespace; answered by `Authored` or `Declined`."""
+class Author(Command):
+    """Writes an agent's drafts to one namespace; answered by `Authored` or `Declined`."""
 
     agent: Inception
     namespace: str
@@ -46,7 +63,7 @@ class Recall:
 
 
 @dataclass(frozen=True, slots=True)
-class Subscribe:
+class Subscribe(Command):
     """Starts to replicate a prefix that an agent asked about and may read; answered by `Done`."""
 
     agent: Inception
@@ -54,67 +71,49 @@ class Subscribe:
 
 
 @dataclass(frozen=True, slots=True)
-class AdmitRecords:
+class AdmitRecords(Command):
     """Trust records from this node's custody or operator; answered by `RecordsTaken`."""
 
     envelopes: tuple[bytes, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Join:
+class Join(Command):
     """Greets bootstrap addresses `(host, udp port)`; answered at once by `Done`."""
 
     addresses: tuple[tuple[str, int], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Import:
-    """Delta envelopes from a file: judged like a peer's; answered by `Imported`, or declined where
-    the disk does not take them."""
+class Import(Command):
+    """Runs delta envelopes from a file through ingress; answered by `Imported` or `Declined`."""
 
     envelopes: tuple[bytes, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Announce:
-    """This node listens elsewhere from now on: its new peer record; answered by `Done`."""
+class Announce(Command):
+    """Publishes this node's new peer record after an address change; answered by `Done`."""
 
     body: bytes
     signature: bytes
 
 
 @dataclass(frozen=True, slots=True)
-class Leave:
-    """Says goodbye to the cell; answered by `Done` at once."""
-
-
-class ExtensionCommand:
-    """Base class of the commands that an `Extension` handles."""
-
-    __slots__ = ()
-
-
-class BackgroundCommand(ExtensionCommand):
-    """A command that writes nothing and may wait for peers, so it must not delay their frames."""
-
-    __slots__ = ()
-
-
-Command: TypeAlias = (
-    ExtensionCommand | Author | Subscribe | AdmitRecords | Join | Import | Leave | Announce
-)
+class Leave(Command):
+    """Tells the cell that this node is leaving; answered by `Done` at once."""
 
 
 @dataclass(frozen=True, slots=True)
-class Authored:
-    """Durable, indexed and on its way to the others; in the order in which they were said."""
+class Authored(Answer):
+    """The ids of the deltas, in the order of the drafts. They are durable and being pushed."""
 
     ids: tuple[DeltaId, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Declined:
-    """Refused; nothing of it was written. `already` are deltas of the command written before."""
+class Declined(Answer):
+    """The command was refused. `already` lists its deltas that had become durable before that."""
 
     refusal: Refusal
     already: tuple[DeltaId, ...] = ()
@@ -122,7 +121,7 @@ class Declined:
 
 @dataclass(frozen=True, slots=True)
 class Hit:
-    """One thing recalled, with its fused score (scaled integer)."""
+    """One recalled delta with its fused score, as a scaled integer."""
 
     held: Held
     score: int
@@ -133,8 +132,8 @@ class Hit:
 
 
 @dataclass(frozen=True, slots=True)
-class Recalled:
-    """What was found; `is_exact` says whether every peer holding the same gives the same."""
+class Recalled(Answer):
+    """The hits. If `is_exact`, every peer with the same deltas returns the same ones."""
 
     hits: tuple[Hit, ...]
     namespaces: tuple[str, ...]
@@ -142,30 +141,19 @@ class Recalled:
 
 
 @dataclass(frozen=True, slots=True)
-class RecordsTaken:
+class RecordsTaken(Answer):
     """One outcome for each envelope: "admitted", "waiting" or the reason of its refusal."""
 
     outcomes: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Imported:
-    """How many envelopes were judged; what passed is durable."""
+class Imported(Answer):
+    """How many envelopes ingress checked. Those that passed are durable."""
 
     count: int
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
-    """Taken."""
-
-
-class ExtensionAnswer:
-    """Base class of the answers that an `Extension` gives."""
-
-    __slots__ = ()
-
-
-Answer: TypeAlias = (
-    ExtensionAnswer | Authored | Declined | Recalled | RecordsTaken | Imported | Done
-)
+class Done(Answer):
+    """The command was accepted."""

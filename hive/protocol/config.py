@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from hive.memory.log import Held
 from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig
 from hive.protocol.connections.handshake import HandshakeConfig
@@ -19,6 +21,7 @@ from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.membership.view import View
+from hive.protocol.persistence.erasure import Progress
 from hive.protocol.persistence.expiry import ExpiryConfig
 from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
 from hive.protocol.reconciliation.config import ReconciliationConfig
@@ -28,7 +31,7 @@ from hive.trust.state import TrustConfig, TrustState
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PeerConfig:
-    """Every bound and interval of a peer, one part each."""
+    """The limits and intervals of a peer, by component."""
 
     trust: TrustConfig = field(default_factory=TrustConfig)
     ingress: IngressConfig = field(default_factory=IngressConfig)
@@ -54,10 +57,10 @@ class PeerConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PeerPorts:
-    """What a peer reads, and the law it asks.
+    """What a peer needs from its host. `law` holds the residency and retention settings.
 
-    `trust` and `members` are what it knows before it reads anything: peers of one process that
-    know the same may share the one and begin with views of one base.
+    `trust` and `members` give it an initial state. The simulator uses them to share one trust
+    state and one base view among many peers.
     """
 
     reader: StoreReader
@@ -67,3 +70,7 @@ class PeerPorts:
     durability: DurabilityPort
     trust: TrustState | None = None
     members: View | None = None
+    is_copy: bool = False
+    """Whether the store was restored or copied, so that this node may have voted from another."""
+    erasure_progress: Callable[[Held], Progress] = lambda held: Progress.PENDING
+    """How far a forgotten body is erased from the node's files."""

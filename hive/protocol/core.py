@@ -12,7 +12,7 @@ from hive.protocol.events import Effect, SendFrame, SignAs
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import StorageQuotas
 from hive.protocol.limits.rate_limits import Budgets
-from hive.protocol.machine import Sign, Token
+from hive.protocol.machine import Check, Sign, Token, Verify
 from hive.protocol.messages import WantRevocations
 from hive.protocol.ports import EpochPort, StoreReader
 from hive.protocol.refusals import Refusal
@@ -29,19 +29,18 @@ from hive.wire.ids import Digest, FederationId, Inception, PeerId, RecordId, pee
 from hive.wire.randomness import Stream
 
 ROUTE_COUNT_MAX = 16_384
-_DELTA_PARTS = ("intake", "draft", "receipt")
 
 
 class CustodyPort(Protocol):
     """Which private keys this node can sign with, by key digest."""
 
     def holds(self, key: Digest) -> bool:
-        """Whether `SignAs` with this key will be answered."""
+        """Whether this node has the key."""
 
 
 @dataclass(slots=True)
 class OwnNode:
-    """This node: its identity, and the record that is its newest."""
+    """This node's identity and its newest record."""
 
     peer: PeerId
     inception: Inception
@@ -54,17 +53,23 @@ class OwnNode:
     cell: str
 
 
+class TokenOwner(Protocol):
+    """Receives the results of the `Verify` and `SignAs` effects that it asked for."""
+
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        """One verdict for each check."""
+
+    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
+        """The signature is empty if the key refused."""
+
+
 @dataclass(slots=True)
 class Tokens:
-    """Tokens for work in flight, each with the part it belongs to and that part's own token.
-
-    Routes of deltas are kept apart: their parts bound themselves, and no flood of other work may
-    make an answer to them go astray.
-    """
+    """Maps the token of an effect to the owner that waits for it, and to the owner's own token."""
 
     _next: int = 1
-    _of_deltas: dict[Token, tuple[str, Token]] = field(default_factory=dict)
-    _routes: BoundedMap[Token, tuple[str, Token]] = field(
+    _of_deltas: dict[Token, tuple[TokenOwner, Token]] = field(default_factory=dict)
+    _routes: BoundedMap[Token, tuple[TokenOwner, Token]] = field(
         default_factory=lambda: BoundedMap(ROUTE_COUNT_MAX)
     )
 
@@ -73,23 +78,26 @@ class Tokens:
         self._next += 1
         return Token(self._next)
 
-    def route(self, part: str, inner: Token) -> Token:
-        """An outer token that leads back to a part and its own token."""
+    def route(self, owner: TokenOwner, inner: Token) -> Token:
+        """A token for an effect. Beyond `ROUTE_COUNT_MAX` open routes the oldest is lost."""
         outer = self.fresh()
-        if part in _DELTA_PARTS:
-            self._of_deltas[outer] = (part, inner)
-        else:
-            self._routes.put(outer, (part, inner))
+        self._routes.put(outer, (owner, inner))
         return outer
 
-    def resolve(self, outer: Token) -> tuple[str, Token] | None:
-        """Where an answer belongs; once."""
-        return self._of_deltas.pop(outer, None) or self._routes.pop(outer)
+    def route_delta(self, owner: TokenOwner, inner: Token) -> Token:
+        """A route that a flood cannot evict. Ingress and authoring bound their own work."""
+        outer = self.fresh()
+        self._of_deltas[outer] = (owner, inner)
+        return outer
+
+    def resolve(self, outer: Token) -> tuple[TokenOwner | None, Token]:
+        """Removes a route and returns it. The owner is None if the route was lost."""
+        return self._of_deltas.pop(outer, None) or self._routes.pop(outer) or (None, outer)
 
 
 @dataclass(slots=True, kw_only=True)
 class Core:
-    """The state that the parts of a peer share."""
+    """The state that the components of a peer share. Access decisions are in `access`."""
 
     federation: FederationId
     own: OwnNode
@@ -109,6 +117,10 @@ class Core:
     tokens: Tokens = field(default_factory=Tokens)
     connected: dict[PeerId, None] = field(default_factory=dict)
     """The peers with an open link, in the order in which they connected."""
+    now: Now | None = None
+    """The time of the current event, for code that is not handed it; None before the first."""
+    is_restored: bool = False
+    """Whether the store came from a backup."""
 
     def update_region(self, node: Inception, org: Inception) -> None:
         """Takes a contact's region from its newest record, even if it showed an older one last."""
@@ -116,14 +128,17 @@ class Core:
         if newest is not None and peer in self.contacts.regions:
             self.contacts.regions.put(peer, newest.region)
 
-    def sign(self, part: str, sign: Sign) -> SignAs:
-        """Asks for a signature by this node's own key, to be answered to a part."""
-        return SignAs(
-            self.tokens.route(part, sign.token), self.own.key.digest, sign.label, sign.digest
-        )
+    def sign(self, owner: TokenOwner, sign: Sign) -> SignAs:
+        """Asks for a signature by this node's key. The result goes to `owner.signed`."""
+        token = self.tokens.route(owner, sign.token)
+        return SignAs(token, self.own.key.digest, sign.label, sign.digest)
+
+    def verify(self, owner: TokenOwner, token: Token, checks: tuple[Check, ...]) -> Verify:
+        """Asks for signature checks. The result goes to `owner.verified`, with `token`."""
+        return Verify(self.tokens.route(owner, token), checks)
 
     def want_revocations(self, peer: PeerId) -> SendFrame:
-        """Asks a peer for the list of revocations, unless it is the one held here."""
+        """Asks a peer for its list of revocations. It answers only if the lists differ."""
         return SendFrame(peer, WantRevocations(self.trust.revocation_root()).to_body())
 
     def live_chain(self, record: RecordId, now: Now) -> Chain | None:
@@ -139,8 +154,7 @@ class Core:
         return chain is not None and self.trust.is_revoked(chain)
 
     def lack_of_leaf(self, records: Sequence[RecordId]) -> Refusal:
-        """Why an agent with these records can neither write nor recall: renewal mends an end by
-        date, and no revocation."""
+        """Why an agent with these records cannot write or recall."""
         chains = map(self.trust.chain_of, records)
         if any(chain is not None and self.trust.is_revoked(chain) for chain in chains):
             return Refusal(refusals.REVOKED, "a record in this agent's chain was revoked")

@@ -1,23 +1,25 @@
-"""A directory: one DHT, with what this node tells and seeks in it.
+"""The DHTs of a node, with what it publishes and looks up in each.
 
-Every node takes part in the global one, and in one more for each admissible set of the law that its
-region lies in. All work alike: a node enters with its first contact there and publishes where it
-listens; `providers` says what it serves and reads who serves what it lacks; a pointer is greeted
-before it is asked anything. A provider is located in the directory that named it, so nobody outside
-a set is asked anything because of what is wanted inside (P7).
+Every node takes part in the global DHT, and in one more for each configured region set that
+contains its region. All work alike: a node joins through its first contact there and publishes its
+addresses, and `Providers` publishes what it serves and looks up who serves what it lacks. A
+provider is located in the DHT that named it, so no node outside a region set gets a query because
+of a namespace inside it (P7).
 
-A set needs no seeds of its own. Cells and clusters lie within one region, and the speakers of all
-clusters know each other: the contacts of membership already join everybody in any set of regions.
+A regional DHT needs no bootstrap addresses. Cells and clusters lie within one region, and the
+super-peers of all clusters know each other, so membership already connects every region set.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, assert_never
 
+from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.config import PeerConfig
 from hive.protocol.connections.handshake import Handshakes, KnownPeer
-from hive.protocol.connections.providers import Providers
+from hive.protocol.connections.metering import Metering
+from hive.protocol.connections.providers import Providers, Wanted
 from hive.protocol.core import Core, Effects
 from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.events import (
@@ -25,6 +27,7 @@ from hive.protocol.discovery.events import (
     DiscoveryEvent,
     Introduce,
     LookupFinished,
+    PeerSought,
     Published,
     PublishRequested,
     RecordFound,
@@ -33,20 +36,108 @@ from hive.protocol.discovery.events import (
     SearchCancelled,
 )
 from hive.protocol.discovery.kademlia import Discovery
+from hive.protocol.discovery.messages import is_request_untrusted
 from hive.protocol.discovery.records import PeerRecord
-from hive.protocol.discovery.scoped import Scope, ScopedDiscovery
-from hive.protocol.events import DISCOVERY, SCOPED_DISCOVERY, Dial, Endpoint, SendDatagram
-from hive.protocol.machine import Send, Ticked, Token, Verify, earliest, is_due
+from hive.protocol.discovery.scoped import TAG_BYTES, Scope, ScopedDiscovery
+from hive.protocol.events import (
+    DISCOVERY,
+    SCOPED_DISCOVERY,
+    DatagramOpened,
+    Dial,
+    Endpoint,
+    SendDatagram,
+)
+from hive.protocol.machine import Received, Send, Ticked, Token, Verified, Verify, earliest, is_due
 from hive.wire.clock import MonotonicUs, Now
-from hive.wire.ids import PeerId
+from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
 
 LOCATING_DIALS_MAX: Final = 4
-"""Addresses greeted at once where a peer is sought, 1,200 B each."""
+"""Addresses greeted at once for one located peer. Each greeting is 1,200 B."""
+
+
+class Directories(Component):
+    """Routes datagrams and changes of contacts to each `Directory`.
+
+    `wanted` and `orgs_sought` are passed on to `Providers`.
+    """
+
+    version = ANY_VERSION
+    datagrams = (DISCOVERY, SCOPED_DISCOVERY)
+
+    def __init__(
+        self,
+        core: Core,
+        config: PeerConfig,
+        handshakes: Handshakes,
+        metering: Metering,
+        seed: bytes,
+        *,
+        wanted: Callable[[], Wanted],
+        orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]],
+    ) -> None:
+        super().__init__(core)
+        self._handshakes, self._metering = handshakes, metering
+        sets = [each for each in core.access.rules.region_sets("") if core.own.region in each]
+        directories = [
+            Directory(core, config, handshakes, regions, seed, wanted, orgs_sought)
+            for regions in [(), *sets]
+        ]
+        self.by_tag = {each.scope.tag: each for each in directories}
+        self.main = directories[0]
+        """The global DHT."""
+
+    @property
+    def providers(self) -> list[Providers]:
+        """The `Providers` of each DHT."""
+        return [each.providers for each in self.by_tag.values()]
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return earliest(*[each.deadline for each in self.by_tag.values()])
+
+    def ticked(self, now: Now) -> Effects:
+        return self.in_each(lambda each: each.ticked(now))
+
+    def datagram_cost(self, event: DatagramOpened) -> Cost | None:
+        return 0, int(is_request_untrusted(event.untrusted_payload))
+
+    def datagram(self, event: DatagramOpened, now: Now) -> Effects:
+        """A datagram for a region set that this node's settings lack is ignored."""
+        untrusted = event.untrusted_payload
+        is_global = event.kind == DISCOVERY
+        directory = self.main if is_global else self.by_tag.get(untrusted[-TAG_BYTES:])
+        if directory is None:
+            return []
+        malformed_count = directory.discovery.counts.malformed
+        effects = directory.tell(Received(event.sender, untrusted), now)
+        if directory.discovery.counts.malformed > malformed_count:
+            self.core.budgets.blame(event.sender, now.monotonic_us)
+        return effects
+
+    def seek(self, peer: PeerId, told_by: PeerId, now: Now) -> Effects:
+        """Looks up an unknown peer that gossip has named.
+
+        Gossip repeats names, so failed lookups back off, and each organisation has a rate limit.
+        """
+        searches = self._handshakes.searches
+        is_allowed = searches.is_over(peer, now.monotonic_us)
+        if not is_allowed or not self._metering.may_seek(told_by, now):
+            return []
+        searches.begin(peer, now.monotonic_us)
+        return self.main.tell(PeerSought(self.core.tokens.fresh(), peer, told_by), now)
+
+    def tell(self, event: DiscoveryEvent, now: Now) -> Effects:
+        """Passes an event about a contact to every DHT."""
+        return self.in_each(lambda each: each.tell(event, now))
+
+    def in_each(self, step: Callable[[Directory], Effects]) -> Effects:
+        """The effects of a step in every DHT."""
+        return [effect for each in self.by_tag.values() for effect in step(each)]
 
 
 class Directory:
-    """The seam between one discovery machine, its providers and introductions."""
+    """Connects one DHT's `Discovery` to its `Providers` and to the handshakes."""
 
     def __init__(
         self,
@@ -55,73 +146,80 @@ class Directory:
         handshakes: Handshakes,
         regions: tuple[str, ...],
         seed: bytes,
+        wanted: Callable[[], Wanted],
+        orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]],
     ) -> None:
         self._core = core
         self._handshakes = handshakes
         self.scope = scope = Scope(regions, core.contacts.regions.get)
-        self.name = "discovery" + scope.tag.hex()
-        """The part by which verdicts on signatures find their way back."""
         own = core.own.peer
-        parts = own, config.discovery, handshakes.keys, Stream(seed, self.name, own)
-        self.discovery = ScopedDiscovery(*parts, scope) if regions else Discovery(*parts)
-        self.discovery.set_contact_fallback(self._contact)
-        self.providers = Providers(core, config.providers, handshakes, scope)
+        stream = Stream(seed, "discovery" + scope.tag.hex(), own)
+        common = own, config.discovery, handshakes.keys, stream
+        self.discovery = (
+            ScopedDiscovery(*common, scope, self._contact)
+            if regions
+            else Discovery(*common, self._contact)
+        )
+        self.providers = Providers(
+            core, config.providers, handshakes, scope, self, wanted, orgs_sought
+        )
         self._kind = SCOPED_DISCOVERY if regions else DISCOVERY
         self._is_joined = False
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """The earliest timer of both."""
+        """The earliest timer of discovery and of the providers."""
         return earliest(self.discovery.deadline, self.providers.deadline)
 
     def ticked(self, now: Now) -> Effects:
-        """Timers of discovery."""
+        """Runs discovery's timers."""
         return self.tell(Ticked(), now) if is_due(self.discovery.deadline, now) else []
 
-    def look(self, now: Now) -> Effects:
-        """Tells what is held and seeks what is lacking, where it is time to."""
+    def review_providers(self, now: Now) -> Effects:
+        """Publishes what this node holds and looks up what it lacks, if that is due."""
         if not is_due(self.providers.deadline, now):
             return []
         told = self.providers.ticked(now, self._is_joined and len(self.discovery.table) > 0)
         return [*told.effects, *self._tell_all(told.requests, now)]
 
-    # Our own place.
-
-    def enter(self, contact: PeerId, now: Now) -> Effects:
-        """The first contact that takes part here leads to the others."""
+    def join(self, contact: PeerId, now: Now) -> Effects:
+        """Joins the DHT through the first contact that belongs to it."""
         if self._is_joined or not self.scope.admits(contact):
             return []
         self._is_joined = True
         return [*self.tell(RefreshRequested(), now), *self.publish(now)]
 
-    def enter_again(self, now: Now) -> Effects:
-        """Contacts that answered too late leave discovery one by one; where nobody is left there,
-        those that live enter anew, or this peer would find nobody any more. The longer nobody
-        answers in time, the rarer: all of them may be too busy."""
-        searches, place = self._handshakes.searches, self.scope.tag
-        if len(self.discovery.table) or not searches.is_over(place, now.monotonic_us):
+    def rejoin(self, now: Now) -> Effects:
+        """Refills an empty routing table from the live contacts.
+
+        Timeouts can empty it when every peer is overloaded, so the attempts back off.
+        """
+        searches, tag = self._handshakes.searches, self.scope.tag
+        if len(self.discovery.table) or not searches.is_over(tag, now.monotonic_us):
             return []
         known = [self._contact(peer) for peer, _ in self._handshakes.known.items()]
         live = [ContactVerified(contact) for contact in known if contact is not None]
         if not live:
             return []
-        searches.begin(place, now.monotonic_us)
+        searches.begin(tag, now.monotonic_us)
         return self._tell_all([*live, RefreshRequested()], now)
 
     def publish(self, now: Now) -> Effects:
-        """Puts our peer record where those who seek us look for it."""
+        """Publishes this node's peer record."""
         if not self._is_joined:
             return []
         return self.tell(PublishRequested(Token(0), self._handshakes.own_record.to_bytes()), now)
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
-        """A provider record of ours has its signature; one of another directory changes nothing."""
+        """Publishes a provider record that has just been signed."""
         return self._tell_all(self.providers.signed(token, signature), now)
 
-    # Others.
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        """Returns to discovery the verdicts that it asked for."""
+        return self.tell(Verified(token, verdicts), now)
 
     def locate(self, peer: PeerId, now: Now) -> Effects:
-        """The record of a peer says where it is."""
+        """Looks up a peer's record, and greets the addresses in it."""
         return self.tell(RecordRequested(self._core.tokens.fresh(), peer), now)
 
     def located(self, peer: PeerId, now: Now) -> Effects:
@@ -129,15 +227,14 @@ class Directory:
         return self.tell(SearchCancelled(peer), now) if self.discovery.is_reading(peer) else []
 
     def tell(self, event: DiscoveryEvent, now: Now) -> Effects:
-        """An event for Kademlia; what it wants introduced goes to introductions."""
+        """Passes an event to discovery, and translates its effects."""
         effects: Effects = []
         for effect in self.discovery.handle(event, now):
             match effect:
                 case Send():
                     effects.append(SendDatagram(effect.receiver, self._kind, effect.payload))
                 case Verify():
-                    outer = self._core.tokens.route(self.name, effect.token)
-                    effects.append(Verify(outer, effect.checks))
+                    effects.append(self._core.verify(self, effect.token, effect.checks))
                 case Introduce():
                     effects += self._introduce(effect, now)
                 case RecordFound():
@@ -171,9 +268,10 @@ class Directory:
 
 
 def _dials(found: RecordFound) -> Effects:
-    """Greets several addresses: a record may be forged, and an address of a kind that we do not
-    speak; who answers proves itself. The likelier the record and the earlier the address, the
-    sooner."""
+    """Greets several addresses, because a record may be forged or an address unreachable.
+
+    The handshake proves who answers. Likelier records and earlier addresses come first.
+    """
     listed = [
         each.record.addresses for each in found.records if isinstance(each.record, PeerRecord)
     ]
@@ -181,6 +279,6 @@ def _dials(found: RecordFound) -> Effects:
         (number + place, place, Endpoint(address.host, address.udp_port))
         for number, addresses in enumerate(listed)
         for place, address in enumerate(addresses)
-    )  # no two tie before their endpoints
+    )  # the two numbers never tie, so endpoints are not compared
     endpoints = dict.fromkeys(endpoint for _, _, endpoint in ranked)
     return [Dial(endpoint) for endpoint in [*endpoints][:LOCATING_DIALS_MAX]]

@@ -1,20 +1,21 @@
-"""Routes the results of ingress and record sync to the driver and other components.
+"""Feeds deltas into ingress, and turns its outputs into effects and calls to other components.
 
-Store effects come first, because the driver drops whatever follows a failed store.
+An admitted delta is stored first and pushed second, because the driver drops whatever follows a
+failed store. A missing record or predecessor is requested from the delta's sender.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final, assert_never
 
 from hive.protocol.attestation.fork_proofs import ForkProofs
-from hive.protocol.attestation.freshness_gossip import FreshnessGossip
-from hive.protocol.attestation.record_sync import RecordSync, Taken
 from hive.protocol.authoring import Authoring
-from hive.protocol.core import Core, Effects
-from hive.protocol.events import Admitted, RefusedNews, SendFrame
+from hive.protocol.commands import Command, Import, Imported
+from hive.protocol.component import ANY_VERSION, Component, Cost
+from hive.protocol.core import Effects
+from hive.protocol.dissemination.messages import Push
+from hive.protocol.events import Admitted, RefusedNews, Reply, RequestId, SendFrame, SignAs
 from hive.protocol.ingress.outcomes import (
     DeltaRefused,
     DeltasAdmitted,
@@ -29,56 +30,119 @@ from hive.protocol.ingress.outcomes import (
     StoreWrites,
 )
 from hive.protocol.ingress.pipeline import IngressPipeline
-from hive.protocol.machine import Sign, Verify
-from hive.protocol.messages import WantRecords
+from hive.protocol.ingress.verdicts import Arrival
+from hive.protocol.machine import Token, Verify
+from hive.protocol.messages import Deltas, WantRecords
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutForget
+from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId, RecordId
+from hive.wire.schema import Record
 
 WANTED_COUNT_MAX: Final = 64
-"""Records in one request; so many of the largest leaves fit into one answer."""
+"""Records in one request. This many of the largest leaf records fit into one answer."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Dispatcher:
-    """Turns outputs into effects, with the parts of a peer that deltas and records concern."""
+class Dispatcher(Component):
+    """The component around `IngressPipeline`."""
 
-    core: Core
-    ingress: IngressPipeline
-    write_queue: WriteQueue
-    record_sync: RecordSync
-    freshness_gossip: FreshnessGossip
-    authoring: Authoring
-    fork_proofs: ForkProofs
-    replication: Replication
+    version = ANY_VERSION
+    frames = unbilled_frames = (Deltas, Push)
+    commands = (Import,)
 
-    # Of deltas.
+    def __init__(
+        self,
+        ingress: IngressPipeline,
+        write_queue: WriteQueue,
+        authoring: Authoring,
+        fork_proofs: ForkProofs,
+        replication: Replication,
+    ) -> None:
+        super().__init__(write_queue.core)
+        self.ingress, self.write_queue, self.authoring = ingress, write_queue, authoring
+        self.fork_proofs, self.replication = fork_proofs, replication
+        self._imports: dict[RequestId, int] = {}
+        """The envelope count of each import whose deltas are still in ingress."""
 
-    def of(self, outputs: Sequence[Output], now: Now) -> Effects:
-        """What follows from outputs of intake."""
+    def cost(self, message: Record) -> Cost | None:
+        """Ingress charges for each delta, so only an empty frame is charged here."""
+        assert isinstance(message, Deltas | Push)
+        return None if message.envelopes else (1, 0)
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        assert isinstance(message, Deltas | Push)
+        effects = self.replication.pushed(message, sender, now) if isinstance(message, Push) else []
+        return effects + self.submit([Arrival(each, sender) for each in message.envelopes], now)
+
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        assert isinstance(command, Import)
+        self._imports[request] = len(command.envelopes)
+        return self.submit([Arrival(each, self.core.own.peer) for each in command.envelopes], now)
+
+    def after_event(self, now: Now) -> Effects:
+        """Answers finished imports after an empty store, which waits for their earlier stores."""
+        if not self._imports or self.ingress.is_judging(self.core.own.peer):
+            return []
+        effects: Effects = []
+        for request, count in self._imports.items():
+            store = self.write_queue.store(self.core.tokens.fresh(), ())
+            self.write_queue.decline_on_failure(store.token, request)
+            effects += [store, Reply(request, Imported(count))]
+        self._imports.clear()
+        return effects
+
+    def ticked(self, now: Now) -> Effects:
+        return self.dispatch(self.ingress.ticked(now), now)
+
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        return self.dispatch(self.ingress.verified(token, verdicts, now), now)
+
+    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
+        return self.dispatch(self.ingress.receipt_signed(token, signature, now), now)
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        self.ingress.stored(token)
+        return []
+
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        self.ingress.store_failed(token)
+        return []
+
+    def records_admitted(self, records: Sequence[RecordId], now: Now) -> Effects:
+        """Resumes the fork proofs and the deltas that waited for these trust records."""
+        effects = self.fork_proofs.records_admitted(records)
+        return [*effects, *self.dispatch(self.ingress.records_admitted(records, now), now)]
+
+    def submit(self, arrivals: list[Arrival], now: Now) -> Effects:
+        """Runs untrusted deltas through ingress."""
+        return self.dispatch(self.ingress.arrive(arrivals, now), now)
+
+    def dispatch(self, outputs: Sequence[Output], now: Now) -> Effects:
+        """The effects of ingress outputs."""
         effects: Effects = []
         missing: dict[PeerId, list[RecordId]] = {}
         for output in outputs:
             if isinstance(output, RecordsMissing) and output.sender is not None:
                 missing.setdefault(output.sender, []).extend(output.records)
             else:
-                effects += self._of_one(output, now)
+                effects += self._dispatch_one(output, now)
         # One request per author would exhaust this node's request budget at the sender.
         for sender, ids in missing.items():
             for at in range(0, len(ids), WANTED_COUNT_MAX):
-                wanted = RecordsMissing(sender, tuple(ids[at : at + WANTED_COUNT_MAX]))
-                effects += self._of_one(wanted, now)
+                wanted = WantRecords(tuple(ids[at : at + WANTED_COUNT_MAX]))
+                effects.append(SendFrame(sender, wanted.to_body()))
         return effects
 
-    def _of_one(self, output: Output, now: Now) -> Effects:
+    def _dispatch_one(self, output: Output, now: Now) -> Effects:
+        core = self.core
         match output:
             case Verify():
-                return [Verify(self.core.tokens.route("intake", output.token), output.checks)]
+                return [Verify(core.tokens.route_delta(self, output.token), output.checks)]
             case SignReceipt():
-                sign = Sign(output.token, output.label, output.digest)
-                return [self.core.sign("receipt", sign)]
+                token = core.tokens.route_delta(self, output.token)
+                return [SignAs(token, core.own.key.digest, output.label, output.digest)]
             case StoreWrites():
                 forgets = [each.forget for each in output.writes if isinstance(each, PutForget)]
                 self.replication.forgotten(forgets)
@@ -91,43 +155,16 @@ class Dispatcher:
             case NotTaken():
                 self.replication.not_taken(output.name)
                 return []
-            case RecordsMissing():
-                if output.sender is None:
-                    return []
-                return [SendFrame(output.sender, WantRecords(output.records).to_body())]
+            case RecordsMissing():  # of a local delta, so there is nobody to ask
+                return []
             case GapFound():
-                return self.replication.ask_for(output)
+                return self.replication.request_gap(output)
             case ForkFound():
-                return self.fork_proofs.apply(
-                    output.proof, output.generation, output.proof.sequence
-                )
+                proof = output.proof
+                return self.fork_proofs.apply(proof, output.generation, proof.sequence)
             case RevocationsMissing():
-                return [] if output.sender is None else [self.core.want_revocations(output.sender)]
+                return [] if output.sender is None else [core.want_revocations(output.sender)]
             case OwnConcluded():
                 return self.authoring.concluded(output, now)
             case _:
                 assert_never(output)
-
-    # Of records.
-
-    def of_records(self, envelopes: Sequence[bytes], sender: PeerId | None, now: Now) -> Effects:
-        """What follows from records that a peer told, or that were signed here."""
-        taken = self.record_sync.take(envelopes, sender, now)
-        effects = [*self.kept(taken), *self.freshness_gossip.heard(taken.statements, sender, now)]
-        return [*effects, *self.released(taken, now)]
-
-    def kept(self, taken: Taken) -> Effects:
-        """What recordkeeping wants done, its writes stored first."""
-        if not taken.writes:
-            return taken.effects
-        return [
-            self.write_queue.store(self.core.tokens.fresh(), tuple(taken.writes)),
-            *taken.effects,
-        ]
-
-    def released(self, taken: Taken, now: Now) -> Effects:
-        """What waited for records that are known now."""
-        if not taken.admitted:
-            return []
-        effects = self.fork_proofs.records_admitted(taken.admitted)
-        return [*effects, *self.of(self.ingress.records_admitted(taken.admitted, now), now)]

@@ -1,14 +1,14 @@
-"""Replication: the seam between dissemination and reconciliation, on streams to peers.
+"""Runs dissemination and reconciliation over the links to other peers.
 
-New deltas are pushed along trees to whoever wants them; what was missed is found by comparing
-replicas. Neighbours are chosen among complete, live contacts: of the own cell, and where this
-node speaks for its cell, those who speak for others. While the whole federation is no larger
-than a mesh, everybody is one cell.
+Dissemination pushes new deltas along trees to the peers that want them. Reconciliation compares
+replicas to find what was missed. Neighbours are chosen among the live contacts with a peer record:
+the members of this node's cell and, on a super-peer, the super-peers of other cells. A federation
+that is small enough for a full mesh is treated as one cell.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import assert_never
 
@@ -16,19 +16,26 @@ from hive.memory.delta import Delta, Header
 from hive.memory.log import State
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import Run, alone, name_in_untrusted
+from hive.protocol.commands import Command, Done, Subscribe
+from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.config import PeerConfig
 from hive.protocol.connections.handshake import Handshakes, KnownPeer
 from hive.protocol.connections.holder_links import HolderLinks
+from hive.protocol.connections.metering import Metering
 from hive.protocol.connections.pins import StreamPins
 from hive.protocol.connections.providers import name_digest
 from hive.protocol.core import Core, Effects
+from hive.protocol.directory import Directories
 from hive.protocol.dissemination import events as gossip
 from hive.protocol.dissemination.disseminator import Disseminator, summed, within
 from hive.protocol.dissemination.messages import CELL, ID_BYTES, RING, TREE_LABELS, Push
 from hive.protocol.events import (
     DISSEMINATION,
     CloseStream,
+    DatagramOpened,
     ReconciledNews,
+    Reply,
+    RequestId,
     SendDatagram,
     SendFrame,
     small_talk,
@@ -38,30 +45,48 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Received, Send, Ticked, earliest, is_due
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.membership.ring_messages import TOKEN_BYTES, TOKENS_MAX
-from hive.protocol.messages import ID_COUNT_MAX, Deltas
+from hive.protocol.messages import ID_COUNT_MAX, Interest
 from hive.protocol.ports import Forget
-from hive.protocol.reconciliation.events import Agreed, PeerConnected, PeerGone, Reconciled, Taken
+from hive.protocol.recall import may_subscribe
+from hive.protocol.reconciliation.events import (
+    Agreed,
+    Changed,
+    PeerConnected,
+    PeerGone,
+    Reconciled,
+    Taken,
+)
 from hive.protocol.reconciliation.events import Event as ReconcilerEvent
 from hive.protocol.reconciliation.messages import Probe, Same
 from hive.protocol.reconciliation.reconciler import Reconciler
-from hive.wire.clock import SECOND_US, MonotonicUs, Now, hlc_wall_us
+from hive.wire.clock import SECOND_US, Hlc, MonotonicUs, Now, hlc_wall_us
 from hive.wire.ids import DeltaId, Inception, PeerId, RecordId
 from hive.wire.randomness import Stream
-from hive.wire.schema import label_of_untrusted
+from hive.wire.schema import Record, label_of_untrusted
 from hive.wire.version import EXTENSIONS
 
 LOOK_US = SECOND_US
-"""Between two looks at who is there to be a neighbour, while that changes."""
+"""The least time between two updates of the candidate neighbours."""
 REVIEW_US = 5 * SECOND_US
-"""Least time between two reviews of holder links. It sets no timer: membership ticks often."""
+"""The least time between two reviews of holder links. It sets no timer: membership ticks often."""
 FORGOTTEN_COUNT_MAX = 4_096
-"""Forgotten ids remembered whose forgets the disk may not have yet."""
+"""Forgets that are remembered because they may not be durable yet."""
 _SMALL_TALK = (Probe.LABEL, Same.LABEL)
-"""A comparison of replicas that agreed before; a lost one is made again."""
+"""The check that two replicas still agree. It fits a datagram, and is repeated if it is lost."""
 
 
-class Replication:
-    """Who gets what at once, and who compares with whom."""
+class Replication(Component):
+    """Chooses neighbours, pushes stored deltas to them and compares replicas with them.
+
+    `agents` are this node's agents, `expired_in` returns the expired deltas of a run, and `notices`
+    returns the frames that accompany forgotten deltas.
+    """
+
+    version = ANY_VERSION
+    frames = unbilled_frames = (Interest,)
+    takes_other_frames = True  # `Disseminator` and `Reconciler` decode their own messages
+    datagrams = (DISSEMINATION,)
+    commands = (Subscribe,)
 
     def __init__(
         self,
@@ -69,34 +94,42 @@ class Replication:
         config: PeerConfig,
         handshakes: Handshakes,
         hierarchy: Hierarchy,
-        named: Callable[[PeerId, PeerId, Now], Effects],
+        directories: Directories,
         seed: bytes,
+        *,
+        metering: Metering,
+        agents: Mapping[Inception, RecordId],
+        expired_in: Callable[[Run], Sequence[Delta]],
+        notices: Callable[[PeerId, Sequence[Delta]], list[bytes]],
     ) -> None:
+        super().__init__(core)
         own = core.own
-        self._core = core
         self._config = config.dissemination
-        self._handshakes = handshakes
-        self._hierarchy = hierarchy
-        self._named = named
+        self._handshakes, self._hierarchy, self._directories = handshakes, hierarchy, directories
+        self._metering, self._agents, self._expired_in = metering, agents, expired_in
+        self._is_joining = directories.main.discovery.is_joining
         self._members: dict[PeerId, int] = {}
+        """The candidate neighbours, each with its layer: `CELL` or `RING`."""
         self._is_one_cell = True
-        self._look_at = MonotonicUs(0)
-        self._looked_at: tuple[int, int, bool] | None = None
+        self._update_at = MonotonicUs(0)
+        self._seen_inputs: tuple[int, int, bool] | None = None
+        self._review_at = 0
         self._summary: tuple[str, ...] = ("",)
         self._forgotten: BoundedMap[DeltaId, Forget] = BoundedMap(FORGOTTEN_COUNT_MAX)
-        place = gossip.Place(own.org, own.region, CELL)
         self.disseminator = Disseminator(
-            config.dissemination, own.peer, place, config.interest, self._may_gossip, seed
+            config.dissemination,
+            own.peer,
+            gossip.Place(own.org, own.region, CELL),
+            config.interest,
+            self._may_gossip,
+            seed,
+            speaks_for=self._speaks_for,
+            announced=self._announced,
+            is_shared=core.access.holders.is_shared,
+            is_durable=lambda payload: core.reader.has(DeltaId(payload.last_delta)),
         )
-        self.disseminator.announced = self._announced
-        self.disseminator.tree.is_durable = lambda each: core.reader.has(DeltaId(each.last_delta))
-        self.disseminator.is_shared = core.access.holders.is_shared
         self.pins = StreamPins(core, self._pin_changed, self._connect)
         self.holder_links = HolderLinks(core, handshakes, self.disseminator, self.pins)
-        self.locate: Callable[[PeerId, Now], Effects] = lambda peer, now: []
-        """Looks a peer up in the DHT."""
-        self.is_joining: Callable[[], bool] = lambda: False
-        self._review_at = 0
         self.reconciler = Reconciler(
             config.reconciliation,
             core.reader,
@@ -105,21 +138,17 @@ class Replication:
             lambda peer, checks, now_us: core.budgets.charge(peer, 0, checks, now_us),
             core.quarantine.knows,
             core.access.prefixes_for,
+            org_of=core.budgets.org_of,
+            owner_of=self._owner_of,
+            notices=notices,
         )
-        self.reconciler.org_of = core.budgets.org_of
-        self.reconciler.bodies.owner_of = self._owner_of
-        self.disseminator.speaks_for = self._speaks_for
-        handshakes.wants_stream = self._wants_stream
-        self.ended_of: Callable[[Run], Sequence[Delta]] = lambda run: ()
-        """What of a run has no body any more: its life is over."""
-        self._summarise()
+        self._publish_interest()
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """The earliest timer of both machines, and the next look at the members."""
         has_peers = self._members or self._handshakes.known
-        look_at = self._look_at if has_peers and self._looked_at != self._standing else None
-        return earliest(self.disseminator.deadline, self.reconciler.deadline, look_at)
+        update_at = self._update_at if has_peers and self._seen_inputs != self._inputs else None
+        return earliest(self.disseminator.deadline, self.reconciler.deadline, update_at)
 
     @property
     def is_mesh(self) -> bool:
@@ -127,12 +156,11 @@ class Replication:
         return self._is_one_cell and self.disseminator.cell.is_mesh
 
     @property
-    def _standing(self) -> tuple[int, int, bool]:
-        return self._handshakes.change_count, self._hierarchy.change_count, self.is_joining()
+    def _inputs(self) -> tuple[int, int, bool]:
+        return self._handshakes.change_count, self._hierarchy.change_count, self._is_joining()
 
     def ticked(self, now: Now) -> Effects:
-        """Timers of both machines."""
-        effects = self._look(now)
+        effects = self._update_members(now)
         if now.monotonic_us >= self._review_at:
             self._review_at = now.monotonic_us + REVIEW_US
             self.holder_links.update(now, is_mesh=self.is_mesh)
@@ -144,92 +172,105 @@ class Replication:
         return effects
 
     def _owner_of(self, header: Header) -> bytes:
-        return self._core.trust.org_of(RecordId(header.leaf)) or b""
+        return self.core.trust.org_of(RecordId(header.leaf)) or b""
 
-    # What is wanted.
+    # Interest.
 
     def recover(self, now: Now) -> None:
-        """What this node's agents wrote to before is wanted still."""
-        reader, own = self._core.reader, self._core.own.inception
+        """Subscribes again to the namespaces that this node's agents have written to."""
+        reader, own = self.core.reader, self.core.own.inception
         unwanted = [name for name in reader.namespaces() if not self.disseminator.wants(name)]
         self._also_want(
             tuple(name for name in unwanted if any(h.writer == own for h in reader.heads(name))),
             now,
         )
 
-    def asked_about(self, prefix: str, now: Now) -> Effects:
-        """What an agent of this node asks about by name is wanted, until this process ends."""
-        is_new = prefix and not self.disseminator.wants(prefix)
-        return self._also_want((prefix,) if is_new else (), now)
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        """A subscription lasts until the process ends."""
+        assert isinstance(command, Subscribe)
+        effects, prefix = Effects(), command.prefix
+        if prefix and may_subscribe(self.core, self._agents.get(command.agent), prefix, now):
+            for providers in self._directories.providers:
+                providers.asked_about(prefix, now)
+            if not self.disseminator.wants(prefix):
+                effects = self._also_want((prefix,), now)
+        return [*effects, Reply(request, Done())]
 
     def _also_want(self, prefixes: tuple[str, ...], now: Now) -> Effects:
         if not prefixes:
             return []
         effects = self._tell(gossip.InterestWidened(prefixes), now)
-        self._summarise()
+        self._publish_interest()
         return effects
 
-    def _summarise(self) -> None:
-        """Tells super-peers the first segments of what is wanted, as tokens; everything where a
-        name among them is restricted, which nothing may follow from (P7)."""
+    def _publish_interest(self) -> None:
+        """Tells super-peers the hashed first segments of the wanted prefixes.
+
+        If one is restricted to regions it says "everything" instead, which reveals no name (P7).
+        """
         interest = self.disseminator.interest
-        tops, free = _tops(interest), _tops(filter(self._core.access.is_unrestricted, interest))
+        tops, unrestricted = (
+            _tops(interest),
+            _tops(filter(self.core.access.is_unrestricted, interest)),
+        )
         if tops == self._summary:
             return
         self._summary = tops
-        is_open = "" in tops or len(tops) > TOKENS_MAX or len(free) < len(tops)
+        is_open = "" in tops or len(tops) > TOKENS_MAX or len(unrestricted) < len(tops)
         tokens = sorted(name_digest(top)[:TOKEN_BYTES] for top in tops)
         self._hierarchy.wants(is_open, tuple(tokens))
 
     def _may_gossip(self, peer: PeerId, namespace: str, residency: tuple[str, ...]) -> bool:
         """The trees ask about this node only to blame whoever named the namespace. Only the region
         counts for that, because honest nodes of protocol 4 know nothing of holders."""
-        if peer == self._core.own.peer:
+        if peer == self.core.own.peer:
             is_governed = bool(
-                self._core.policies.of(namespace)
+                self.core.policies.of(namespace)
             )  # the sender may be an epoch behind
-            return is_governed or self._core.access.may_reside(peer, namespace, residency)
-        return self._core.access.may_hold(peer, namespace, residency)
+            return is_governed or self.core.access.may_reside(peer, namespace, residency)
+        return self.core.access.may_hold(peer, namespace, residency)
 
     def _announced(self, peer: PeerId, wanted: tuple[str, ...]) -> tuple[str, ...]:
         """A node of protocol 4 sends whatever is asked for, so it is asked for no foreign data."""
-        core, contact = self._core, self._core.contacts.get(peer)
+        core, contact = self.core, self.core.contacts.get(peer)
         if contact is not None and 0 < contact.version < EXTENSIONS:
             wanted = summed(within(wanted, core.access.holders.prefixes(core.own.org)))
         return tuple(prefix for prefix in wanted if core.access.may_name(peer, prefix))
 
     def _is_compared(self, peer: PeerId, namespace: str) -> bool:
-        """Whether a namespace is compared with a peer: who may hold it, and both want it."""
-        may = self._core.access.may_hold(peer, namespace)
+        """A namespace is reconciled with a peer that may hold it, if both want it."""
+        may = self.core.access.may_hold(peer, namespace)
         return may and self.disseminator.shares(peer, namespace)
 
     def _speaks_for(self, peer: PeerId) -> bool:
-        """Other super-peers of the cell speak for themselves: else two would want for ever what
-        each heard from the other."""
+        """Whether this node subscribes on behalf of a peer.
+
+        Not for another super-peer, or the two would keep each other's old interests alive.
+        """
         hierarchy = self._hierarchy
-        is_mate = hierarchy.place_of(peer) == hierarchy.place
-        return is_mate and peer not in hierarchy.super_peers()
+        is_same_cell = hierarchy.place_of(peer) == hierarchy.place
+        return is_same_cell and peer not in hierarchy.super_peers()
 
-    # Who may be a neighbour.
+    # Candidate neighbours.
 
-    def _look(self, now: Now) -> Effects:
-        """Compares who is there with who was; a changed layer is a new acquaintance."""
-        standing = self._standing
-        if now.monotonic_us < self._look_at or self._looked_at == standing:
+    def _update_members(self, now: Now) -> Effects:
+        """Tells dissemination who came and went. A peer that changed layer goes and comes back."""
+        inputs = self._inputs
+        if now.monotonic_us < self._update_at or self._seen_inputs == inputs:
             return []
-        self._looked_at = standing
-        self._look_at = MonotonicUs(now.monotonic_us + LOOK_US)
+        self._seen_inputs = inputs
+        self._update_at = MonotonicUs(now.monotonic_us + LOOK_US)
         effects: Effects = []
-        present = self._present()
-        for peer in [peer for peer in self._members if present.get(peer) != self._members[peer]]:
+        candidates = self._candidates()
+        for peer in [peer for peer in self._members if candidates.get(peer) != self._members[peer]]:
             del self._members[peer]
             effects += self._tell(gossip.MemberLost(peer), now)
-        for peer, layer in present.items():
+        for peer, layer in candidates.items():
             if peer not in self._members:
-                effects += self._meet(peer, layer, now)
+                effects += self._add_member(peer, layer, now)
         return effects
 
-    def _present(self) -> dict[PeerId, int]:
+    def _candidates(self) -> dict[PeerId, int]:
         live = [
             peer
             for peer, known in self._handshakes.known.items()
@@ -238,33 +279,33 @@ class Replication:
         self._is_one_cell = len(live) <= self._config.cell.mesh_max
         if self._is_one_cell:
             return dict.fromkeys(filter(self._may_mesh_with, live), CELL)
-        is_speaker = self._hierarchy.is_super_peer
-        speakers = self._speakers() if is_speaker else {}
+        is_super_peer = self._hierarchy.is_super_peer
+        ring_peers = self._ring_peers() if is_super_peer else {}
         layers: dict[PeerId, int] = {}
         for peer in live:
             place = self._hierarchy.place_of(peer)
             if place is None or place == self._hierarchy.place:
                 layers[peer] = CELL
-            elif peer in speakers:
+            elif peer in ring_peers:
                 layers[peer] = RING
         return layers
 
-    def _speakers(self) -> dict[PeerId, None]:
-        """Who speaks for the cells that want something that ours does, as far as is known."""
+    def _ring_peers(self) -> dict[PeerId, None]:
+        """The known super-peers of the cells that share an interest with this one."""
         places = filter(self._hierarchy.shares_interest, self._hierarchy.places())
         return {peer: None for place in places for peer in self._hierarchy.super_peers(place)}
 
-    def _meet(self, peer: PeerId, layer: int, now: Now) -> Effects:
+    def _add_member(self, peer: PeerId, layer: int, now: Now) -> Effects:
         self._members[peer] = layer
         return self._tell(gossip.MemberKnown(peer, self._place(peer, layer)), now)
 
     def _place(self, peer: PeerId, layer: int) -> gossip.Place:
         known = self._handshakes.known.get(peer)
         org = known.chain.org if known is not None else b""
-        return gossip.Place(org, self._core.contacts.regions.get(peer) or "", layer)
+        return gossip.Place(org, self.core.contacts.regions.get(peer) or "", layer)
 
-    def _wants_stream(self, known: KnownPeer) -> bool:
-        """Whether a stream to a complete contact is wanted; in a mesh to everybody."""
+    def wants_stream(self, known: KnownPeer) -> bool:
+        """Whether to keep a stream to a contact. In a full mesh that holds for all of them."""
         if known.peer in self.disseminator.pinned:
             return True
         if known.peer in self._members:
@@ -273,7 +314,7 @@ class Replication:
 
     def _may_mesh_with(self, peer: PeerId) -> bool:
         """To a joining node every federation looks small, so other cells wait for the join."""
-        if peer in self._members or peer in self._core.connected or not self.is_joining():
+        if peer in self._members or peer in self.core.connected or not self._is_joining():
             return True
         return self._hierarchy.place_of(peer) == self._hierarchy.place
 
@@ -291,7 +332,7 @@ class Replication:
         """One attempt to open a pinned stream."""
         known = self._handshakes.known.get(peer)
         if known is None or known.record is None:
-            return self.locate(peer, now)
+            return self._directories.main.locate(peer, now)
         is_unwatched = self._hierarchy.standing(peer) is None
         if is_unwatched and known.is_reached and self.pins.is_overdue(peer, now):
             self._handshakes.may_have_restarted(peer)
@@ -299,61 +340,67 @@ class Replication:
 
     @property
     def push_counts(self) -> dict[str, int]:
-        """What dissemination did, by event, for metrics."""
+        """The counters of dissemination, for metrics."""
         tree = asdict(self.disseminator.tree.counts)
         return {**tree, "malformed": self.disseminator.malformed_count}
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
-        """A stream to a peer is open: say what we want, then compare."""
+        """Announces this node's interest, then starts reconciliation."""
         effects: Effects = []
         self.pins.opened(peer)
         if peer not in self._members:
-            self._look_at = now.monotonic_us
-            effects += self._look(now)
+            self._update_at = now.monotonic_us
+            effects += self._update_members(now)
         place = self._place(peer, self._members.get(peer, CELL))
         effects += self._tell(gossip.LinkOpened(peer, place), now)
         return [*effects, *self.reconcile(PeerConnected(peer), now)]
 
     def disconnected(self, peer: PeerId, now: Now) -> Effects:
-        """The stream to a peer is gone."""
         effects = self._tell(gossip.LinkClosed(peer), now)
         return [*effects, *self.reconcile(PeerGone(peer), now)]
 
-    def interest_heard(self, peer: PeerId, prefixes: tuple[str, ...], now: Now) -> Effects:
-        """A peer says what it wants pushed."""
-        return self._tell(gossip.InterestHeard(peer, prefixes), now)
-
     # Messages.
 
-    def heard(self, sender: PeerId, untrusted: bytes, now: Now, *, is_small_talk: bool) -> Effects:
-        """A message of a tree, or one of reconciliation."""
+    def cost(self, message: Record) -> Cost:
+        return 1, 1
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        """A super-peer passes a new interest on, and the sender pays for those frames too."""
+        assert isinstance(message, Interest)
+        effects = self._tell(gossip.InterestHeard(sender, message.prefixes), now)
+        return self._metering.charge_replies(sender, effects, now, is_forwarded=True)
+
+    def received_raw(
+        self, untrusted: bytes, sender: PeerId, now: Now, *, by_datagram: bool
+    ) -> Effects:
+        """The reconciler gets whatever is not a tree's message, and rejects unknown labels."""
         received = Received(sender, untrusted)
         if label_of_untrusted(untrusted) in TREE_LABELS:
             return self._tell(received, now)
-        before = self.reconciler.malformed_count
-        effects = self.reconcile(received, now, is_small_talk=is_small_talk)
-        if self.reconciler.malformed_count > before:  # what does not decode is its sender's fault
-            self._core.budgets.blame(sender, now.monotonic_us)
+        malformed_count = self.reconciler.malformed_count
+        effects = self.reconcile(received, now, is_small_talk=by_datagram)
+        if self.reconciler.malformed_count > malformed_count:
+            self.core.budgets.blame(sender, now.monotonic_us)
         return effects
 
-    def said(self, sender: PeerId, untrusted: bytes, now: Now) -> Effects:
-        """A message of a view, in a datagram."""
-        return self._tell(Received(sender, untrusted), now)
+    def datagram(self, event: DatagramOpened, now: Now) -> Effects:
+        return self._tell(Received(event.sender, event.untrusted_payload), now)
 
-    def pushed(self, push: Push | Deltas, sender: PeerId, now: Now) -> Effects:
-        """What a push brings is on its way through ingress; who brought it is noted."""
-        if not isinstance(push, Push):
-            return []
+    def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
+        return self.reconcile(Changed(namespace, stamp), now)
+
+    def pushed(self, push: Push, sender: PeerId, now: Now) -> Effects:
+        """Tells the trees who pushed these deltas, before ingress has checked them."""
         ids = tuple(name_in_untrusted(envelope)[:ID_BYTES] for envelope in push.envelopes)
         is_aside = bool(push.is_aside)
         return self._tell(gossip.Pushed(sender, push.hops, is_aside, push.gateway, ids), now)
 
     def push(self, admitted: DeltasAdmitted, now: Now) -> Effects:
-        """Deltas that are durable here go to whoever wants them, and set the pace of asking on."""
+        """Pushes admitted deltas to the neighbours that want them, and lets a fetch continue."""
         effects: Effects = []
         if admitted.sender is not None:
             count = sum(run.count for run in admitted.runs)
-            has_bodies = self._core.reader.has(admitted.runs[0].ids[0])
+            has_bodies = self.core.reader.has(admitted.runs[0].ids[0])
             effects += self.reconcile(Taken(admitted.sender, count, has_bodies), now)
         else:
             written = dict.fromkeys(run.first.namespace for run in admitted.runs)
@@ -363,26 +410,31 @@ class Replication:
             return effects
         whole = [run for run in admitted.runs if not self._lacks_body(run)]
         stored = tuple(
-            _stored(each, self._owner_of(run.first)) for run in whole for each in self._as_kept(run)
+            _stored(each, self._owner_of(run.first))
+            for run in whole
+            for each in self._without_erased(run)
         )
         return [*effects, *self._tell(gossip.DeltasStored(stored, admitted.sender), now)]
 
     def _lacks_body(self, run: Run) -> bool:
-        """Whether a header came without the body that belongs to it: it is passed on with that, and
-        until then the memory has not come. Else one peer would withhold it from all behind it."""
-        if run.is_whole or self._core.pending.state(run.ids[0]) is not State.LIVE:
+        """Whether a live header arrived without its body.
+
+        It is not pushed on until the body arrives. Otherwise one peer that strips bodies would
+        withhold them from its whole subtree.
+        """
+        if run.is_whole or self.core.pending.state(run.ids[0]) is not State.LIVE:
             return False
-        if self._is_forgotten(run.ids[0], run.first) or self.ended_of(run):
+        if self._is_forgotten(run.ids[0], run.first) or self._expired_in(run):
             return False
         self.not_taken(run.name)
         return True
 
     def forgotten(self, forgets: Sequence[Forget]) -> None:
-        """What is forgotten is passed on no more, be it kept for grafts or still to come (P11)."""
+        """Stops forwarding forgotten bodies, whether cached for grafts or yet to arrive (P11)."""
         payloads = self.disseminator.tree.payloads
         for forget in forgets:
-            held = self._core.pending.delta(forget.target)
-            if held is not None and not forget.binds(held.header, self._core.trust.org_of):
+            held = self.core.pending.delta(forget.target)
+            if held is not None and not forget.binds(held.header, self.core.trust.org_of):
                 continue
             self._forgotten.put(forget.target, forget)
             if held is not None:
@@ -390,29 +442,28 @@ class Replication:
             if held is not None and held.receipt:
                 payloads.forget(parse_receipt_untrusted(held.receipt).subject[:ID_BYTES], b"")
 
-    def _as_kept(self, run: Run) -> Sequence[Run]:
-        """A run as it is passed on: where anything of it was ever forgotten, or has ended, delta by
-        delta."""
-        ended = dict.fromkeys([delta.id for delta in self.ended_of(run)])
+    def _without_erased(self, run: Run) -> Sequence[Run]:
+        """The run, or its single deltas without those bodies that are forgotten or expired."""
+        ended = dict.fromkeys([delta.id for delta in self._expired_in(run)])
         is_late = len(self._forgotten) and any(self._forgotten.have(run.ids))
-        if not ended and not is_late and not self._core.reader.named_by_forgets(run.ids):
+        if not ended and not is_late and not self.core.reader.named_by_forgets(run.ids):
             return (run,)
         gone = (one.id in ended or self._is_forgotten(one.id, one.header) for one in run.deltas)
         pairs = zip(run.deltas, gone, strict=True)
         return tuple([alone(replace(one, body=b"") if is_gone else one) for one, is_gone in pairs])
 
     def _is_forgotten(self, id: DeltaId, header: Header) -> bool:
-        """By a forget of the store, or by one that is on its way there."""
+        """Whether a stored forget, or one that is being stored, erases this delta."""
         late = self._forgotten.get(id)
-        forgets = (*self._core.reader.forgets_of(id), *((late,) if late else ()))
-        return any(forget.binds(header, self._core.trust.org_of) for forget in forgets)
+        forgets = (*self.core.reader.forgets_of(id), *((late,) if late else ()))
+        return any(forget.binds(header, self.core.trust.org_of) for forget in forgets)
 
     def not_taken(self, name: bytes) -> None:
-        """A push brought something else under this name, or nothing that can be taken yet."""
+        """Tells the trees that a pushed delta was not admitted, so that they still miss it."""
         self.disseminator.tree.not_taken(name[:ID_BYTES])
 
     def _tell(self, event: gossip.Event, now: Now) -> Effects:
-        """An event for dissemination; its effects for the driver."""
+        """Passes an event to dissemination, and translates its effects."""
         effects: Effects = []
         for effect in self.disseminator.handle(event, now):
             match effect:
@@ -425,20 +476,20 @@ class Replication:
                     if known is not None:
                         effects += self._handshakes.stream_wanted(known, now)
                 case gossip.LinkUnwanted():
-                    if effect.peer in self._core.connected:
+                    if effect.peer in self.core.connected:
                         effects.append(CloseStream(effect.peer))
                 case gossip.Locate():
-                    effects += self._named(effect.peer, effect.told_by, now)
+                    effects += self._directories.seek(effect.peer, effect.told_by, now)
                 case gossip.Blamed():
-                    self._core.budgets.blame(effect.peer, now.monotonic_us)
+                    self.core.budgets.blame(effect.peer, now.monotonic_us)
                 case _:
                     assert_never(effect)
         return effects
 
     # Reconciliation.
 
-    def ask_for(self, gap: GapFound) -> Effects:
-        """Asks the sender of a delta for those before it."""
+    def request_gap(self, gap: GapFound) -> Effects:
+        """Asks the sender of a delta for its missing predecessors."""
         if gap.sender is None or gap.last < gap.first:
             return []
         header = gap.header
@@ -451,12 +502,15 @@ class Replication:
     def reconcile(
         self, event: ReconcilerEvent, now: Now, *, is_small_talk: bool = False
     ) -> Effects:
-        """An event for the reconciler; its messages travel on streams. That replicas still agree is
-        said beside, at rest and to who asked so: a link that rests would wake for it."""
+        """Passes an event to the reconciler, and translates its effects.
+
+        While the reconciler is idle, or in reply to a datagram, the check that replicas still agree
+        goes by datagram, so that it does not wake an idle link.
+        """
         effects: Effects = []
-        said = self.reconciler.handle(event, now)
+        outputs = self.reconciler.handle(event, now)
         is_quiet = is_small_talk or self.reconciler.is_at_rest
-        for effect in said:
+        for effect in outputs:
             match effect:
                 case Send() if is_quiet and label_of_untrusted(effect.payload) in _SMALL_TALK:
                     effects.append(small_talk(effect.receiver, effect.payload))

@@ -139,9 +139,14 @@ class TrustState:
         self.on_drop: Callable[[bytes, Signed[Record]], None] = lambda org, signed: None
         """Called with each leaf that leaves memory."""
 
-    def use_store(self, stored: RecordArchive, holds: Callable[[Digest], bool]) -> None:
+    def use_store(
+        self,
+        stored: RecordArchive,
+        holds: Callable[[Digest], bool],
+        on_drop: Callable[[bytes, Signed[Record]], None] = lambda org, signed: None,
+    ) -> None:
         """Lets leaves be evicted and looked up again. `holds` tells the keys of this node."""
-        self.stored, self._holds = stored, holds
+        self.stored, self._holds, self.on_drop = stored, holds, on_drop
 
     @property
     def federation(self) -> FederationId:

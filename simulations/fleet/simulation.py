@@ -123,7 +123,7 @@ class Fleet(Harness[Settler]):
         effects = [
             effect
             for contact in settler.contacts
-            for effect in peer.neighbours.tell_membership(Joined(contact), now)
+            for effect in peer.membership.tell(Joined(contact), now)
         ]
         events = self._events = []
         self._perform(settler, [*effects, *peer.replication.ticked(now)])

@@ -485,7 +485,7 @@ MUTANTS: Final = (
     Mutant(
         name="does not re-issue after a rollback",
         promises=("P8",),
-        around=returning([], "authorship.reissue"),
+        around=returning([], "authoring.reissue"),
         settings=(
             ("faults.store rollback", "1"),
             *((f"faults.{name}", "0") for name in _OTHER_OPERATOR_FAULTS),
@@ -503,7 +503,7 @@ MUTANTS: Final = (
     Mutant(
         name="spares the copies of a revoked node",
         promises=("P4",),
-        around=returning([], "recordkeeping.copies_to_revoke"),
+        around=returning([], "record_sync.copies_to_revoke"),
         settings=(("faults.cloned node", "1"), ("phases.converge_s", "20")),
         scenario_name="operations",
     ),

@@ -7,7 +7,6 @@ second.
 from __future__ import annotations
 
 from collections import Counter
-from operator import attrgetter
 from typing import Any, Final
 
 from hive.wire.clock import SECOND_US
@@ -19,18 +18,6 @@ WAKES_MAX: Final = 64
 HAPPENINGS_MAX: Final = 50_000
 """At one node in a virtual second. The busiest second in the scenarios that come with hive, one of
 52 nodes that greet each other, has some two thousand."""
-
-PARTS: Final = {
-    "membership": "neighbours.hierarchy",
-    "discovery": "neighbours.directory.discovery",
-    "introductions": "neighbours.handshakes",
-    "providers": "neighbours.directory.providers",
-    "dissemination": "replication.disseminator",
-    "reconciliation": "replication.reconciler",
-    "replication": "replication",
-    "statements": "freshness_gossip",
-}
-"""The machines with timers, and where they stand in a peer."""
 
 
 class StormError(Exception):
@@ -80,14 +67,10 @@ class Watch:
 
 
 def asking_of(peer: Any, clock_us: int) -> list[str]:
-    """Which machines of a peer (or of the one inside a liar) are due by its own clock."""
+    """Which components of a peer (or of the one inside a liar) are due by its own clock."""
     inside = getattr(peer, "peer", peer)
-    found = []
-    for name, path in PARTS.items():
-        deadline = attrgetter(path)(inside).deadline
-        if deadline is not None and deadline <= clock_us:
-            found.append(name)
-    return found
+    due = [each for each in inside.components if each.deadline is not None]
+    return [type(each).__name__ for each in due if each.deadline <= clock_us]
 
 
 def _name_of(what: Happening) -> str:

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
+from hive.protocol.component import Component
 from hive.protocol.dissemination.messages import Push
-from hive.protocol.extension import Extension
 from hive.protocol.refusals import REASONS
 from hive.wire.codec import encode
 from hive.wire.randomness import Stream
@@ -51,7 +51,7 @@ def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
         for each in vars(module).values()
         if isinstance(each, type) and issubclass(each, Record) and each.__module__ == name
     }
-    known |= {each.LABEL: each for cls in Extension.__subclasses__() for each in cls.frames}
+    known |= {each.LABEL: each for cls in Component.__subclasses__() for each in cls.frames}
     nonsense = RandomMessages(damage(), b"")
     made = [decoded(nonsense.datagram()[1]) for _ in range(2_000)]
     labelled = [each for each in made if isinstance(each[0], str)]

@@ -157,14 +157,14 @@ def test_status_and_peers_show_which_namespaces_are_provided_and_by_whom(tmp_pat
     async def main() -> None:
         async with federation(realm.member("acme"), realm.member("bell")) as (one, other):
             await one.call("remember", text="otters", namespace="commons/otters")
-            provided = one.node.peer.neighbours.directory.providers
+            provided = one.node.peer.directories.main.providers
             await until(lambda: provided.provided.get("commons/otters", 0) == 1, "bell keeps it")
             assert (await one.call("status"))["providers"] == {
                 "provided": {"commons": 1, "commons/otters": 1},
                 "sought": [],
             }
             await other.call("recall", text="otters", prefix="commons/none")
-            seeking = other.node.peer.neighbours.directory.providers
+            seeking = other.node.peer.directories.main.providers
             await until(lambda: seeking.sought, "what an agent asked about is sought")
             assert (await other.call("status"))["providers"]["sought"] == ["commons/none"]
             (peer,) = (await other.call("peers"))["peers"]

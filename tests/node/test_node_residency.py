@@ -122,7 +122,7 @@ def test_nodes_in_the_allowed_regions_store_each_others_provider_records(tmp_pat
         async with federation(*homes) as (acme, bell, _):
             heard = listened(bell)
             await acme.call("remember", text=SECRET, namespace=SPACE)
-            _, within = acme.node.peer.neighbours.providers
+            _, within = acme.node.peer.directories.providers
             await until(lambda: within.provided.get(SPACE), "it is published")
             assert (await acme.call("status"))["providers"]["provided"][SPACE] == 1
             assert not is_told(heard, name_digest(SPACE), provider_key(name_digest(SPACE)))

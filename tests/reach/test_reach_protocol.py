@@ -205,6 +205,6 @@ def test_a_holder_that_is_no_contact_is_found_in_the_dht(world, monkeypatch):
     contacts = world.thin.peer.handshakes
     for node in (world.eu, world.us):
         contacts.retire(node.peer.core.own.peer)
-    reads = world.thin.peer.neighbours.directory.providers.counts.reads
+    reads = world.thin.peer.directories.main.providers.counts.reads
     assert found(world.gather()) == world.ids
-    assert world.thin.peer.neighbours.directory.providers.counts.reads > reads
+    assert world.thin.peer.directories.main.providers.counts.reads > reads

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from hive.protocol import events as ev
-from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.component import Component
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
@@ -43,7 +43,7 @@ def small() -> Case:
     return case_of(parse(SMALL, "small"), 1)
 
 
-class Unclearing(FreshnessGossip):
+class Unclearing(Component):
     """Always due, whatever it is told."""
 
     @property
@@ -56,7 +56,7 @@ class Unclearing(FreshnessGossip):
 
 def make_unclearing(*parts: Any, **more: Any) -> Peer:
     peer = Peer(*parts, **more)
-    peer.freshness_gossip = Unclearing(peer.core)
+    peer.add(Unclearing(peer.core))
     return peer
 
 
@@ -73,7 +73,7 @@ class Answering(Peer):
 def test_a_deadline_that_no_tick_clears_is_a_finding_that_names_its_machine() -> None:
     outcome = Trial(small(), make=make_unclearing).run()
     assert [each.promise for each in outcome.violations] == ["P13"]
-    assert outcome.violations[0].text.endswith("times at one instant, for statements")
+    assert outcome.violations[0].text.endswith("times at one instant, for Unclearing")
     assert outcome.converged_us is None
     assert outcome.virtual_us < SECOND_US
 

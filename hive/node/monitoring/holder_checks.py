@@ -71,7 +71,7 @@ def findings(peer: Peer) -> list[View]:
                 ", ".join(outdated),
             )
         )
-    legacy = peer.extensions[LegacyForgets.name]
+    legacy = peer.legacy_forgets
     assert isinstance(legacy, LegacyForgets)
     if disputed := legacy.disputed():
         more = " and more" if len(disputed) > IDS_SHOWN else ""

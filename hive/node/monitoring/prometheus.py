@@ -242,7 +242,7 @@ def _discovery(node: Node) -> Iterator[MetricFamily]:
         "regions",
         {
             "+".join(each.scope.regions) or "*": len(each.discovery.table)
-            for each in node.peer.neighbours.directories.values()
+            for each in node.peer.directories.by_tag.values()
         },
     )
     finished = discovery.finished_count
@@ -260,7 +260,7 @@ def _discovery(node: Node) -> Iterator[MetricFamily]:
 
 def _providers(node: Node) -> Iterator[MetricFamily]:
     names, counts = Counter[str](), Counter[str]()
-    for each in node.peer.neighbours.providers:
+    for each in node.peer.directories.providers:
         names.update(provided=len(each.provided), sought=len(each.sought))
         counts.update(asdict(each.counts))
     yield by("hive_providers_names", "gauge", "Names provided and names looked up.", "what", names)

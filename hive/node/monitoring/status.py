@@ -146,14 +146,16 @@ def status(node: Node, held: Digest) -> View:
 def _provided_and_sought(node: Node) -> View:
     """How many peers store each provider record of this node, and the namespaces being sought."""
     provided: Counter[str] = Counter()
-    for each in node.peer.neighbours.providers:
+    for each in node.peer.directories.providers:
         provided.update(each.provided)
-    sought = {name for each in node.peer.neighbours.providers for name in each.sought}
+    sought = {name for each in node.peer.directories.providers for name in each.sought}
     return {"provided": dict(provided), "sought": sorted(sought)}
 
 
 def _provided_by(node: Node, peer: PeerId) -> list[str]:
-    return sorted({name for each in node.peer.neighbours.providers for name in each.names_of(peer)})
+    return sorted(
+        {name for each in node.peer.directories.providers for name in each.names_of(peer)}
+    )
 
 
 def _shares(core: Core) -> list[View]:

@@ -21,10 +21,10 @@ from hive.protocol.aggregates.messages import (
     Query,
     Voucher,
 )
-from hive.protocol.commands import BackgroundCommand, Declined, ExtensionAnswer, ExtensionCommand
+from hive.protocol.commands import Answer, BackgroundCommand, Command, Declined
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SignAs
-from hive.protocol.extension import Extension
 from hive.protocol.machine import Token
 from hive.protocol.reach.asker import HEDGE_DIVISOR, TRIED_COUNT_MAX
 from hive.protocol.reach.holder import POLL_US
@@ -66,7 +66,7 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True)
-class Aggregated(ExtensionAnswer):
+class Aggregated(Answer):
     voucher: Voucher
     attempts: tuple[Attempt, ...]
 
@@ -83,10 +83,9 @@ class _Inquiry:
     is_exhausted: bool = False
 
 
-class AggregateAsker(Extension):
+class AggregateAsker(Component):
     """The asking side. It holds one inquiry for each of the driver's waiting commands."""
 
-    name = "aggregate-asker"
     frames = (AggregateResponse,)
     commands = (Aggregate,)
     version = AGGREGATES
@@ -107,7 +106,7 @@ class AggregateAsker(Extension):
     def deadline(self) -> MonotonicUs | None:
         return MonotonicUs(self._poll_at_us) if self._inquiries else None
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, Aggregate)
         core = self.core
         records = [each[command.agent] for each in self._leaves if command.agent in each]
@@ -126,7 +125,7 @@ class AggregateAsker(Extension):
             at_ms=now.wall_us // MILLISECOND_US,
         )
         self._inquiries[request] = _Inquiry(command, voucher, now.monotonic_us + command.timeout_us)
-        token = core.tokens.route(self.name, Token(request))
+        token = core.tokens.route(self, Token(request))
         return [SignAs(token, agent.key.digest, Voucher.LABEL, voucher.id)]
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:

@@ -29,12 +29,12 @@ from hive.protocol.aggregates.messages import (
     Figures,
     Query,
 )
-from hive.protocol.commands import BackgroundCommand, Done, ExtensionCommand
+from hive.protocol.commands import BackgroundCommand, Command, Done
+from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Evaluate, Reply, RequestId
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
@@ -91,10 +91,9 @@ class _Job:
     result: Figures | str | None = None
 
 
-class AggregateHolder(Extension):
+class AggregateHolder(Component):
     """The answering side."""
 
-    name = "aggregate-holder"
     frames = (AggregateRequest,)
     commands = (Computed,)
     version = AGGREGATES
@@ -109,7 +108,7 @@ class AggregateHolder(Extension):
         self._jobs: dict[int, _Job] = {}
         self._answered: BoundedMap[bytes, AggregateResponse] = BoundedMap(ANSWERED_COUNT_MAX)
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return CHECKS_PER_PREFIX, 1
 
     @property
@@ -139,7 +138,7 @@ class AggregateHolder(Extension):
         wanted = [] if is_known else self.send(sender, WantRecords((voucher.leaf,)))
         return [*wanted, *self.ticked(now)]
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, Computed)
         job = self._jobs[command.ticket]
         job.due_us = now.monotonic_us

@@ -15,10 +15,11 @@ from typing import Final
 from hive.errors import MalformedFrame
 from hive.memory.delta import Delta, Header
 from hive.memory.fork import ForkProof, parse_fork_untrusted
+from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import ForkNews, SendFrame
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
-from hive.protocol.machine import Check, Token, Verify
+from hive.protocol.machine import Check, Token
 from hive.protocol.messages import Forks, WantRecords
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutFork, Truncate, Write
@@ -26,6 +27,7 @@ from hive.protocol.state.quarantine import NOWHERE
 from hive.trust.records import RevocationRecord
 from hive.wire.clock import Now
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
+from hive.wire.schema import Record
 
 GREETING_MAX: Final = 16
 """Fork proofs sent to a newly connected peer."""
@@ -37,11 +39,14 @@ TELLERS_MAX: Final = 256
 """Peers with waiting proofs. The least recent sender's are dropped first."""
 
 
-class ForkProofs:
+class ForkProofs(Component):
     """Verifies fork proofs, applies their quarantines and forwards them."""
 
+    version = ANY_VERSION
+    frames = unbilled_frames = (Forks,)
+
     def __init__(self, core: Core, write_queue: WriteQueue) -> None:
-        self._core = core
+        super().__init__(core)
         self._write_queue = write_queue
         self._checks: SharedMap[Token, tuple[ForkProof, int, bytes]] = SharedMap(CHECKS_MAX, 1)
         self._waiting: BoundedMap[PeerId, BoundedMap[Digest, tuple[ForkProof, RecordId]]]
@@ -49,11 +54,21 @@ class ForkProofs:
 
     def _may(self, peer: PeerId, proof: ForkProof) -> bool:
         header = proof.first.header
-        return self._core.access.may_hold(peer, header.namespace, header.residency)
+        return self.core.access.may_hold(peer, header.namespace, header.residency)
 
-    def greet(self, peer: PeerId) -> Effects:
+    def recover(self, now: Now) -> None:
+        """Loads the proofs. A restored store may predate their cuts, so those are repeated."""
+        for stored in sorted(self.core.reader.forks(), key=lambda fork: -fork.sequence):
+            proof = parse_fork_untrusted(stored.proof)
+            org = self.core.trust.org_of(RecordId(proof.first.header.leaf)) or b""
+            if not self.is_void(proof):
+                self.core.quarantine.add(proof, stored.generation, org)
+        if self.core.is_restored:
+            self._write_queue.owe(self.cuts_anew())
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
         """Sends a new peer some proofs that it may hold. Reconciliation sends the rest."""
-        proofs = [each for each in self._core.quarantine.proofs() if self._may(peer, each)]
+        proofs = [each for each in self.core.quarantine.proofs() if self._may(peer, each)]
         told = tuple(proof.to_bytes() for proof in proofs[:GREETING_MAX])
         return [SendFrame(peer, Forks(told).to_body())] if told else []
 
@@ -64,11 +79,11 @@ class ForkProofs:
             PutFork(proof.id, proof.chain, proof.sequence, generation, proof.to_bytes())
         ]
         writes += self._cut(proof, first_bad)
-        token = self._core.tokens.fresh()
+        token = self.core.tokens.fresh()
         effects: Effects = [self._write_queue.store(token, tuple(writes))]
         payload = Forks((proof.to_bytes(),)).to_body()
         effects += [
-            SendFrame(peer, payload) for peer in self._core.connected if self._may(peer, proof)
+            SendFrame(peer, payload) for peer in self.core.connected if self._may(peer, proof)
         ]
         author = Inception(header.author)
         return [*effects, ForkNews(author, header.namespace, proof.sequence)]
@@ -76,49 +91,54 @@ class ForkProofs:
     def _cut(self, proof: ForkProof, first_bad: int) -> list[Write]:
         if first_bad == NOWHERE:
             return []
-        self._core.pending.truncate(proof.chain, first_bad - 1)
+        self.core.pending.truncate(proof.chain, first_bad - 1)
         return [Truncate(proof.chain, first_bad - 1)]
 
     def cuts_anew(self) -> list[Write]:
         """The cuts of all kept proofs, for a store that may predate some of them."""
-        proofs = self._core.quarantine.proofs()
+        proofs = self.core.quarantine.proofs()
         return [cut for each in proofs for cut in self._cut(each, self._first_bad(each, NOWHERE))]
 
-    def told(self, message: Forks, sender: PeerId, now: Now) -> Effects:
+    def cost(self, message: Record) -> Cost:
+        assert isinstance(message, Forks)
+        return 2 * len(message.proofs), 0
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         """Handles proofs from a peer. Each is verified separately before it takes effect."""
+        assert isinstance(message, Forks)
         effects: Effects = []
         for untrusted in message.proofs:
             try:
                 proof = parse_fork_untrusted(untrusted)
             except MalformedFrame:
-                self._core.budgets.blame(sender, now.monotonic_us)
+                self.core.budgets.blame(sender, now.monotonic_us)
                 continue
             effects += self._check(proof, sender)
         return effects
 
     def _check(self, proof: ForkProof, sender: PeerId) -> Effects:
-        if proof.first.header.federation != self._core.federation:
+        if proof.first.header.federation != self.core.federation:
             return []
-        if not self._may(self._core.own.peer, proof):
+        if not self._may(self.core.own.peer, proof):
             return []
         for delta in (proof.first, proof.second):
-            if (leaf := self._core.trust.chain_of(RecordId(delta.header.leaf))) is None:
+            if (leaf := self.core.trust.chain_of(RecordId(delta.header.leaf))) is None:
                 return self._wait(proof, RecordId(delta.header.leaf), sender)
         assert leaf is not None
         if not (checks := self.signature_checks(proof)) or self.is_void(proof):
             return []
-        if not self._core.quarantine.is_news(proof, leaf.generation, leaf.org):
+        if not self.core.quarantine.is_news(proof, leaf.generation, leaf.org):
             return []
-        token = self._core.tokens.fresh()
-        teller = self._core.budgets.org_of(sender)
+        token = self.core.tokens.fresh()
+        teller = self.core.budgets.org_of(sender)
         self._checks.put(teller, token, (proof, leaf.generation, leaf.org))
-        return [Verify(self._core.tokens.route("fork", token), checks)]
+        return [self.core.verify(self, token, checks)]
 
     def signature_checks(self, proof: ForkProof) -> tuple[Check, ...]:
         """Both signatures; none unless the leaves are known and one generation of the author's."""
         checks, generations = [], []
         for delta in (proof.first, proof.second):
-            leaf = self._core.trust.chain_of(RecordId(delta.header.leaf))
+            leaf = self.core.trust.chain_of(RecordId(delta.header.leaf))
             subject = delta.signed_subject()
             if leaf is None or subject is None or leaf.identity != delta.header.author:
                 return ()
@@ -129,18 +149,18 @@ class ForkProofs:
 
     def is_withdrawn(self, header: Header) -> bool:
         """Whether the writer node gave this delta up after a fork."""
-        withdrawn = self._core.quarantine.withdrawn
+        withdrawn = self.core.quarantine.withdrawn
         if header.chain not in withdrawn:
             return False
-        leaf = self._core.trust.chain_of(RecordId(header.leaf))
+        leaf = self.core.trust.chain_of(RecordId(header.leaf))
         return leaf is not None and withdrawn.covers(header, leaf.generation)
 
     def is_excluded(self, header: Header) -> bool:
         """Whether a fork or a withdrawal excludes this delta from its log."""
-        leaf = self._core.trust.chain_of(RecordId(header.leaf))
+        leaf = self.core.trust.chain_of(RecordId(header.leaf))
         if leaf is None or self.is_withdrawn(header):
             return True
-        return self._core.quarantine.excludes(header.chain, header.sequence, leaf.generation)
+        return self.core.quarantine.excludes(header.chain, header.sequence, leaf.generation)
 
     def is_healed(self, proof: ForkProof) -> bool:
         """Whether one of the two deltas is withdrawn."""
@@ -148,17 +168,17 @@ class ForkProofs:
 
     def lift_void(self) -> None:
         """Ends the quarantines whose proofs have become void. Deltas in ingress are judged anew."""
-        self._core.quarantine.lift(self.is_void)
-        self._core.quarantine.version += 1
+        self.core.quarantine.lift(self.is_void)
+        self.core.quarantine.version += 1
 
     def delta_at(self, chain: Digest, sequence: int) -> Delta | None:
         """The delta that this node holds at a position."""
-        id = self._core.pending.at(chain, sequence)
-        return self._core.pending.delta(id) if id else None
+        id = self.core.pending.at(chain, sequence)
+        return self.core.pending.delta(id) if id else None
 
     def is_void(self, proof: ForkProof) -> bool:
         """Whether a revocation or a withdrawal removes one of the two deltas."""
-        trust = self._core.trust
+        trust = self.core.trust
         for delta in (proof.first, proof.second):
             leaf = trust.chain_of(RecordId(delta.header.leaf))
             if leaf and not trust.standing(leaf, proof.chain, proof.sequence, delta.id).is_good:
@@ -173,9 +193,9 @@ class ForkProofs:
 
     def records_admitted(self, records: Sequence[RecordId]) -> Effects:
         """Rechecks the proofs that waited for these records, and lifts those that became void."""
-        found = map(self._core.trust.signed, records)
+        found = map(self.core.trust.signed, records)
         if any(signed and isinstance(signed.record, RevocationRecord) for signed in found):
-            self._core.quarantine.lift(self.is_void)
+            self.core.quarantine.lift(self.is_void)
         known = dict.fromkeys(records)
         effects: Effects = []
         for sender, told in self._waiting.items():
@@ -187,14 +207,14 @@ class ForkProofs:
                 self._waiting.pop(sender)
         return effects
 
-    def verified(self, token: Token, is_valid: bool, now: Now) -> Effects:
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
         """Applies a received proof if its signatures verified."""
         checked = self._checks.pop(token)
-        if checked is None or not is_valid or self.is_void(checked[0]):
+        if checked is None or not all(verdicts) or self.is_void(checked[0]):
             return []
         proof, generation, _ = checked
-        end = self._core.quarantine.begins(proof.chain, generation)
-        if not self._core.quarantine.add(*checked):
+        end = self.core.quarantine.begins(proof.chain, generation)
+        if not self.core.quarantine.add(*checked):
             return []
         return self.apply(proof, generation, self._first_bad(proof, end))
 
@@ -204,11 +224,11 @@ class ForkProofs:
         Deltas of a later key generation stay, even if a thief of the old key forks after the seal.
         Positions from `end` on were already excluded, so a log is read only once over all proofs.
         """
-        pending, chain = self._core.pending, proof.chain
+        pending, chain = self.core.pending, proof.chain
         head = pending.head(chain)
         for sequence in range(proof.sequence, min(end, head.sequence + 1 if head else 0)):
             held = self.delta_at(chain, sequence)
-            leaf = self._core.trust.chain_of(RecordId(held.header.leaf)) if held else None
-            if leaf is None or self._core.quarantine.excludes(chain, sequence, leaf.generation):
+            leaf = self.core.trust.chain_of(RecordId(held.header.leaf)) if held else None
+            if leaf is None or self.core.quarantine.excludes(chain, sequence, leaf.generation):
                 return sequence
         return NOWHERE

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
 from hive.policy.epochs import UNKNOWN_EPOCH, epoch_root
+from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import SMALL_TALK_BYTES_MAX, SendDatagram, SendFrame, SignAs, small_talk
 from hive.protocol.machine import Token, earliest
@@ -22,6 +23,7 @@ from hive.trust.keys import PublicKey
 from hive.trust.records import FreshnessRecord, IssuerRecord
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
+from hive.wire.schema import Record
 
 Say: TypeAlias = Callable[[PeerId, bytes], SendFrame | SendDatagram]
 """Builds the effect that sends a payload, on a stream or as a datagram."""
@@ -40,11 +42,15 @@ class _Batched:
     known_to: dict[PeerId, None] = field(default_factory=dict)
 
 
-class FreshnessGossip:
-    """Signs, forwards and subscribes to freshness statements."""
+class FreshnessGossip(Component):
+    """`admit` passes an own statement to `RecordSync`, which returns it to `heard`."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    version = ANY_VERSION
+    frames = (StatementsWanted,)
+
+    def __init__(self, core: Core, admit: Callable[[bytes, Now], Effects]) -> None:
+        super().__init__(core)
+        self._admit = admit
         self._due_at: MonotonicUs | None = None
         self._unsigned: dict[Token, tuple[FreshnessRecord, PublicKey]] = {}
         self._idle_at_version: int | None = None
@@ -65,7 +71,7 @@ class FreshnessGossip:
     @property
     def _signs_at(self) -> MonotonicUs | None:
         """When to sign next. Immediately if the trust state changed while this node had no duty."""
-        if self._idle_at_version in (None, self._core.trust.version):
+        if self._idle_at_version in (None, self.core.trust.version):
             return self._due_at
         return MonotonicUs(0)
 
@@ -81,14 +87,14 @@ class FreshnessGossip:
     def duties(self, now: Now) -> list[tuple[RecordId, IssuerRecord]]:
         """The valid records of the freshness issuers whose keys this node holds, one per issuer."""
         found: dict[Inception, tuple[RecordId, IssuerRecord]] = {}
-        for signed in self._core.trust.records_of(IssuerRecord):
+        for signed in self.core.trust.records_of(IssuerRecord):
             record = signed.record
             assert isinstance(record, IssuerRecord)
-            if record.inception not in self._core.trust.freshness_issuers:
+            if record.inception not in self.core.trust.freshness_issuers:
                 continue
-            if not self._core.custody.holds(record.key.digest):
+            if not self.core.custody.holds(record.key.digest):
                 continue
-            if self._core.live_chain(signed.id, now) is not None:
+            if self.core.live_chain(signed.id, now) is not None:
                 found[Inception(record.inception)] = (signed.id, record)
         return list(found.values())
 
@@ -99,32 +105,32 @@ class FreshnessGossip:
             silent, self._asked = self._asked, {}
             effects += [SendFrame(peer, StatementsWanted(1).to_body()) for peer in silent]
             effects += self._ask_all()
-            self._expect(now, self._core.freshness.config.interval_us)
+            self._expect(now, self.core.freshness.config.interval_us)
         due_at = self._signs_at
         if due_at is not None and now.monotonic_us < due_at:
             return effects
-        interval_us = self._core.freshness.config.interval_us
+        interval_us = self.core.freshness.config.interval_us
         self._due_at = MonotonicUs(now.monotonic_us + interval_us - now.wall_us % interval_us)
         duties = self.duties(now)
-        self._idle_at_version = None if duties else self._core.trust.version
-        self._core.freshness.own(tuple(Inception(record.inception) for _, record in duties))
+        self._idle_at_version = None if duties else self.core.trust.version
+        self.core.freshness.own(tuple(Inception(record.inception) for _, record in duties))
         return [*effects, *(self._make(record_id, record, now) for record_id, record in duties)]
 
     def _make(self, record_id: RecordId, issuer: IssuerRecord, now: Now) -> SignAs:
         at_ms = now.wall_us // MILLISECOND_US
-        interval_ms = self._core.freshness.config.interval_us // MILLISECOND_US
+        interval_ms = self.core.freshness.config.interval_us // MILLISECOND_US
         inception = Inception(issuer.inception)
         statement = FreshnessRecord(
-            federation=self._core.federation,
+            federation=self.core.federation,
             issuer=inception,
             issuer_record=record_id,
-            index=max(self._core.freshness.last_index(inception) + 1, at_ms // interval_ms),
+            index=max(self.core.freshness.last_index(inception) + 1, at_ms // interval_ms),
             at_ms=at_ms,
-            revocation_count=self._core.trust.revocation_index,
-            revocation_root=self._core.trust.revocation_root(),
+            revocation_count=self.core.trust.revocation_index,
+            revocation_root=self.core.trust.revocation_root(),
             epoch_root=self._epoch_root(),
         )
-        token = self._core.tokens.fresh()
+        token = self.core.tokens.fresh()
         self._unsigned = {
             other: unsigned
             for other, unsigned in self._unsigned.items()
@@ -132,26 +138,24 @@ class FreshnessGossip:
         }
         self._unsigned[token] = (statement, issuer.key)
         subject = statement.id_of(statement.to_body())
-        outer = self._core.tokens.route("statement", token)
+        outer = self.core.tokens.route(self, token)
         return SignAs(outer, issuer.key.digest, FreshnessRecord.LABEL, subject)
 
     def _epoch_root(self) -> Digest:
-        table = self._core.policies
+        table = self.core.policies
         if not table.has_log():
-            return self._core.epochs.root()
+            return self.core.epochs.root()
         return epoch_root(UNKNOWN_EPOCH if table.is_syncing() else table.newest_epoch)
 
-    def signed(self, token: Token, signature: bytes) -> bytes | None:
-        """The envelope of a newly signed statement, which must be admitted like any
-        other record.
-        """
+    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         unsigned = self._unsigned.pop(token, None)
         if unsigned is None or not signature:
-            return None
+            return []
         statement, key = unsigned
         body = statement.to_body()
         entry = Signature(key.digest, signature)
-        return Signed(statement, body, (entry,), RecordId(statement.id_of(body))).to_bytes()
+        signed = Signed(statement, body, (entry,), RecordId(statement.id_of(body)))
+        return self._admit(signed.to_bytes(), now)
 
     def heard(
         self, statements: Sequence[Signed[FreshnessRecord]], sender: PeerId | None, now: Now
@@ -162,15 +166,15 @@ class FreshnessGossip:
         if sender is not None:
             self._asked.pop(sender, None)
         for statement in statements:
-            is_new = self._core.freshness.hear(statement, now)
+            is_new = self.core.freshness.hear(statement, now)
             has_news = has_news or is_new
             self._add_to_batch(statement, is_new, sender, now)
             if not is_new:
                 continue
             root = Digest(statement.record.revocation_root)
-            if sender is not None and self._core.freshness.lacks(root):
-                effects.append(self._core.want_revocations(sender))
-        if sender in self._core.connected and statements:
+            if sender is not None and self.core.freshness.lacks(root):
+                effects.append(self.core.want_revocations(sender))
+        if sender in self.core.connected and statements:
             effects += self._update_subscription(sender, has_news)
         if has_news:
             self._expect(now, 0)
@@ -178,8 +182,8 @@ class FreshnessGossip:
 
     def _expect(self, now: Now, rest_us: int) -> None:
         """Sets when a statement counts as late, at least `rest_us` from now."""
-        silent_since = self._core.freshness.silent_since(now)
-        wait_us = self._core.freshness.config.interval_us * 3 // 2
+        silent_since = self.core.freshness.silent_since(now)
+        wait_us = self.core.freshness.config.interval_us * 3 // 2
         self._late_at = (
             None
             if silent_since is None
@@ -194,8 +198,8 @@ class FreshnessGossip:
             self._first[issuer] = sender
             self._batch[issuer] = _Batched(statement.id, statement.to_bytes())
             if self._forward_at is None:
-                gather_us = self._core.freshness.config.gather_us
-                wait_us = gather_us - self._core.stream.below(gather_us // 2 + 1)
+                gather_us = self.core.freshness.config.gather_us
+                wait_us = gather_us - self.core.stream.below(gather_us // 2 + 1)
                 self._forward_at = MonotonicUs(now.monotonic_us + wait_us)
         news = self._batch.get(issuer)
         if news is not None and news.id == statement.id and sender is not None:
@@ -207,7 +211,7 @@ class FreshnessGossip:
             return []
         news, self._batch, self._forward_at = tuple(self._batch.values()), {}, None
         effects: Effects = []
-        for peer in self._core.connected:
+        for peer in self.core.connected:
             if peer in self._non_subscribers:
                 continue
             fresh = tuple(each.envelope for each in news if peer not in each.known_to)
@@ -246,6 +250,18 @@ class FreshnessGossip:
         self._unsubscribed, self._sources = {}, {}
         return [small_talk(peer, StatementsWanted(1).to_body()) for peer in asked]
 
+    def cost(self, message: Record) -> Cost:
+        assert isinstance(message, StatementsWanted)
+        return 1, message.is_wanted
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        assert isinstance(message, StatementsWanted)
+        return self.wanted(sender, bool(message.is_wanted))
+
+    def received_by_datagram(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        assert isinstance(message, StatementsWanted)
+        return self.wanted(sender, bool(message.is_wanted), small_talk)
+
     def wanted(self, peer: PeerId, is_wanted: bool, say: Say = SendFrame) -> Effects:
         """Handles a neighbour's subscription change. `say` replies by the channel that it used."""
         if is_wanted:
@@ -254,7 +270,10 @@ class FreshnessGossip:
         self._non_subscribers[peer] = None
         return []
 
-    def parted(self, peer: PeerId) -> Effects:
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        return [*self.greet(peer), self.core.want_revocations(peer)]
+
+    def disconnected(self, peer: PeerId, now: Now) -> Effects:
         """Handles a closed stream, and resubscribes to all if that peer was a source."""
         self._unsubscribed.pop(peer, None)
         self._asked.pop(peer, None)
@@ -264,6 +283,6 @@ class FreshnessGossip:
 
     def greet(self, peer: PeerId, say: Say = SendFrame) -> Effects:
         """Sends a newly connected peer the newest statement of every issuer."""
-        known = [signed.to_bytes() for signed in self._core.trust.records_of(FreshnessRecord)]
+        known = [signed.to_bytes() for signed in self.core.trust.records_of(FreshnessRecord)]
         told = portions(known, STATEMENT_BYTES_PER_MESSAGE)
         return [say(peer, Records(portion).to_body()) for portion in told]

@@ -13,10 +13,15 @@ from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame
+from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.commands import AdmitRecords, Command, RecordsTaken
+from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import (
     SMALL_TALK_BYTES_MAX,
     IssuersChanged,
+    Reply,
+    RequestId,
     RetireContact,
     SendFrame,
     TrustNews,
@@ -25,6 +30,7 @@ from hive.protocol.events import (
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
 from hive.protocol.messages import (
     ID_COUNT_MAX,
+    IDS_PER_CHECK,
     REVOCATION_COUNT_MAX,
     Records,
     RevocationList,
@@ -32,8 +38,8 @@ from hive.protocol.messages import (
     WantRevocations,
     portions,
 )
-from hive.protocol.persistence.record_retention import RecordRetention
 from hive.protocol.persistence.truncation import Truncation
+from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Write
 from hive.trust.archive import RecordArchive
 from hive.trust.chain import Chain
@@ -117,17 +123,32 @@ _OrphanKey: TypeAlias = tuple[RecordId, PeerId | None]
 """A record id and its sender. The id excludes signatures, so each sender has its own entry."""
 
 
-class RecordSync:
-    """Admits, stores, forwards and serves trust records."""
+class RecordSync(Component):
+    """Keeps the trust records of a peer.
+
+    `refused` is told of each invalid record and its sender, and `admitted` of new records.
+    """
+
+    version = ANY_VERSION
+    frames = (Records, WantRecords, WantRevocations, RevocationList)
+    unbilled_frames = (Records, RevocationList)
+    commands = (AdmitRecords,)
 
     def __init__(
-        self, core: Core, config: RecordSyncConfig, refused: Callable[[PeerId, RecordId], None]
+        self,
+        core: Core,
+        config: RecordSyncConfig,
+        write_queue: WriteQueue,
+        freshness_gossip: FreshnessGossip,
+        refused: Callable[[PeerId, RecordId], None],
+        admitted: Callable[[Sequence[RecordId], Now], Effects],
     ) -> None:
-        self._core = core
+        super().__init__(core)
         self._config = config
-        self._refused = refused
+        self._write_queue, self._freshness_gossip = write_queue, freshness_gossip
+        self._refused, self._admitted = refused, admitted
         self.truncation = Truncation(core)
-        self.leaves = RecordRetention(core)
+        self.leaves = write_queue.leaves
         self._orphans: SharedMap[_OrphanKey, _Orphan] = SharedMap(
             config.orphan_count_max, config.orphan_bytes_max
         )
@@ -142,12 +163,12 @@ class RecordSync:
         """The number of records waiting for their signers' records."""
         return len(self._orphans)
 
-    def recover(self, now: Now) -> None:
+    def load(self, now: Now) -> None:
         """Verifies the stored authorities, and the current records of nodes and of own keys.
 
         Other records stay on disk until something cites them.
         """
-        core, now_ms = self._core, now.wall_us // MILLISECOND_US
+        core, now_ms = self.core, now.wall_us // MILLISECOND_US
         stored = RecordArchive(core.reader)
         for signed in stored.authorities():
             core.trust.readmit(signed.to_bytes(), now_ms)
@@ -160,6 +181,65 @@ class RecordSync:
             if isinstance(core.trust.readmit(signed.to_bytes(), now_ms), Admitted):
                 self._note(signed, now)
         self.leaves.recover(stored)
+
+    def recover(self, now: Now) -> None:
+        """A restored store may predate the cuts of known revocations, so they are repeated."""
+        if self.core.is_restored:
+            self._write_queue.owe(self.truncation.anew())
+
+    def cost(self, message: Record) -> Cost:
+        trust = self.core.trust
+        match message:
+            case Records():
+                return len(message.envelopes), 0
+            case WantRecords():
+                return 1 + len(message.ids) // IDS_PER_CHECK, 1
+            case RevocationList():
+                return 1 + len(message.ids) // IDS_PER_CHECK, 0
+            case WantRevocations() if message.held != trust.revocation_root():
+                return 1 + trust.revocation_index // IDS_PER_CHECK, 1
+            case _:
+                return 1, 0
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        match message:
+            case Records():
+                return self.admit(message.envelopes, sender, now)
+            case WantRecords():
+                return self.wanted(message, sender)
+            case WantRevocations():
+                return self.revocations_wanted(message, sender)
+            case _:
+                assert isinstance(message, RevocationList)
+                return self.revocations_listed(message, sender)
+
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        assert isinstance(command, AdmitRecords)
+        taken = self.take(command.envelopes, None, now)
+        effects = self.store(taken, request) + self._pass_on(taken, None, now)
+        return [*effects, Reply(request, RecordsTaken(tuple(taken.outcomes)))]
+
+    def admit(self, envelopes: Sequence[bytes], sender: PeerId | None, now: Now) -> Effects:
+        """Verifies and stores records, and resumes the work that waited for them."""
+        taken = self.take(envelopes, sender, now)
+        return self.store(taken) + self._pass_on(taken, sender, now)
+
+    def store(self, taken: Taken, request: RequestId | None = None) -> Effects:
+        """The effects of `take`, after the store of its writes. A failure declines `request`."""
+        if not taken.writes:
+            return taken.effects
+        store = self._write_queue.store(self.core.tokens.fresh(), tuple(taken.writes))
+        if request is not None:
+            self._write_queue.decline_on_failure(store.token, request)
+        return [store, *taken.effects]
+
+    def _pass_on(self, taken: Taken, sender: PeerId | None, now: Now) -> Effects:
+        effects = self._freshness_gossip.heard(taken.statements, sender, now)
+        return effects + self.release_waiting(taken, now)
+
+    def release_waiting(self, taken: Taken, now: Now) -> Effects:
+        """Resumes the deltas and fork proofs that waited for the new records."""
+        return self._admitted(taken.admitted, now) if taken.admitted else []
 
     def take(
         self,
@@ -210,8 +290,8 @@ class RecordSync:
             taken.is_faulty = True
             self._blame(sender, now)
             return
-        is_known = self._core.trust.signed(signed.id) is not None
-        match self._core.trust.judge(signed, now.wall_us // MILLISECOND_US):
+        is_known = self.core.trust.signed(signed.id) is not None
+        match self.core.trust.judge(signed, now.wall_us // MILLISECOND_US):
             case Admitted(kept):
                 taken.outcomes.append("admitted")
                 if isinstance(kept.record, FreshnessRecord):
@@ -242,11 +322,11 @@ class RecordSync:
 
     def _blame(self, sender: PeerId | None, now: Now) -> None:
         if sender is not None:
-            self._core.budgets.blame(sender, now.monotonic_us)
+            self.core.budgets.blame(sender, now.monotonic_us)
 
     def _keep_orphan(self, record: RecordId, orphan: _Orphan) -> None:
         """Buffers an orphan. If full, the organisation that sent the most loses its oldest."""
-        org = self._core.budgets.org_of(orphan.sender)
+        org = self.core.budgets.org_of(orphan.sender)
         self._orphans.put(org, (record, orphan.sender), orphan, len(orphan.envelope))
 
     def _adopt(self) -> list[tuple[bytes, PeerId | None]]:
@@ -256,7 +336,7 @@ class RecordSync:
         adopted = [
             key
             for key, orphan in self._orphans.items()
-            if any(self._core.trust.signed(missing) for missing in orphan.missing)
+            if any(self.core.trust.signed(missing) for missing in orphan.missing)
         ]
         found = [self._orphans.pop(key) for key in adopted]
         return [(orphan.envelope, orphan.sender) for orphan in found if orphan is not None]
@@ -264,39 +344,39 @@ class RecordSync:
     def _crowd_out(self, absent: dict[RecordId, None]) -> None:
         """Tells `Freshness` which revocations cannot be stored, for lack of room or of a signer."""
         for record in absent:
-            self._core.freshness.crowd_out(record, record)
+            self.core.freshness.crowd_out(record, record)
         for (record, _), orphan in self._orphans.items():
             for missing in orphan.missing:
                 if missing in absent:
-                    self._core.freshness.crowd_out(record, missing)
+                    self.core.freshness.crowd_out(record, missing)
 
     def _note(self, signed: Signed[Record], now: Now) -> None:
         record, now_ms = signed.record, now.wall_us // MILLISECOND_US
-        if isinstance(record, AgentRecord) and self._core.custody.holds(record.key.digest):
+        if isinstance(record, AgentRecord) and self.core.custody.holds(record.key.digest):
             self.agents[Inception(record.inception)] = self._newest(record, signed, now_ms)
-        if isinstance(record, SessionRecord) and self._core.custody.holds(record.key.digest):
-            chain = self._core.trust.chain_of(signed.id)
+        if isinstance(record, SessionRecord) and self.core.custody.holds(record.key.digest):
+            chain = self.core.trust.chain_of(signed.id)
             if chain is not None:
                 self.sessions[chain.identity] = signed.id
         if isinstance(record, NodeRecord):
-            self._core.update_region(Inception(record.inception), Inception(record.org))
-        if isinstance(record, NodeRecord) and record.inception == self._core.own.inception:
+            self.core.update_region(Inception(record.inception), Inception(record.org))
+        if isinstance(record, NodeRecord) and record.inception == self.core.own.inception:
             self._update_own_record(record, signed, now_ms)
 
     def _newest(self, record: AgentRecord, found: Signed[Record], now_ms: int) -> RecordId:
         before = self.agents.get(Inception(record.inception))
-        known = self._core.trust.signed(before) if before else None
+        known = self.core.trust.signed(before) if before else None
         if known is None or not isinstance(known.record, AgentRecord):
             return found.id
-        rank = self._core.trust.precedence
+        rank = self.core.trust.precedence
         return found.id if rank(found, now_ms) >= rank(known, now_ms) else known.id
 
     def _update_own_record(self, record: NodeRecord, found: Signed[Record], now_ms: int) -> None:
         """Switches to this node's newest record and its key, if custody holds that key."""
-        own, rank = self._core.own, self._core.trust.precedence
-        known = self._core.trust.signed(own.record)
+        own, rank = self.core.own, self.core.trust.precedence
+        known = self.core.trust.signed(own.record)
         is_newest = known is None or rank(found, now_ms) >= rank(known, now_ms)
-        if is_newest and self._core.custody.holds(record.key.digest):
+        if is_newest and self.core.custody.holds(record.key.digest):
             own.record, own.key = found.id, record.key
 
     def _tell(self, fresh: Sequence[Signed[Record]], sender: PeerId | None) -> Effects:
@@ -319,12 +399,12 @@ class RecordSync:
         """
         revoked: dict[bytes, PeerId] = {}
         standing: dict[bytes, None] = {}
-        for signed in self._core.trust.records_of(NodeRecord):
+        for signed in self.core.trust.records_of(NodeRecord):
             node = getattr(signed.record, "inception", b"")
-            chain = None if node in standing else self._core.trust.chain_of(signed.id)
+            chain = None if node in standing else self.core.trust.chain_of(signed.id)
             if chain is None:
                 continue
-            if self._core.trust.is_revoked(chain):
+            if self.core.trust.is_revoked(chain):
                 revoked[node] = peer_id(chain.identity, chain.org)
             else:
                 standing[node] = None
@@ -333,7 +413,7 @@ class RecordSync:
 
     def copies_to_revoke(self) -> list[tuple[NodeRecord, RevocationRecord]]:
         """Other nodes of this organisation that are copies of a revoked one, with the cause."""
-        trust, own = self._core.trust, self._core.own
+        trust, own = self.core.trust, self.core.own
         copies = (each for each in copies_in(trust, own.org) if each.inception != own.inception)
         return [(each, cause) for each in copies if (cause := source_revocation(trust, each))]
 
@@ -343,10 +423,14 @@ class RecordSync:
         payloads = [Records(some).to_body() for some in portions(envelopes, bytes_max)]
         return [
             SendFrame(peer, payload)
-            for peer in self._core.connected
+            for peer in self.core.connected
             if peer != but
             for payload in payloads
         ]
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        contact = self.core.contacts.get(peer)
+        return [] if contact is None else self.greet(peer, contact.chain, now)
 
     def greet(self, peer: PeerId, shown: Chain, now: Now) -> Effects:
         """Sends a newly connected peer the renewals of the records in its own chain.
@@ -354,7 +438,7 @@ class RecordSync:
         It may have been offline when they were issued, and it would not fetch them for another
         chain.
         """
-        newest = self._core.trust.newest_above(shown, now.wall_us // MILLISECOND_US)
+        newest = self.core.trust.newest_above(shown, now.wall_us // MILLISECOND_US)
         fresh = tuple(each.to_bytes() for each in newest if each.id not in shown.record_ids)
         return [SendFrame(peer, Records(fresh).to_body())] if fresh else []
 
@@ -367,8 +451,8 @@ class RecordSync:
         size = 0
         for record in request.ids:
             for link in self._path(RecordId(record), sender):
-                signed = self._core.trust.signed(link)
-                envelope = signed.to_bytes() if signed else self._core.reader.record(link)
+                signed = self.core.trust.signed(link)
+                envelope = signed.to_bytes() if signed else self.core.reader.record(link)
                 if envelope is None or link in envelopes:
                     continue
                 size += len(envelope)
@@ -382,7 +466,7 @@ class RecordSync:
 
     def _path(self, record: RecordId, peer: PeerId) -> tuple[RecordId, ...]:
         """Many agents share one chain, so it is sent once. A peer that lost it asks for it."""
-        chain = self._core.trust.chain_of(record)
+        chain = self.core.trust.chain_of(record)
         if chain is not None and chain.kind == AgentRecord.LABEL:
             if (peer, chain.record_ids[-2]) in self._sent:
                 return (record,)
@@ -391,14 +475,14 @@ class RecordSync:
 
     def revocations_wanted(self, request: WantRevocations, sender: PeerId) -> Effects:
         """Sends the sorted ids of all admitted revocations, unless the sender's root matches."""
-        if request.held == self._core.trust.revocation_root():
+        if request.held == self.core.trust.revocation_root():
             return []
-        ids = self._core.trust.revocation_ids()[:REVOCATION_COUNT_MAX]
+        ids = self.core.trust.revocation_ids()[:REVOCATION_COUNT_MAX]
         return [SendFrame(sender, RevocationList(ids).to_body())]
 
     def revocations_listed(self, listed: RevocationList, sender: PeerId) -> Effects:
         """Requests the listed revocations that this node lacks."""
-        unknown = self._core.freshness.cover(tuple(RecordId(i) for i in listed.ids))
+        unknown = self.core.freshness.cover(tuple(RecordId(i) for i in listed.ids))
         if not unknown:
             return []
         return [SendFrame(sender, WantRecords(unknown[:ID_COUNT_MAX]).to_body())]

@@ -29,6 +29,7 @@ from hive.protocol.events import (
     OpenStream,
     RefuseContact,
     SendDatagram,
+    TryStream,
     WantChain,
 )
 from hive.protocol.limits.backoff import Backoff
@@ -207,6 +208,7 @@ class Handshakes:
         config: HandshakeConfig,
         own: SignedRecord,
         known: SharedMap[PeerId, KnownPeer],
+        wants_stream: Callable[[KnownPeer], bool],
     ) -> None:
         self._core = core
         self._config = config
@@ -221,7 +223,7 @@ class Handshakes:
         """Increases whenever a contact is added, removed or changes state."""
         self._checked_version: tuple[int, int] | None = None
         self._soon_at = self._rest_at = MonotonicUs(0)
-        self.wants_stream: Callable[[KnownPeer], bool] = lambda known: True
+        self.wants_stream = wants_stream
         """Whether to keep a stream to a contact. Replication supplies this."""
         self.sought: BoundedMap[PeerId, None] = BoundedMap(SOUGHT_COUNT_MAX)
         """Peers that may hold data that this node lacks. Each needs a stream until one
@@ -236,7 +238,6 @@ class Handshakes:
         """Backoff for DHT searches, keyed by peer id, or by an admissible set's tag for joining its
         DHT.
         """
-        core.budgets.home_of = self.home_of
 
     @property
     def deadline(self) -> MonotonicUs:
@@ -269,16 +270,6 @@ class Handshakes:
     @property
     def _version(self) -> tuple[int, int]:
         return self.change_count, self._core.trust.version
-
-    def home_of(self, peer: PeerId) -> Home | None:
-        """The organisation and subnet whose budgets a contact shares, once it has been reached.
-
-        Before that, anyone could have presented its record from an exhausted subnet.
-        """
-        known = self.known.get(peer)
-        if known is None or not known.version:
-            return None
-        return Home(known.chain.org, subnet_of(known.endpoint.host))
 
     # Greetings.
 
@@ -365,26 +356,26 @@ class Handshakes:
 
     # Peer records.
 
-    def introduced(self, sender: PeerId, untrusted: bytes) -> Effects:
+    def introduced(self, sender: PeerId, untrusted: bytes) -> Verify | None:
         """Requests verification of a contact's peer record with its node key, if it is newer."""
         known = self.known.get(sender)
         if known is None:
-            return []
+            return None
         try:
             signed = SignedRecord.from_bytes_untrusted(untrusted)
             opened = open_untrusted(signed)
         except MalformedFrame:
-            return []
+            return None
         record = opened.record
         if not isinstance(record, PeerRecord) or record.inception != known.chain.identity:
-            return []
+            return None
         if known.record is not None and known.record.sequence >= record.sequence:
-            return []
+            return None
         token = self._core.tokens.fresh()
         self._checking.put(token, (sender, signed, record))
         key = known.chain.key
         check = Check(key.algorithm, key.octets, PeerRecord.LABEL, opened.digest, signed.signature)
-        return [Verify(self._core.tokens.route("introduction", token), (check,))]
+        return Verify(token, (check,))
 
     def verified(self, token: Token, *, is_valid: bool) -> KnownPeer | None:
         """Stores a peer record that verified and returns its contact, or else None."""
@@ -471,6 +462,10 @@ class Handshakes:
             return []
         known.tried_at = now.monotonic_us
         return [self.open_stream(known)]
+
+    def test_link(self, peer: PeerId) -> Effects:
+        """Wakes an idle link, which does not break by itself when its peer dies or restarts."""
+        return [TryStream(peer)] if peer in self._core.connected else []
 
     def open_stream(self, known: KnownPeer) -> OpenStream:
         """The effect that opens a stream to a contact, which must have a peer record."""
@@ -602,6 +597,17 @@ class Handshakes:
         return [*homed, *self.stream_wanted(known, now)]
 
 
+def home_of(contacts: SharedMap[PeerId, KnownPeer], peer: PeerId) -> Home | None:
+    """The organisation and subnet whose budgets a contact shares.
+
+    None until it is reached: anybody can show its record from another subnet.
+    """
+    known = contacts.get(peer)
+    if known is None or not known.version:
+        return None
+    return Home(known.chain.org, subnet_of(known.endpoint.host))
+
+
 def own_member(own: OwnNode) -> Introduction:
     """This node as a member, with its current signing key."""
     place = Place.of(own.region, own.cell)
@@ -613,13 +619,12 @@ class NodeKeys:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self.now: Now | None = None
 
     def _chain(self, inception: Inception) -> Chain | None:
         chain = self._core.trust.node_chain(inception)
-        if chain is None or self.now is None:
+        if chain is None or self._core.now is None:
             return None
-        return self._core.live_chain(chain.leaf, self.now)
+        return self._core.live_chain(chain.leaf, self._core.now)
 
     def signing_key(self, inception: Inception) -> tuple[int, bytes] | None:
         """The algorithm and public key with which the node currently signs."""

@@ -89,7 +89,7 @@ class HolderLinks:
             ]
             shortcuts += sorted(members, key=lambda peer: digest("hive/link", own.peer + peer))[:1]
         self._chosen = list(dict.fromkeys(successors + shortcuts))[:LINK_COUNT_MAX]
-        self._pins.keep("holders", self._chosen)
+        self._pins.keep(self, self._chosen)
 
     def _private_groups(self) -> list[_Group]:
         core, holders = self._core, self._core.access.holders

@@ -11,14 +11,15 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Annotated, Final
 
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import DISSEMINATION, SendDatagram
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import SharedMap
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Flag
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record, record
+from hive.wire.version import EXTENSIONS
 
 ACCEPTED_COUNT_MAX: Final = 128
 """Pins accepted from other nodes; the organisation with the most loses its oldest first."""
@@ -40,11 +41,11 @@ class _Attempt:
     retry_at: int
 
 
-class StreamPins(Extension):
+class StreamPins(Component):
     """The pins of this node, and those that it accepted from others."""
 
-    name = "pins"
-    frames = (Pin,)
+    version = EXTENSIONS
+    frames = linkless_frames = (Pin,)
 
     def __init__(
         self,
@@ -55,13 +56,13 @@ class StreamPins(Extension):
         super().__init__(core)
         self._changed = changed
         self._connect = connect
-        self._by_owner: dict[str, tuple[PeerId, ...]] = {}
+        self._by_owner: dict[object, tuple[PeerId, ...]] = {}
         self._is_stale = False
         self._own: dict[PeerId, None] = {}
         self._opening: dict[PeerId, _Attempt] = {}
         self._accepted: SharedMap[PeerId, MonotonicUs] = SharedMap(ACCEPTED_COUNT_MAX, 1)
 
-    def keep(self, owner: str, peers: Iterable[PeerId]) -> None:
+    def keep(self, owner: object, peers: Iterable[PeerId]) -> None:
         """Replaces the peers that `owner` needs streams to. Unknown peers are looked up."""
         wanted = tuple(peer for peer in peers if peer != self.core.own.peer)
         if wanted != self._by_owner.get(owner, ()):
@@ -120,7 +121,7 @@ class StreamPins(Extension):
             self._opening.setdefault(peer, _Attempt(now.monotonic_us, now.monotonic_us + SECOND_US))
         return self._release(peer, now)
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return 0, 1
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:

@@ -25,7 +25,7 @@ from typing import Final, Protocol
 from hive.errors import ConfigError
 from hive.memory.namespaces import prefixes_of
 from hive.protocol.connections.handshake import Handshakes
-from hive.protocol.core import Core, Effects
+from hive.protocol.core import Core, Effects, TokenOwner
 from hive.protocol.discovery.events import (
     DiscoveryEvent,
     FoundRecord,
@@ -137,13 +137,17 @@ class Providers:
         config: ProviderConfig,
         handshakes: Handshakes,
         scope: Scope,
+        owner: TokenOwner,
+        wanted: Callable[[], Wanted | None] = lambda: None,
+        orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]] = lambda regions: (),
     ) -> None:
         self._scope = scope
         self._core = core
         self._config = config
-        self.wanted: Wanted | None = None
-        """The source of this node's interests."""
-        self.orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]] = lambda regions: ()
+        self._owner = owner
+        """Receives the signatures of provider records, and passes them to `signed`."""
+        self._wanted = wanted
+        self.orgs_sought = orgs_sought
         """The organisations whose nodes this node must meet, by the regions of a DHT."""
         self._org_reads: dict[str, tuple[int, int]] = {}
         """For each organisation, when it is read next and the interval before that read."""
@@ -157,6 +161,11 @@ class Providers:
         self._look_at: MonotonicUs | None = None
         self._sequence = core.own.boot << _BOOT_BITS
         self.counts = Counts()
+
+    @property
+    def wanted(self) -> Wanted | None:
+        """What this node wants, and which neighbours want it too."""
+        return self._wanted()
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -265,7 +274,7 @@ class Providers:
         token = self._core.tokens.fresh()
         self._unsigned[token] = (name, record)
         subject = record.id_of(record.to_body())
-        return self._core.sign("provider", Sign(token, ProviderRecord.LABEL, subject))
+        return self._core.sign(self._owner, Sign(token, ProviderRecord.LABEL, subject))
 
     def signed(self, token: Token, signature: bytes) -> list[DiscoveryEvent]:
         """Publishes a record once it is signed. If signing failed, a later check retries."""

@@ -42,6 +42,8 @@ class GovernanceLog:
         core: Core,
         config: GovernanceConfig,
         admit_records: Callable[[tuple[bytes, ...], Now], None],
+        *,
+        is_copy: bool = False,
     ) -> None:
         self.core, self.config, self.admit_records = core, config, admit_records
         self.storage = Storage(core.reader)
@@ -56,8 +58,8 @@ class GovernanceLog:
         self.upgrades = Upgrades(core, self.ledger, self.members, self.reconfiguration)
         for application in (self.members, self.reconfiguration, self.upgrades, Probe()):
             self.register(application)
-        self.is_copy = False
-        """Set by the node if its store was restored or copied."""
+        self.is_copy = is_copy
+        """Whether the node's store was restored or copied."""
         self._version = 0
 
     def register(self, application: Application) -> None:

@@ -1,4 +1,4 @@
-"""Runs the governance log as an extension of the peer."""
+"""Runs the governance log as a component of the peer."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation
-from hive.protocol.commands import ExtensionAnswer, ExtensionCommand
+from hive.protocol.commands import Answer, Command
+from hive.protocol.component import Component, Cost
 from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.anchoring import Anchoring
@@ -19,18 +20,19 @@ from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.storage import SignRequest
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, Store
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Sign, Token
+from hive.protocol.refusals import Refusal
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
+from hive.wire.version import EXTENSIONS
 
 SIGNING_COUNT_MAX: Final = 1_024
 
 
 @dataclass(frozen=True, slots=True)
-class Propose(ExtensionCommand):
+class Propose(Command):
     """Proposes a command and waits until this node has applied it."""
 
     kind: str
@@ -38,19 +40,19 @@ class Propose(ExtensionCommand):
 
 
 @dataclass(frozen=True, slots=True)
-class ReadIndex(ExtensionCommand):
+class ReadIndex(Command):
     """Waits until this node has applied every entry certified before now."""
 
 
 @dataclass(frozen=True, slots=True)
-class SubmitCharter(ExtensionCommand):
+class SubmitCharter(Command):
     """Enables the log, changes its voters or resets it. `untrusted` is a `SignedCharter`."""
 
     untrusted: bytes
 
 
 @dataclass(frozen=True, slots=True)
-class RestoreLog(ExtensionCommand):
+class RestoreLog(Command):
     """Applies a page of an archived log and waits until it is stored. An empty page is the end."""
 
     untrusted_charter: bytes
@@ -58,30 +60,30 @@ class RestoreLog(ExtensionCommand):
 
 
 @dataclass(frozen=True, slots=True)
-class TransferLeadership(ExtensionCommand):
+class TransferLeadership(Command):
     """Starts a handover if this node leads; without a target, to the most up-to-date voter."""
 
     target: PeerId | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class RequestClose(ExtensionCommand):
+class RequestClose(Command):
     """Asks the leader to move the frontier past a time, without waiting for it."""
 
     at_ms: int
 
 
 @dataclass(frozen=True, slots=True)
-class Decided(ExtensionAnswer):
+class Decided(Answer):
     """The answer to each of these commands."""
 
     outcome: Outcome
 
 
-class Governance(Extension):
+class Governance(Component):
     """Translates between the peer's events and effects and those of the log."""
 
-    name = "governance"
+    version = EXTENSIONS
     frames = m.FRAMES
     commands = (Propose, ReadIndex, SubmitCharter, RestoreLog, TransferLeadership, RequestClose)
 
@@ -91,10 +93,12 @@ class Governance(Extension):
         config: GovernanceConfig,
         pins: StreamPins,
         admit_records: Callable[[tuple[bytes, ...], PeerId | None, Now], Effects],
+        *,
+        is_copy: bool = False,
     ) -> None:
         super().__init__(core)
         self._pins, self._admit_records = pins, admit_records
-        self.log = GovernanceLog(core, config, self._admit)
+        self.log = GovernanceLog(core, config, self._admit, is_copy=is_copy)
         self.members = self.log.members
         self.anchoring = Anchoring(self.log)
         self.log.register(self.anchoring)
@@ -117,7 +121,7 @@ class Governance(Extension):
         protocol = self.log.ledger.protocol
         return protocol > self.version and not self.core.contacts.speaks(peer, protocol)
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         match message:
             case m.Update():
                 signatures = [each.certificate for each in message.entries]
@@ -160,7 +164,7 @@ class Governance(Extension):
             self.log.receive(sender, message, now)
         return self._advance(now)
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         def done(outcome: Outcome) -> None:
             self._effects.append(Reply(request, Decided(outcome)))
 
@@ -215,7 +219,7 @@ class Governance(Extension):
         self.log.storage.stored()
         return self._advance(now)
 
-    def store_failed(self, token: Token, now: Now) -> Effects:
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         if token == self._writing:
             self.log.storage.failed(now.monotonic_us + self.log.config.retry_us)
         return []
@@ -233,7 +237,7 @@ class Governance(Extension):
         progress = self.log.ledger.version, self.log.requests.finished_count
         if progress != self._reported:
             self._reported = progress
-            self._pins.keep(self.name, self._needed_peers())
+            self._pins.keep(self, self._needed_peers())
             effects += [effect for listener in self.listeners for effect in listener(now)]
         if writes:
             self._writing = self.core.tokens.fresh()
@@ -252,4 +256,4 @@ class Governance(Extension):
     def _sign(self, request: SignRequest) -> Effects:
         token = self.core.tokens.fresh()
         self._signing.put(token, request)
-        return [self.core.sign(self.name, Sign(token, request.label, request.digest))]
+        return [self.core.sign(self, Sign(token, request.label, request.digest))]

@@ -76,7 +76,12 @@ class Discovery:
     """One peer's DHT state machine. The module docstring gives its rules."""
 
     def __init__(
-        self, own: PeerId, config: DiscoveryConfig, key_book: KeyBook, stream: Stream
+        self,
+        own: PeerId,
+        config: DiscoveryConfig,
+        key_book: KeyBook,
+        stream: Stream,
+        contact_of: Callable[[PeerId], Contact | None] = lambda peer: None,
     ) -> None:
         self.table = Table(own, config)
         self.counts = Counts()
@@ -86,13 +91,21 @@ class Discovery:
         self._stream = stream
         self._rpc: Rpc[Purpose] = Rpc(config, stream)
         self._verifications = Verifications(config)
-        self._service = Service(own, config, self.table, key_book, self._verifications, stream)
+        self._service = Service(
+            own, config, self.table, key_book, self._verifications, stream, contact_of
+        )
+        self._publications = Publications(config, stream)
         self._queries = Queries(
-            own, config, self.table, self._rpc, key_book, self._verifications, self._service
+            own,
+            config,
+            self.table,
+            self._rpc,
+            key_book,
+            self._verifications,
+            self._service,
+            self._publications.started,
         )
         self._probing: dict[PeerId, None] = {}
-        self._publications = Publications(config, stream)
-        self._queries.publishing = self._publications.started
         self._refresh_at: int | None = None
         self._sweep_at: int | None = None
         self.deadline: MonotonicUs | None = None
@@ -106,13 +119,6 @@ class Discovery:
             self._sweep_at,
             self._publications.deadline,
         )
-
-    def set_contact_fallback(self, contact_of: Callable[[PeerId], Contact | None]) -> None:
-        """Sets a fallback that finds contacts by id which the routing table has no room for.
-
-        A request for exactly that id is then answered with the contact.
-        """
-        self._service.contact_of = contact_of
 
     @property
     def finished_count(self) -> int:

@@ -182,6 +182,7 @@ class Queries:
         key_book: KeyBook,
         verifications: Verifications,
         service: Service,
+        publishing: Callable[[Opened, Now, int], None],
     ) -> None:
         self._own = own
         self._config = config
@@ -198,7 +199,7 @@ class Queries:
         """Searches waiting for the address from the contact that named the peer, or for its
         handshake.
         """
-        self.publishing: Callable[[Opened, Now, int], None] = lambda opened, now, count: None
+        self.publishing = publishing
         """Called with the size of the table when the lookup of a publication starts."""
         self.has_joined = False
         self.finished_count = 0

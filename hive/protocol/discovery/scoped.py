@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.events import (
     ContactDied,
     ContactVerified,
@@ -62,11 +63,17 @@ class ScopedDiscovery(Discovery):
     """One admissible set's DHT."""
 
     def __init__(
-        self, own: PeerId, config: DiscoveryConfig, key_book: KeyBook, stream: Stream, scope: Scope
+        self,
+        own: PeerId,
+        config: DiscoveryConfig,
+        key_book: KeyBook,
+        stream: Stream,
+        scope: Scope,
+        contact_of: Callable[[PeerId], Contact | None] = lambda peer: None,
     ) -> None:
         room = min(config.answer_bytes_max, DiscoveryConfig().answer_bytes_max - TAG_BYTES)
         config = replace(config, answer_bytes_max=room)
-        super().__init__(own, config, key_book, stream)
+        super().__init__(own, config, key_book, stream, contact_of)
         self._scope = scope
         self._tag = scope.tag
 

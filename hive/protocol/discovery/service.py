@@ -119,6 +119,7 @@ class Service:
         key_book: KeyBook,
         verifications: Verifications,
         stream: Stream,
+        contact_of: Callable[[PeerId], Contact | None] = lambda peer: None,
     ) -> None:
         self._config = config
         self._table = table
@@ -126,7 +127,7 @@ class Service:
         self._verifications = verifications
         self._stream = stream
         self.store = RecordStore(own, config)
-        self.contact_of: Callable[[PeerId], Contact | None] = lambda peer: None
+        self.contact_of = contact_of
         """Finds a contact by id that the routing table has no room for."""
 
     def handle(self, sender: PeerId, request: Request, now: Now) -> Send | Verify:

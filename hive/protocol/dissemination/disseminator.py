@@ -34,6 +34,7 @@ from hive.protocol.dissemination.events import (
     ViewEffect,
 )
 from hive.protocol.dissemination.messages import CELL, RING, VIEW_MESSAGES, Graft, IHave, Prune
+from hive.protocol.dissemination.payloads import Payload
 from hive.protocol.dissemination.plumtree import PlumTree
 from hive.protocol.dissemination.views import PartialView
 from hive.protocol.machine import Received, Send, Ticked, earliest
@@ -58,27 +59,38 @@ class Disseminator:
         interest: Sequence[str],
         may: Admissible,
         seed: bytes,
+        *,
+        speaks_for: Callable[[PeerId], bool] = lambda peer: True,
+        announced: Callable[[PeerId, tuple[str, ...]], tuple[str, ...]] | None = None,
+        is_shared: Callable[[str], bool] = lambda namespace: True,
+        is_durable: Callable[[Payload], bool] = lambda payload: True,
     ) -> None:
         self._config = config
         self._own = own
         self.interest = summed(tuple(interest))
         """The prefixes that this node itself wants."""
-        self.speaks_for: Callable[[PeerId], bool] = lambda peer: True
+        self.speaks_for = speaks_for
         """Whether this node, as a super-peer, also subscribes to that cell member's prefixes."""
         self._wanted = self.interest
-        self.announced: Callable[[PeerId, tuple[str, ...]], tuple[str, ...]]
-        self.announced = lambda peer, wanted: tuple(
-            prefix for prefix in wanted if may(peer, prefix, ())
+        self.announced = announced or (
+            lambda peer, wanted: tuple(prefix for prefix in wanted if may(peer, prefix, ()))
         )
         """Which of the wanted prefixes a neighbour is told."""
-        self.is_shared: Callable[[str], bool] = lambda namespace: True
+        self.is_shared = is_shared
         """Whether every organisation may relay a namespace."""
         self.pinned: dict[PeerId, None] = {}
         self._layers: dict[PeerId, int] = {}
         self.cell = PartialView(config.cell, CELL, own, place, Stream(seed, "cell view", own))
         self.ring = PartialView(config.ring, RING, own, place, Stream(seed, "ring view", own))
         self.tree = PlumTree(
-            config.tree, own, place.region, self, may, self.wants, Stream(seed, "trees", own)
+            config.tree,
+            own,
+            place.region,
+            self,
+            may,
+            self.wants,
+            Stream(seed, "trees", own),
+            is_durable,
         )
         self._withholding_check_at: MonotonicUs | None = None
         self.deadline: MonotonicUs | None = None

@@ -85,6 +85,7 @@ class PlumTree:
         may: Admissible,
         wants: Callable[[str], bool],
         stream: Stream,
+        is_durable: Callable[[Payload], bool] = lambda payload: True,
     ) -> None:
         self._config = config
         self._own = own
@@ -95,7 +96,7 @@ class PlumTree:
         self._crossing_wait_us = stream.below(config.crossing_wait_us + 1)
         self.links: dict[PeerId, Link] = {}
         self.payloads = Payloads(config)
-        self.is_durable: Callable[[Payload], bool] = lambda payload: True
+        self.is_durable = is_durable
         self.missing = Missing(config)
         self.trees = Trees(config, views)
         self.counts = Counts()

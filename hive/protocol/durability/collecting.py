@@ -12,7 +12,8 @@ from typing import Final
 
 from hive.memory.copies import LMDB, LOCAL, Copy, copies_needed, shortfall
 from hive.memory.storage_receipts import PAGE_COUNT, SignedReceipt, StorageReceipt
-from hive.protocol.commands import ExtensionCommand
+from hive.protocol.commands import Command
+from hive.protocol.component import Component
 from hive.protocol.connections.pins import StreamPins
 from hive.protocol.core import Core, Effects
 from hive.protocol.dissemination.disseminator import Disseminator
@@ -20,13 +21,13 @@ from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
 from hive.protocol.durability.placement import Placement, required_classes
 from hive.protocol.durability.signing import ReceiptSigner, WantReceipt
 from hive.protocol.events import Reply, RequestId
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.machine import Check, Token, Verify, earliest
+from hive.protocol.machine import Check, Token, earliest
 from hive.protocol.messages import Deltas, WantRecords
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
+from hive.wire.version import EXTENSIONS
 
 SPARE_COUNT: Final = 2
 RETRY_US: Final = SECOND_US // 2
@@ -51,20 +52,25 @@ class _Wait:
     targets: list[PeerId] = field(default_factory=list)
 
 
-class ReceiptCollector(Extension):
+class ReceiptCollector(Component):
     """Answers `AwaitDurable`."""
 
-    name = "receipt-collector"
+    version = EXTENSIONS
     frames = (SignedReceipt,)
     commands = (AwaitDurable,)
 
     def __init__(
-        self, core: Core, placement: Placement, pins: StreamPins, gossip: Disseminator
+        self,
+        core: Core,
+        placement: Placement,
+        pins: StreamPins,
+        gossip: Disseminator,
+        copied: Callable[[StorageReceipt, Copy], None],
     ) -> None:
         super().__init__(core)
         self.placement, self._pins, self._gossip = placement, pins, gossip
         self.signer = ReceiptSigner(core, placement, gossip.wants, self._count)
-        self.copied: Callable[[StorageReceipt, Copy], None] = lambda receipt, copy: None
+        self.copied = copied
         """Told of each receipt that counts."""
         self._waits: dict[Token, _Wait] = {}
         self._verifying: BoundedMap[Token, SignedReceipt] = BoundedMap(WAIT_COUNT_MAX)
@@ -75,7 +81,7 @@ class ReceiptCollector(Extension):
     def deadline(self) -> MonotonicUs | None:
         return earliest(self._unpin_at_us, *[each.retry_at_us for each in self._waits.values()])
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, AwaitDurable)
         return self.collect(command, now, lambda answer: [Reply(request, answer)])
 
@@ -100,7 +106,7 @@ class ReceiptCollector(Extension):
         if self._unpin_at_us is not None and self._unpin_at_us <= now.monotonic_us:
             self._unpin_at_us = None
             self._pinned.clear()
-            self._pins.keep(self.name, ())
+            self._pins.keep(self, ())
         return effects
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
@@ -112,7 +118,7 @@ class ReceiptCollector(Extension):
         for peer in peers:
             self._pinned.put(peer, None)
         self._unpin_at_us = now.monotonic_us + PIN_US
-        self._pins.keep(self.name, sorted(peer for peer, _ in self._pinned.items()))
+        self._pins.keep(self, sorted(peer for peer, _ in self._pinned.items()))
 
     def shares(self, peer: PeerId, namespace: str) -> bool:
         """Whether a connected peer has said that it subscribes to the namespace."""
@@ -170,7 +176,7 @@ class ReceiptCollector(Extension):
         token, key = core.tokens.fresh(), chain.key
         self._verifying.put(token, message)
         check = Check(key.algorithm, key.octets, receipt.LABEL, receipt.subject, message.signature)
-        return [Verify(core.tokens.route(self.name, token), (check,))]
+        return [core.verify(self, token, (check,))]
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
         signed = self._verifying.pop(token)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hive.memory.storage_receipts import SignedReceipt
-from hive.protocol.commands import BackgroundCommand, ExtensionAnswer
+from hive.protocol.commands import Answer, BackgroundCommand
 from hive.wire.ids import DeltaId
 
 
@@ -31,7 +31,7 @@ class AwaitDurable(BackgroundCommand):
 
 
 @dataclass(frozen=True, slots=True)
-class Durable(ExtensionAnswer):
+class Durable(Answer):
     """The receipts meet every class."""
 
     classes: tuple[str, ...]
@@ -39,7 +39,7 @@ class Durable(ExtensionAnswer):
 
 
 @dataclass(frozen=True, slots=True)
-class NotDurable(ExtensionAnswer):
+class NotDurable(Answer):
     """The wait ended first. The deltas stay stored and keep replicating."""
 
     reason: str

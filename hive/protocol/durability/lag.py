@@ -16,14 +16,14 @@ from hive.memory.copies import LMDB, Copy, shortfall
 from hive.memory.log import Head
 from hive.memory.storage_receipts import ID, PAGE_COUNT, Ids, StorageReceipt
 from hive.protocol import refusals
-from hive.protocol.commands import Declined, Done, ExtensionCommand
+from hive.protocol.commands import Command, Declined, Done
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Effects
 from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.commands import CheckWrite, MeasureLag
 from hive.protocol.durability.own_logs import OwnLogs
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.events import Reply, RequestId
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import earliest
 from hive.protocol.messages import IDS_PER_CHECK
@@ -32,6 +32,7 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_wal
 from hive.wire.codec import Array
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 from hive.wire.schema import Record, record
+from hive.wire.version import EXTENSIONS
 
 LOG_COUNT_MAX: Final = 131_072
 SAMPLED_COUNT_MAX: Final = 4_096
@@ -67,10 +68,10 @@ class Backlog(NamedTuple):
     lag_ms: int
 
 
-class LagMonitor(Extension):
+class LagMonitor(Component):
     """Answers `CheckWrite` and `MeasureLag`. It is silent unless one of them is issued."""
 
-    name = "lag"
+    version = EXTENSIONS
     frames = (WantLogHeads, LogHeads)
     commands = (CheckWrite, MeasureLag)
 
@@ -79,7 +80,6 @@ class LagMonitor(Extension):
         super().__init__(collector.core)
         self._collector, self._placement = collector, collector.placement
         self._logs = OwnLogs(self.core)
-        collector.copied = self._receipt_counted
         self._confirmed: BoundedMap[tuple[Digest, bool], int] = BoundedMap(LOG_COUNT_MAX)
         """By log, and by whether only other regions count."""
         self._waiting: dict[RequestId, tuple[str, int]] = {}
@@ -155,11 +155,11 @@ class LagMonitor(Extension):
             for key in ((header.chain, False), (header.chain, region != own.region)):
                 self._confirmed.put(key, max(header.sequence, self._confirmed.get(key) or 0))
 
-    def _receipt_counted(self, receipt: StorageReceipt, copy: Copy) -> None:
+    def receipt_counted(self, receipt: StorageReceipt, copy: Copy) -> None:
         if (copy.node, copy.backend) != (self.core.own.inception, LMDB):
             self._confirm(receipt.ids[-1], copy.region)
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         if isinstance(command, MeasureLag):
             self._unanswered.clear()
             self._waiting[request] = "", now.monotonic_us + PROBE_US
@@ -257,7 +257,7 @@ class LagMonitor(Extension):
             self._collector.pin([p for p in useful if p not in core.connected][:1], now)
         return list(core.stream.sample(ready, PROBED_COUNT))
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return 1 + PAGE_COUNT // IDS_PER_CHECK, 0
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:

@@ -10,12 +10,12 @@ from hive.memory.copies import LMDB
 from hive.memory.delta import commitment_of
 from hive.memory.log import State
 from hive.memory.storage_receipts import Ids, Namespace, SignedReceipt, StorageReceipt
-from hive.protocol.commands import Done, ExtensionCommand
+from hive.protocol.commands import Command, Done
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.durability.commands import BackendCommitted
 from hive.protocol.durability.placement import Placement
 from hive.protocol.events import Reply, RequestId
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
 from hive.protocol.machine import Sign, Token
 from hive.trust.capability import NAME_BYTES_MAX
@@ -23,6 +23,7 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.codec import Array, Fields, Text
 from hive.wire.ids import DeltaId, PeerId
 from hive.wire.schema import Record, record
+from hive.wire.version import EXTENSIONS
 
 BACKEND_COUNT_MAX: Final = 4
 WATCH_COUNT_MAX: Final = 1_024
@@ -64,10 +65,10 @@ class _Watch:
     signed_for: list[str] = field(default_factory=list)
 
 
-class ReceiptSigner(Extension):
+class ReceiptSigner(Component):
     """Answers other nodes, and this node's own collector."""
 
-    name = "receipt-signer"
+    version = EXTENSIONS
     frames = (WantReceipt, NotSubscribed, Backends)
     commands = (BackendCommitted,)
 
@@ -85,7 +86,7 @@ class ReceiptSigner(Extension):
         self._signing: BoundedMap[Token, tuple[PeerId, StorageReceipt]]
         self._signing = BoundedMap(WATCH_COUNT_MAX)
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return (1 + len(message.ids) // 4 if isinstance(message, WantReceipt) else 1), 0
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
@@ -93,7 +94,7 @@ class ReceiptSigner(Extension):
         own = self._placement.backends.get(self.core.own.peer)
         return self.send(peer, Backends(own)) if own else []
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, BackendCommitted)
         assert command.backend != LMDB
         core, effects = self.core, Effects()
@@ -162,7 +163,7 @@ class ReceiptSigner(Extension):
                 receipt = StorageReceipt(core.own.record, backend, zone, name, wanted.ids, at_ms)
                 token = core.tokens.fresh()
                 self._signing.put(token, (asker, receipt))
-                effects.append(core.sign(self.name, Sign(token, receipt.LABEL, receipt.subject)))
+                effects.append(core.sign(self, Sign(token, receipt.LABEL, receipt.subject)))
         if len(watch.signed_for) > len(self.backends):
             self._watches.pop((asker, wanted))
         return effects

@@ -260,14 +260,19 @@ class Budgets:
     `spared` is this node, which is never penalised: a faulty bundle is not its importer's fault.
     """
 
-    def __init__(self, config: BudgetConfig, spared: PeerId | None = None) -> None:
+    def __init__(
+        self,
+        config: BudgetConfig,
+        spared: PeerId | None = None,
+        home_of: Callable[[PeerId], Home | None] = lambda peer: None,
+    ) -> None:
         self._config = config
         self._spared = spared
         self._peers = _Accounts(config, 1)
         self._orgs = _Accounts(config, config.org_multiple)
         self._subnets = _Accounts(config, config.subnet_multiple)
         self._newly_shunned: list[PeerId] = []
-        self.home_of: Callable[[PeerId], Home | None] = lambda peer: None
+        self.home_of = home_of
         """Returns a peer's organisation and subnet, or None if it is not a contact."""
 
     @property

@@ -12,12 +12,12 @@ from enum import IntEnum
 from typing import Annotated, Final, Protocol
 
 from hive.memory.log import Held, State
-from hive.protocol.commands import ExtensionAnswer, ExtensionCommand
+from hive.protocol.commands import Answer, Command
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.machine import Check, Sign, Token, Verify, earliest
+from hive.protocol.machine import Check, Sign, Token, earliest
 from hive.protocol.ports import StoreReader, is_dropped
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.chain import Chain
@@ -26,6 +26,7 @@ from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.codec import Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId
 from hive.wire.schema import Record, record
+from hive.wire.version import EXTENSIONS
 
 IN_FLIGHT_MAX: Final = 1_024
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
@@ -78,7 +79,7 @@ class ErasureReport(Record):
 
 
 @dataclass(frozen=True, slots=True)
-class AskHolder(ExtensionCommand):
+class AskHolder(Command):
     """Asks one node, which may be this one, about a stored delta."""
 
     peer: PeerId
@@ -87,7 +88,7 @@ class AskHolder(ExtensionCommand):
 
 
 @dataclass(frozen=True, slots=True)
-class HolderAnswer(ExtensionAnswer):
+class HolderAnswer(Answer):
     """`state` is a `Progress` in lower case or why there is none. A receipt has been verified."""
 
     state: str
@@ -109,27 +110,26 @@ def erasable(reader: StoreReader, id: DeltaId) -> Held | None:
 class Pins(Protocol):
     """Opens streams to peers that are not gossip neighbours."""
 
-    def keep(self, owner: str, peers: Iterable[PeerId]) -> None:
+    def keep(self, owner: object, peers: Iterable[PeerId]) -> None:
         """Replaces the peers that `owner` needs streams to."""
 
 
-class ErasureReceipts(Extension):
+class ErasureReceipts(Component):
     """Both sides of the exchange."""
 
-    name = "erasure"
+    version = EXTENSIONS
     frames = (ErasureQuery, ErasureReport)
     commands = (AskHolder,)
 
-    def __init__(self, core: Core, pins: Pins) -> None:
+    def __init__(self, core: Core, pins: Pins, on_disk: Callable[[Held], Progress]) -> None:
         super().__init__(core)
-        self.on_disk: Callable[[Held], Progress] = lambda held: Progress.PENDING
-        """Set by the node, which knows the files."""
+        self.on_disk = on_disk
         self._pins = pins
         self._asking: dict[RequestId, tuple[AskHolder, int]] = {}
         self._verifying: dict[RequestId, HolderAnswer] = {}
         self._signing: BoundedMap[Token, tuple[PeerId, ErasureReceipt]] = BoundedMap(IN_FLIGHT_MAX)
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return 1, int(isinstance(message, ErasureQuery))
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
@@ -156,7 +156,7 @@ class ErasureReceipts(Extension):
 
     # Asking.
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, AskHolder)
         if len(self._asking) >= IN_FLIGHT_MAX:
             return [Reply(request, HolderAnswer("no_answer"))]
@@ -187,7 +187,7 @@ class ErasureReceipts(Extension):
         self._verifying[request] = HolderAnswer(state, receipt, report.signature, signer)
         key = signer.key
         check = Check(key.algorithm, key.octets, receipt.LABEL, receipt.id, report.signature)
-        return [Verify(core.tokens.route(self.name, Token(request)), (check,))]
+        return [core.verify(self, Token(request), (check,))]
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
         request = RequestId(token)
@@ -212,7 +212,7 @@ class ErasureReceipts(Extension):
         return [Reply(request, answer)]
 
     def _pin(self) -> None:
-        self._pins.keep(self.name, [ask.peer for ask, _ in self._asking.values()])
+        self._pins.keep(self, [ask.peer for ask, _ in self._asking.values()])
 
     # Answering.
 
@@ -232,7 +232,7 @@ class ErasureReceipts(Extension):
         at_ms, token = now.wall_us // MILLISECOND_US, core.tokens.fresh()
         receipt = ErasureReceipt(core.federation, core.own.inception, query.target, at_ms)
         self._signing.put(token, (sender, receipt))
-        return [core.sign(self.name, Sign(token, receipt.LABEL, receipt.id))]
+        return [core.sign(self, Sign(token, receipt.LABEL, receipt.id))]
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         if (waiting := self._signing.pop(token)) is None or not signature:

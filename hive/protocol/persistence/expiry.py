@@ -53,7 +53,6 @@ class Expiry:
     def __init__(self, core: Core, config: ExpiryConfig) -> None:
         self._core = core
         self._config = config
-        self._now: Now | None = None
         self._sweep_at = 0
         self.has_backlog = False
         """Whether the last sweep was cut short."""
@@ -66,17 +65,17 @@ class Expiry:
         self._deadlines_at = 0
 
     def now_is(self, now: Now) -> None:
-        """Sets the time by which expiry is judged."""
-        self._now = now
+        """Advances the clock for a read that happens outside the peer's events."""
+        self._core.now = now
 
     @property
     def wall_us(self) -> int:
         """The time of the current event; 0 before the first."""
-        return self._now.wall_us if self._now else 0
+        return self._core.now.wall_us if self._core.now else 0
 
     def is_past(self, at_ms: int) -> bool:
         """Whether `at_ms` has passed. Always False while the local clock is not trusted."""
-        now = self._now
+        now = self._core.now
         return (
             now is not None and at_ms * MILLISECOND_US <= now.wall_us and self._is_clock_good(now)
         )
@@ -94,9 +93,9 @@ class Expiry:
     def expired_up_to_ms(self, namespace: str) -> int:
         """The newest signed time in a namespace for which `has_ended` holds; 0 if none."""
         life_us = self._life_us(namespace)
-        if not life_us or self._now is None or not self._is_clock_good(self._now):
+        if not life_us or self._core.now is None or not self._is_clock_good(self._core.now):
             return 0
-        return max(0, (self._now.wall_us - life_us) // MILLISECOND_US)
+        return max(0, (self._core.now.wall_us - life_us) // MILLISECOND_US)
 
     def _is_over(self, header: Header) -> bool:
         life_ms = self._core.access.rules.retention_ms(header.namespace)
@@ -114,7 +113,7 @@ class Expiry:
 
         While the clock is not trusted, all bodies are stored, so the sweep position is reset.
         """
-        if self._reached and self._now is not None and not self._is_clock_good(self._now):
+        if self._reached and self._core.now is not None and not self._is_clock_good(self._core.now):
             self.begin_again()
         settled: list[Write] = []
         for write in writes:

@@ -18,8 +18,8 @@ from typing import Annotated, Final
 
 from hive.memory.delta import Delta
 from hive.memory.log import State
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
-from hive.protocol.extension import Extension
 from hive.protocol.ingress.outcomes import Output, StoreWrites
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.messages import ID_COUNT_MAX, IDS_PER_CHECK
@@ -29,6 +29,7 @@ from hive.wire.codec import Array, Octets
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import DIGEST_BYTES, DeltaId, PeerId, RecordId
 from hive.wire.schema import Record, record
+from hive.wire.version import EXTENSIONS
 
 DISPUTED_COUNT_MAX: Final = 1_024
 
@@ -41,10 +42,10 @@ class AlreadyErased(Record):
     ids: Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), ID_COUNT_MAX)]
 
 
-class LegacyForgets(Extension):
+class LegacyForgets(Component):
     """Sends and judges `AlreadyErased`."""
 
-    name = "legacy-forgets"
+    version = EXTENSIONS
     frames = (AlreadyErased,)
 
     def __init__(self, core: Core, dispatch: Callable[[Sequence[Output], Now], Effects]) -> None:
@@ -69,7 +70,7 @@ class LegacyForgets(Extension):
         forgets = self.core.reader.forgets_of(delta.id)
         return any(not each.org and each.author != delta.header.author for each in forgets)
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         assert isinstance(message, AlreadyErased)
         return 1 + len(message.ids) // IDS_PER_CHECK, 0
 

@@ -43,10 +43,8 @@ class RecordRetention:
         self._recent: SharedMap[RecordId, Signed[Record]] = SharedMap(
             LATE_COUNT_MAX, LATE_BYTES_MAX
         )
-        if core.trust.stored is not None:
-            core.trust.on_drop = self._dropped
 
-    def _dropped(self, org: bytes, signed: Signed[Record]) -> None:
+    def dropped(self, org: bytes, signed: Signed[Record]) -> None:
         """A delta that cites the record may be between its checks and the store."""
         if signed.id not in self._kept:
             self._recent.pop(signed.id)

@@ -15,8 +15,9 @@ from hive.memory.fork import parse_fork_untrusted
 from hive.memory.log import State
 from hive.memory.run import Run
 from hive.protocol.commands import Declined
+from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
-from hive.protocol.events import Effect, IssuersChanged, Reply, SignAs, Store
+from hive.protocol.events import Effect, IssuersChanged, Reply, RequestId, SignAs, Store
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import size_of, size_of_body
 from hive.protocol.machine import Token, Verify
@@ -37,6 +38,7 @@ from hive.protocol.ports import (
     Write,
 )
 from hive.protocol.reconciliation.digests import leaf_of
+from hive.protocol.refusals import Refusal
 from hive.protocol.state.log_cuts import BIT_COUNT, CUTS_META
 from hive.protocol.state.rule_table import REGIONS_META
 from hive.protocol.state.withdrawn import WITHDRAWAL_META
@@ -56,15 +58,19 @@ Change: TypeAlias = tuple[str, Hlc | None]
 """A namespace, and the timestamp at which something changed in it (None: anywhere)."""
 
 
-class WriteQueue:
+class WriteQueue(Component):
     """A peer's writes that are not durable yet."""
 
+    version = ANY_VERSION
+
     def __init__(self, core: Core, config: ExpiryConfig, leaves: RecordRetention) -> None:
-        self._core = core
+        super().__init__(core)
         self.expiry = Expiry(core, config)
         self.cut_off = CutOffKeeper(core, config, self.expiry)
         self._affected: dict[Token, tuple[DeltaId, ...]] = {}
-        self._records = leaves
+        self.leaves = leaves
+        self._requests: dict[Token, RequestId] = {}
+        """Commands whose reply follows a store. The driver bounds how many are open."""
         self._changes: dict[Token, tuple[Change, ...]] = {}
         self._merged: dict[Token, tuple[Token, ...]] = {}
         self._retry_writes: dict[Token, tuple[Write, ...]] = {}
@@ -92,24 +98,24 @@ class WriteQueue:
 
     def store(self, token: Token, writes: tuple[Write, ...]) -> Store:
         """Builds a `Store`, with the records, notes and expiries that the writes require."""
-        return self._store(token, self._core.pending.cuts.without_put_off(writes))
+        return self._store(token, self.core.pending.cuts.without_put_off(writes))
 
     def _store(self, token: Token, writes: tuple[Write, ...]) -> Store:
         writes = self.cut_off.keeping(self.expiry.settle(writes))
         if affected := self.cut_off.affected_by(writes):
             self._affected[token] = affected
-        brought = self._records.under(writes)
+        brought = self.leaves.under(writes)
         self._changes[token] = self._changed_by(writes)
         self._release(writes, token)
-        writes += self._core.quotas.given()
-        if [header for header in _headers_in(writes) if self._core.access.rules.add_header(header)]:
-            writes += (self._core.access.rules.signed_regions_write(),)
+        writes += self.core.quotas.given()
+        if [header for header in _headers_in(writes) if self.core.access.rules.add_header(header)]:
+            writes += (self.core.access.rules.signed_regions_write(),)
         duties = tuple(filter(_must_retry, writes))
         if brought:
             self._added_records[token] = brought
         if duties:
-            self._retry_writes[token] = self._records.under(duties) + duties
-        self._core.pending.cuts.begin(token, writes)
+            self._retry_writes[token] = self.leaves.under(duties) + duties
+        self.core.pending.cuts.begin(token, writes)
         return Store(token, brought + writes)
 
     def _changed_by(self, writes: Sequence[Write]) -> tuple[Change, ...]:
@@ -125,7 +131,7 @@ class WriteQueue:
                 case PutRun():
                     leaves |= _leaves_of(write.run)
                 case PutForget():
-                    target = self._core.pending.delta(write.forget.target)
+                    target = self.core.pending.delta(write.forget.target)
                     if target is not None:
                         header = target.header
                         leaves[header.namespace, leaf_of(header.hlc)] = header.stamp
@@ -133,7 +139,7 @@ class WriteQueue:
                     name = parse_fork_untrusted(write.proof).first.header.namespace
                     forked[write.chain] = name
                     changes[name, None] = None
-                case Truncate(chain=chain) if self._core.pending.cuts.is_closed(chain):
+                case Truncate(chain=chain) if self.core.pending.cuts.is_closed(chain):
                     leaves |= self._leaves_above(write)
                 case Truncate(chain=chain):
                     names = (forked[chain],) if chain in forked else self._cut_in(chain)
@@ -144,16 +150,16 @@ class WriteQueue:
         return tuple(changes)
 
     def _leaves_above(self, bit: Truncate) -> dict[tuple[str, int], Hlc]:
-        page = self._core.reader.chain_slice(bit.chain, bit.last_sequence + 1, BIT_COUNT)
+        page = self.core.reader.chain_slice(bit.chain, bit.last_sequence + 1, BIT_COUNT)
         headers = [held.delta.header for held in page]
         return {(header.namespace, leaf_of(header.hlc)): header.stamp for header in headers}
 
     def _cut_in(self, chain: Digest) -> tuple[str, ...]:
         """The namespace of a log being cut, or all namespaces if its head is gone."""
-        head = self._core.reader.head(chain) or self._core.pending.head(chain)
-        return (head.namespace,) if head is not None else self._core.reader.namespaces()
+        head = self.core.reader.head(chain) or self.core.pending.head(chain)
+        return (head.namespace,) if head is not None else self.core.reader.namespaces()
 
-    def in_one(self, effects: Effects) -> Effects:
+    def merge_stores(self, effects: Effects) -> Effects:
         """Merges an event's `Store` effects into one, after the effects that do not depend on it.
 
         The driver submits a second store only when the first is durable, so a later event's writes
@@ -167,7 +173,7 @@ class WriteQueue:
         rest = [e for e in effects if not isinstance(e, Store) and not _is_independent_of_store(e)]
         if len(stores) == 1:
             return [*first, stores[0], *rest]
-        token = self._core.tokens.fresh()
+        token = self.core.tokens.fresh()
         self._merged[token] = tuple(store.token for store in stores)
         writes = tuple(write for store in stores for write in store.writes)
         return [*first, Store(token, writes), *rest]
@@ -179,11 +185,23 @@ class WriteQueue:
             self._cut_token = None if token == self._cut_token else self._cut_token
             self._retry_writes.pop(token, None)
             self.cut_off.stored(self._affected.pop(token, ()))
-            self._records.stored(self._added_records.pop(token, ()))
+            self.leaves.stored(self._added_records.pop(token, ()))
             self._sweeps.pop(token, None)
             done.append((token, self._changes.pop(token, ())))
         self._end_erasing({token: None for token, _ in done})
         return done
+
+    def decline_on_failure(self, token: Token, request: RequestId) -> None:
+        """Declines a command if this store fails, because the driver then drops its reply."""
+        self._requests[token] = request
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        self._requests.pop(token, None)
+        return []
+
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        request = self._requests.pop(token, None)
+        return [] if request is None else [Reply(request, Declined(refusal))]
 
     def _end_erasing(self, tokens: Container[Token]) -> None:
         if self._erased:
@@ -204,7 +222,7 @@ class WriteQueue:
             self._changes.pop(token, None)
             self._sweeps.pop(token, None)
             self._affected.pop(token, None)
-            self._records.refused(self._added_records.pop(token, ()))
+            self.leaves.refused(self._added_records.pop(token, ()))
             self._retries += self._retry_writes.pop(token, ())
         self._end_erasing(tokens)
         self._is_miscounted = True
@@ -212,10 +230,10 @@ class WriteQueue:
 
     def cut_on(self) -> Effects:
         """Stores the next batch of deferred cuts, once the previous one is durable."""
-        cuts = self._core.pending.cuts
+        cuts = self.core.pending.cuts
         if self._cut_token is not None or not (bits := cuts.next_bits()):
             return []
-        self._cut_token = self._core.tokens.fresh()
+        self._cut_token = self.core.tokens.fresh()
         return [self._store(self._cut_token, (*bits, cuts.note()))]
 
     def after_commit(self) -> Effects:
@@ -223,19 +241,19 @@ class WriteQueue:
         return [*self._store_any(self.cut_off.consequences()), *self.cut_on()]
 
     def _store_any(self, writes: tuple[Write, ...]) -> Effects:
-        return [self.store(self._core.tokens.fresh(), writes)] if writes else []
+        return [self.store(self.core.tokens.fresh(), writes)] if writes else []
 
     # Quotas.
 
-    def recover(self) -> None:
+    def load(self, now: Now) -> None:
         """Recomputes the quota usage from the store."""
-        self._core.quotas.recover(self._core.reader)
+        self.core.quotas.recover(self.core.reader)
         # Without the note, even an empty one, every start reads the heads of all logs.
-        is_large = self._core.reader.last_row() > _PAGE
-        if (self._core.access.rules.signed_regions or is_large) and self._core.reader.meta(
+        is_large = self.core.reader.last_row() > _PAGE
+        if (self.core.access.rules.signed_regions or is_large) and self.core.reader.meta(
             REGIONS_META
         ) is None:
-            self._retries.append(self._core.access.rules.signed_regions_write())
+            self._retries.append(self.core.access.rules.signed_regions_write())
         self._observe()
 
     def owe(self, writes: Iterable[Write]) -> None:
@@ -243,15 +261,15 @@ class WriteQueue:
         self._retries += writes
 
     def _observe(self) -> None:
-        reader, shares = self._core.reader, self._core.quotas
-        shares.observe(reader.usage(), self._core.trust.org_count)
+        reader, shares = self.core.reader, self.core.quotas
+        shares.observe(reader.usage(), self.core.trust.org_count)
         shares.cut_off_bytes = reader.cut_off_bytes()
 
     def _release(self, writes: Sequence[Write], token: Token) -> None:
         """Adjusts quotas: refunds forgets and cuts, and charges bodies that follow
         their headers.
         """
-        reader, shares = self._core.reader, self._core.quotas
+        reader, shares = self.core.reader, self.core.quotas
         for write in writes:
             match write:
                 case PutForget():
@@ -265,7 +283,7 @@ class WriteQueue:
                     if ended is not None:
                         self._refund(ended.delta, ended.row, token)
                 case PutBody():
-                    bare = self._core.pending.delta(write.delta)  # may be pending
+                    bare = self.core.pending.delta(write.delta)  # may be pending
                     if bare is not None and not bare.body:
                         size = size_of_body(bare.header.kind, len(write.body))
                         shares.release(bare, -size, is_cut=False)
@@ -282,24 +300,24 @@ class WriteQueue:
         first, (end, _) = cut.last_sequence + 1, self._cut_from.get(cut.chain, (_NO_END, token))
         self._cut_from[cut.chain] = min(first, end), token
         while first < end:
-            page = self._core.reader.chain_slice(cut.chain, first, min(_PAGE, end - first))
+            page = self.core.reader.chain_slice(cut.chain, first, min(_PAGE, end - first))
             if not page:
                 return
             for held in page:
                 given = len(held.delta.body) if held.delta.id in self._erased else 0
                 size = size_of(held.delta) - given
-                self._core.quotas.release(held.delta, size, is_cut=True, row=held.row)
+                self.core.quotas.release(held.delta, size, is_cut=True, row=held.row)
             first = page[-1].delta.header.sequence + 1
 
     def _refund_forget_target(self, forget: Forget, token: Token) -> None:
         """Refunds a forgotten body, whether it is stored, pending or has not arrived."""
-        held, pending = self._core.reader.delta(forget.target), self._core.pending
+        held, pending = self.core.reader.delta(forget.target), self.core.pending
         delta = held.delta if held else pending.delta(forget.target)
         if delta is None:
             self._awaited.put(
                 (forget.target, forget.org if forget.is_any else forget.author), forget
             )
-        elif forget.binds(delta.header, self._core.trust.org_of):
+        elif forget.binds(delta.header, self.core.trust.org_of):
             state = held.state if held else pending.state(forget.target)
             if state is State.LIVE:
                 self._refund(delta, held.row if held else None, token)
@@ -307,45 +325,45 @@ class WriteQueue:
     def _refund_forgotten(self, deltas: Sequence[Delta], token: Token) -> None:
         """Refunds the bodies of new deltas that were forgotten before they arrived."""
         for delta in deltas:
-            org = self._core.trust.org_of(RecordId(delta.header.leaf)) or b""
+            org = self.core.trust.org_of(RecordId(delta.header.leaf)) or b""
             for author in (org, delta.header.author):
                 forget = self._awaited.get((delta.id, author))
-                if forget is not None and forget.binds(delta.header, self._core.trust.org_of):
+                if forget is not None and forget.binds(delta.header, self.core.trust.org_of):
                     self._refund(delta, None, token)
 
     def _refund(self, delta: Delta, row: int | None, token: Token) -> None:
         end, _ = self._cut_from.get(delta.header.chain, (_NO_END, token))
         if delta.id not in self._erased and delta.header.sequence < end:
             self._erased[delta.id] = token
-            self._core.quotas.release(delta, len(delta.body), is_cut=False, row=row)
+            self.core.quotas.release(delta, len(delta.body), is_cut=False, row=row)
 
     def ticked(self, now: Now) -> Effects:
         """Runs retries, deferred cuts and sweeps, and periodically checkpoints the quota usage."""
         effects = [*self.pay_owed(), *self.cut_on(), *self._store_any(self.cut_off.sweep(now))]
         if ended := (*self.expiry.sweep(now), *self.expiry.sweep_deadlines(now)):
-            token = self._core.tokens.fresh()
+            token = self.core.tokens.fresh()
             self._sweeps[token] = None
             effects.append(self.store(token, ended))
         if now.monotonic_us >= self._observe_at:
             self._observe_at = now.monotonic_us + OBSERVE_INTERVAL_US
             self._observe()
             if not self._changes and (notes := self._quota_checkpoint()):
-                effects.append(self.store(self._core.tokens.fresh(), notes))
+                effects.append(self.store(self.core.tokens.fresh(), notes))
         return effects
 
     def _quota_checkpoint(self) -> tuple[Write, ...]:
         """The writes for a quota checkpoint, if one is due. Call only with no write in flight."""
         if self._is_miscounted:
             self._is_miscounted = False
-            self._core.quotas.recover(self._core.reader)
-        return self._core.quotas.snapshot(self._core.reader)
+            self.core.quotas.recover(self.core.reader)
+        return self.core.quotas.snapshot(self.core.reader)
 
     def pay_owed(self) -> Effects:
         """Retries the writes that a failed store left undone."""
         if not self._retries:
             return []
         owed, self._retries = tuple(self._retries), []
-        return [self.store(self._core.tokens.fresh(), owed)]
+        return [self.store(self.core.tokens.fresh(), owed)]
 
 
 def _headers_in(writes: Sequence[Write]) -> Iterator[Header]:

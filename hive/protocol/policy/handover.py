@@ -14,14 +14,15 @@ from typing import Annotated, Final
 
 from hive.memory.log import Head, Held, State
 from hive.policy.regions import admits
+from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members
 from hive.protocol.core import Core, Effects
-from hive.protocol.extension import Extension
 from hive.protocol.machine import Token
 from hive.protocol.messages import IDS_PER_CHECK, Deltas
 from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta, Truncate
+from hive.protocol.refusals import Refusal
 from hive.protocol.state.handed_over import unsaved_note
 from hive.protocol.state.write_gate import handed_over_meta
 from hive.trust.capability import NAMESPACE_BYTES_MAX
@@ -29,6 +30,7 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, RecordId, peer_id
 from hive.wire.schema import Record, record
+from hive.wire.version import EXTENSIONS
 
 PAGE_COUNT: Final = 128
 OFFER_COUNT_MAX: Final = 16
@@ -83,10 +85,10 @@ def peer_of(member: Member) -> PeerId:
     return peer_id(member.node, member.org)
 
 
-class Handover(Extension):
+class Handover(Component):
     """Both sides of the handover protocol."""
 
-    name = "handover"
+    version = EXTENSIONS
     frames = (Offer, Missing)
 
     def __init__(
@@ -196,9 +198,10 @@ class Handover(Extension):
             self._noting = None
         return []
 
-    store_failed = stored
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        return self.stored(token, now)
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return 1 + PAGE_COUNT // IDS_PER_CHECK, 0
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:

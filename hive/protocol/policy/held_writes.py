@@ -18,14 +18,14 @@ from hive.policy.actions import WRITE_COUNT_MAX, Action, ActionId, Proposal, Wri
 from hive.policy.approvals import PROPOSAL_AGE_MS_MAX, Approvals
 from hive.protocol import refusals
 from hive.protocol.authoring import Authoring
-from hive.protocol.commands import Author, Declined, Done, ExtensionAnswer, ExtensionCommand
+from hive.protocol.commands import Answer, Author, Command, Declined, Done
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.commands import AwaitDurable, CheckWrite, Durable, NotDurable
 from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.durability.placement import required_classes
 from hive.protocol.events import Reply, RequestId
-from hive.protocol.extension import Extension
 from hive.protocol.machine import Token
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta, noted
@@ -35,6 +35,7 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception, PeerId, peer_id
 from hive.wire.schema import Many, Part, Record, part, record
+from hive.wire.version import EXTENSIONS
 
 CONTENT_BYTES_MAX: Final = 256 * 1024
 HELD_COUNT_MAX: Final = 64
@@ -70,7 +71,7 @@ class HeldDraft(Part):
 
 @record("held-write", 1, bytes_max=2 * CONTENT_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
-class HeldWrite(Record, ExtensionCommand):
+class HeldWrite(Record, Command):
     """As a command: store this before it is proposed. `sequence` is its log's length then."""
 
     proposal: Proposal
@@ -83,7 +84,7 @@ class HeldWrite(Record, ExtensionCommand):
 
 @record("want-pending-content", 1, bytes_max=128)
 @dataclass(frozen=True, slots=True)
-class WantContent(Record, ExtensionCommand):
+class WantContent(Record, Command):
     """Asks for the content of a pending write, as a command and as a frame."""
 
     action: ActionId
@@ -91,7 +92,7 @@ class WantContent(Record, ExtensionCommand):
 
 @record("pending-content", 1, bytes_max=2 * CONTENT_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
-class PendingContent(Record, ExtensionAnswer):
+class PendingContent(Record, Answer):
     """The content that the log's digests stand for; empty if it is unavailable."""
 
     action: ActionId
@@ -109,10 +110,10 @@ class _Entry:
     is_durable: bool = False
 
 
-class HeldWrites(Extension):
+class HeldWrites(Component):
     """Stores, shows and finally performs this node's pending writes."""
 
-    name = "held-writes"
+    version = EXTENSIONS
     frames = (WantContent, PendingContent)
     commands = (HeldWrite, WantContent)
 
@@ -137,7 +138,7 @@ class HeldWrites(Extension):
             if write := noted(self.core.reader, slot, _parse):
                 self.held[write.proposal.id] = _Entry(slot, write, write.sequence)
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         if isinstance(command, WantContent):
             return self._fetch(request, command, now)
         assert isinstance(command, HeldWrite)
@@ -156,7 +157,7 @@ class HeldWrites(Extension):
         self._storing.pop(token, None)
         return []
 
-    def store_failed(self, token: Token, now: Now) -> Effects:
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         request = self._storing.pop(token, None)
         return [Reply(request, Declined(Refusal(refusals.STORE_FAILED)))] if request else []
 
@@ -202,7 +203,7 @@ class HeldWrites(Extension):
             return []
         entry.retry_at_us = now.monotonic_us + RETRY_US
         drafts = tuple(d.to_draft() for d in entry.write.drafts if d.ref not in entry.written)
-        return self._authoring.ask(_NOBODY, Author(author, proposal.namespace, drafts), now)
+        return self._authoring.asked(_NOBODY, Author(author, proposal.namespace, drafts), now)
 
     def _await_receipts(self, entry: _Entry, now: Now) -> Effects:
         def finished(answer: Durable | NotDurable) -> Effects:
@@ -254,7 +255,7 @@ class HeldWrites(Extension):
         # Parents may be ids of other namespaces.
         return PendingContent(id, tuple(HeldDraft(d.kind, d.body) for d in entry.write.drafts))
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return 0, 1
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:

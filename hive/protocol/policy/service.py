@@ -7,13 +7,13 @@ from typing import Final
 
 from hive.policy.actions import COMPLETE, DISCOUNT
 from hive.policy.approvals import Approvals
+from hive.protocol.component import Component
 from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.lag import LagMonitor
-from hive.protocol.extension import Extension
 from hive.protocol.policy.activation import Activation
 from hive.protocol.policy.application import PolicyApplication
 from hive.protocol.policy.handover import Handover, peer_of
@@ -23,6 +23,7 @@ from hive.protocol.policy.stale_writes import AUDITED_META, audit
 from hive.protocol.ports import Write
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
+from hive.wire.version import EXTENSIONS
 
 IDLE_US: Final = SECOND_US
 BUSY_US: Final = SECOND_US // 5
@@ -30,24 +31,28 @@ REVIEW_US: Final = 5 * SECOND_US
 LINK_COUNT_MAX: Final = 32
 
 
-class PolicyService(Extension):
+class PolicyService(Component):
     """Reacts to changes of the log and to time."""
 
-    name = "policy"
+    version = EXTENSIONS
 
     def __init__(
-        self, log: GovernanceLog, parts: Dispatcher, receipts: ReceiptCollector, lag: LagMonitor
+        self,
+        log: GovernanceLog,
+        dispatcher: Dispatcher,
+        receipts: ReceiptCollector,
+        lag: LagMonitor,
     ) -> None:
-        core = parts.core
+        core = dispatcher.core
         super().__init__(core)
-        self._log, self._parts = log, parts
+        self._log, self._dispatcher = log, dispatcher
         self.approvals = Approvals(core.policies)
         self.leases = Leases(core, log, self._wake)
-        self.activation = Activation(core, log, self.approvals, parts.authoring.in_flight)
-        wants = parts.replication.disseminator.wants
-        self.handover = Handover(core, log.members, parts.write_queue, wants)
+        self.activation = Activation(core, log, self.approvals, dispatcher.authoring.in_flight)
+        wants = dispatcher.replication.disseminator.wants
+        self.handover = Handover(core, log.members, dispatcher.write_queue, wants)
         self.held_writes = HeldWrites(
-            core, self.approvals, parts.write_queue, parts.authoring, receipts, lag
+            core, self.approvals, dispatcher.write_queue, dispatcher.authoring, receipts, lag
         )
         log.register(PolicyApplication(self.approvals, self.activation, self._wake))
         self._due_us = self._review_at_us = 0
@@ -65,30 +70,30 @@ class PolicyService(Extension):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        is_needed = self.approvals.actions or self._parts.authoring.has_parked
+        is_needed = self.approvals.actions or self._dispatcher.authoring.has_parked
         return MonotonicUs(self._due_us) if is_needed else None
 
     def ticked(self, now: Now) -> Effects:
         if self.deadline is None or now.monotonic_us < self._due_us:
             return []
-        parts = self._parts
+        dispatcher = self._dispatcher
         if self._log.is_catching_up:  # nothing may be erased or confirmed by a past state
             self._due_us = now.monotonic_us + BUSY_US
             self.core.access.gate.lease_until_us = 0
             self.handover.transfers.clear()
-            return [*parts.authoring.resume(now), *self.held_writes.retry_fetches(now)]
+            return [*dispatcher.authoring.resume(now), *self.held_writes.retry_fetches(now)]
         self.leases.advance(now)
         effects = self._review(now)
-        effects += parts.authoring.resume(now)
+        effects += dispatcher.authoring.resume(now)
         effects += self.held_writes.advance(now)
         effects += self.handover.advance(now)
         effects += self._continue_audit()
         for command in self._due_commands(now):
             self._propose(command, now)
         fetched = [peer for _, peer, _ in self.held_writes.fetching.values()]
-        parts.replication.pins.keep(self.name, (*self._links, *fetched))
+        dispatcher.replication.pins.keep(self, (*self._links, *fetched))
         is_changing = self.activation.waiting_since_us or self.handover.transfers or self._audit
-        is_writing = parts.authoring.has_parked or self.held_writes.held
+        is_writing = dispatcher.authoring.has_parked or self.held_writes.held
         self._due_us = now.monotonic_us + (BUSY_US if is_changing or is_writing else IDLE_US)
         return effects
 
@@ -101,7 +106,7 @@ class PolicyService(Extension):
         if not has_changed:
             return []
         self._revision, self._audit = self.core.policies.revision, audit(self.core)
-        return self._parts.of(self._parts.ingress.policy_changed(now), now)
+        return self._dispatcher.dispatch(self._dispatcher.ingress.policy_changed(now), now)
 
     def _needed_peers(self, now: Now) -> Iterator[PeerId]:
         """Handover targets, and a ring of each policy's holders: other regions cannot relay."""
@@ -115,7 +120,9 @@ class PolicyService(Extension):
         writes = next(self._audit, None) if self._audit else None
         if writes is None:
             self._audit = None
-        return [self._parts.write_queue.store(self.core.tokens.fresh(), writes)] if writes else []
+        return (
+            [self._dispatcher.write_queue.store(self.core.tokens.fresh(), writes)] if writes else []
+        )
 
     def _due_commands(self, now: Now) -> list[tuple[str, bytes]]:
         due = self.activation.due_commands(now)

@@ -14,11 +14,11 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from hive.errors import MalformedFrame
-from hive.protocol.commands import BackgroundCommand, Declined, ExtensionAnswer, ExtensionCommand
+from hive.protocol.commands import Answer, BackgroundCommand, Command, Declined
+from hive.protocol.component import Component
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SignAs
-from hive.protocol.extension import Extension
 from hive.protocol.machine import Token
 from hive.protocol.messages import WantRecords
 from hive.protocol.reach.access import ReadAccess, Reader
@@ -41,6 +41,7 @@ from hive.trust.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId, RecordId
 from hive.wire.schema import Record
+from hive.wire.version import EXTENSIONS
 
 INQUIRY_COUNT_MAX: Final = 64
 ATTEMPT_COUNT_MAX: Final = 128
@@ -76,7 +77,7 @@ class Outcome(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Gathered(ExtensionAnswer):
+class Gathered(Answer):
     """The remote part of an answer. The caller evaluates the question over `local_namespaces`."""
 
     local_namespaces: tuple[str, ...]
@@ -106,10 +107,10 @@ class _Inquiry:
     outcomes: list[Outcome] = field(default_factory=list)
 
 
-class Asker(Extension):
+class Asker(Component):
     """The asking side. `leaves` map an agent to its signing record, the preferred table first."""
 
-    name = "reach"
+    version = EXTENSIONS
     frames = (Response,)
     commands = (Gather,)
 
@@ -131,7 +132,7 @@ class Asker(Extension):
     def deadline(self) -> MonotonicUs | None:
         return self._wake_at
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, Gather)
         core, at_ms = self.core, now.wall_us // MILLISECOND_US
         records = [each[command.agent] for each in self._leaves if command.agent in each]
@@ -151,7 +152,7 @@ class Asker(Extension):
         )
         if not coverage.open():
             return self.ticked(now)
-        token = core.tokens.route(self.name, Token(request))
+        token = core.tokens.route(self, Token(request))
         sign = SignAs(token, agent.key.digest, SIGNED_LABEL, signed.subject(core.own.peer))
         return [sign, *self.ticked(now)]
 

@@ -13,10 +13,10 @@ from typing import Final
 
 from hive.memory.delta import Delta
 from hive.memory.namespaces import is_namespace
-from hive.protocol.commands import BackgroundCommand, Done, ExtensionCommand
+from hive.protocol.commands import BackgroundCommand, Command, Done
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Evaluate, Reply, RequestId
-from hive.protocol.extension import Extension
 from hive.protocol.messages import WantRecords
 from hive.protocol.persistence.expiry import Expiry
 from hive.protocol.ports import binding_forgets
@@ -35,6 +35,7 @@ from hive.trust.keys import verify
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record
+from hive.wire.version import EXTENSIONS
 
 JOB_COUNT_MAX: Final = 128
 ORG_JOB_COUNT_MAX: Final = 32
@@ -72,10 +73,10 @@ class _Job:
     share: Share | None = None
 
 
-class Holder(Extension):
+class Holder(Component):
     """The answering side. `kinds` has the access rule of each kind of question."""
 
-    name = "reach-holder"
+    version = EXTENSIONS
     frames = (Question,)
     commands = (Evaluated,)
 
@@ -86,7 +87,7 @@ class Holder(Extension):
         self._jobs: dict[int, _Job] = {}
         self._poll_at: MonotonicUs | None = None
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         assert isinstance(message, Question)
         return CHECKS_PER_PREFIX * (1 + len(message.selection)), 1
 
@@ -156,7 +157,7 @@ class Holder(Extension):
         share = self._kinds[request.kind].share(reader, selection, now, is_remote=True)
         return share if len(share.reasons) <= PREFIX_COUNT_MAX else _nothing("failed")
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, Evaluated)
         job = self._jobs.pop(command.ticket)
         return [*self._respond(command.ticket, job, command.findings, now), Reply(request, Done())]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.protocol.connections.handshake import KnownPeer
+from hive.protocol.connections.handshake import Handshakes, KnownPeer
 from hive.protocol.core import Core, Effects
+from hive.protocol.directory import Directories
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.neighbours import Neighbours
 from hive.protocol.replication import Replication
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import SECOND_US, Now
@@ -21,8 +21,11 @@ LINGER_US: Final = 60 * SECOND_US
 class Routing:
     """The holders among this node's contacts."""
 
-    def __init__(self, core: Core, neighbours: Neighbours, replication: Replication) -> None:
-        self._core, self._neighbours, self._replication = core, neighbours, replication
+    def __init__(
+        self, core: Core, handshakes: Handshakes, directories: Directories, replication: Replication
+    ) -> None:
+        self._core, self._replication = core, replication
+        self._handshakes, self._directories = handshakes, directories
         self._pinned: BoundedMap[PeerId, int] = BoundedMap(REMEMBERED_COUNT_MAX)
         self._failed: BoundedMap[PeerId, int] = BoundedMap(REMEMBERED_COUNT_MAX)
 
@@ -30,7 +33,7 @@ class Routing:
         """The contacts that may hold a prefix, best first. No other node sees the question."""
         found = [
             known
-            for _, known in self._neighbours.handshakes.known.items()
+            for _, known in self._handshakes.known.items()
             if known.version and self.may_hold(known, prefix)
         ]
         return sorted(found, key=lambda known: self._rank(known, prefix))
@@ -44,7 +47,7 @@ class Routing:
         core, peer = self._core, known.peer
         link = self._replication.disseminator.tree.links.get(peer)
         wanted = [*((link and link.prefixes) or ())]
-        wanted += [name for each in self._neighbours.providers for name in each.names_of(peer)]
+        wanted += [name for each in self._directories.providers for name in each.names_of(peer)]
         overlaps = any(covers_namespace(x, prefix) or covers_namespace(prefix, x) for x in wanted)
         return (
             known.is_dead,
@@ -59,7 +62,7 @@ class Routing:
 
     def discover(self, prefix: str, now: Now) -> Effects:
         """Looks for further holders in the DHTs. A full mesh has none."""
-        directories = () if self._replication.is_mesh else self._neighbours.directories.values()
+        directories = () if self._replication.is_mesh else self._directories.by_tag.values()
         return [
             effect
             for directory in directories
@@ -81,4 +84,4 @@ class Routing:
             for peer, until_us in table.items():
                 if until_us <= now.monotonic_us:
                     table.pop(peer)
-        self._replication.pins.keep("reach", sorted(peer for peer, _ in self._pinned.items()))
+        self._replication.pins.keep(self, sorted(peer for peer, _ in self._pinned.items()))

@@ -28,14 +28,19 @@ class Bodies:
     """Cycles through the store's missing bodies."""
 
     def __init__(
-        self, config: ReconciliationConfig, replica: Replica, fetcher: Fetcher, stream: Stream
+        self,
+        config: ReconciliationConfig,
+        replica: Replica,
+        fetcher: Fetcher,
+        stream: Stream,
+        owner_of: Callable[[Header], bytes] = lambda header: header.author,
     ) -> None:
         self._config = config
         self._replica = replica
         self._fetcher = fetcher
         self._stream = stream
         self._reached: DeltaId | None = None
-        self.owner_of: Callable[[Header], bytes] = lambda header: header.author
+        self.owner_of = owner_of
         """The party that a delta counts against for fairness. By default, its author."""
 
     def want(self, peer: PeerId, now_us: MonotonicUs) -> WantDeltas | None:

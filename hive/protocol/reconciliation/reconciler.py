@@ -31,7 +31,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import assert_never
 
 from hive.errors import MalformedFrame
-from hive.memory.delta import Delta
+from hive.memory.delta import Delta, Header
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, WantDeltas
 from hive.protocol.ports import StoreReader
@@ -95,19 +95,23 @@ class Reconciler:
         charge: Charge = lambda peer, checks, now_us: True,
         is_standing: Callable[[Digest], bool] = lambda proof: True,
         prefixes_for: Callable[[PeerId], Iterable[str]] = lambda peer: ("",),
+        *,
+        org_of: Callable[[PeerId], bytes] = bytes,
+        owner_of: Callable[[Header], bytes] = lambda header: header.author,
+        notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: [],
     ) -> None:
         self._config = config
         self._charge = charge
-        self.org_of: Callable[[PeerId], bytes] = bytes
+        self.org_of = org_of
         """A peer's organisation, for fairness. By default, each peer counts as its own."""
-        self.notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: []
+        self.notices = notices
         """Further frames to send along with forgotten deltas."""
         self._stream = stream
         self._digests = Digests(reader, config.namespaces_cached_max, config.leaves_cached_max)
         self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us)
         self._replica = Replica(reader, admissible, self._digests, is_standing, prefixes_for)
         self._fetcher = Fetcher(config, reader)
-        self.bodies = Bodies(config, self._replica, self._fetcher, stream)
+        self.bodies = Bodies(config, self._replica, self._fetcher, stream, owner_of)
         self._server = Server(config, self._replica)
         self._offers = Offers(config, self._org_of)
         self._dialogue = Dialogue(config, self._replica, self._fetcher, self._offers, self._org_of)

@@ -13,10 +13,10 @@ from typing import Annotated, Final
 from hive.errors import MalformedFrame
 from hive.memory.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
 from hive.memory.receipt import Receipt, parse_receipt_untrusted
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import SharedMap
-from hive.protocol.machine import Check, Token, Verify, earliest
+from hive.protocol.machine import Check, Token, earliest
 from hive.protocol.messages import WantRecords
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Position, PutCutOff
@@ -69,10 +69,9 @@ class _Pass:
     is_asked: bool = False
 
 
-class BranchFetcher(Extension):
+class BranchFetcher(Component):
     """Both sides of the exchange. `found` decides on a verified delta that this store lacks."""
 
-    name = "branches"
     frames = (WantBranches, Branches)
     version = RECOVERY
 
@@ -173,7 +172,7 @@ class BranchFetcher(Extension):
         token = core.tokens.fresh()
         self._checks.put(core.budgets.org_of(sender), token, claims)
         checks = tuple(dict.fromkeys(check for _, check in claims))
-        return [*effects, Verify(core.tokens.route(self.name, token), checks)]
+        return [*effects, core.verify(self, token, checks)]
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
         claims = self._checks.pop(token) or []
@@ -189,7 +188,7 @@ class BranchFetcher(Extension):
 
     # A holder.
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return (1 + len(message.envelopes) // 4, 0) if isinstance(message, Branches) else (16, 1)
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:

@@ -30,11 +30,11 @@ from hive.memory.delta import (
 from hive.memory.evidence import header_fault
 from hive.memory.log import Head, head_after
 from hive.memory.receipt import parse_receipt_untrusted
-from hive.protocol.commands import BackgroundCommand, ExtensionAnswer, ExtensionCommand
+from hive.protocol.commands import Answer, BackgroundCommand, Command
+from hive.protocol.component import Component, Cost
 from hive.protocol.consensus.members import Member, Members
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SendFrame
-from hive.protocol.extension import Extension
 from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
 from hive.protocol.persistence.erasure import Pins
@@ -125,7 +125,7 @@ class Unanswered(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class CollectedHeads(ExtensionAnswer):
+class CollectedHeads(Answer):
     """What other nodes hold beyond this one. A head that is bound to regions has a zero id."""
 
     heads: tuple[Head, ...] = ()
@@ -214,10 +214,9 @@ class _Collection:
         return ((peer, holder) for peer, holder in self.holders.items() if not holder.state)
 
 
-class HeadCollection(Extension):
+class HeadCollection(Component):
     """Both sides of the exchange."""
 
-    name = "seal-heads"
     frames = (WantSealHeads, SealHeads)
     commands = (CollectHeads,)
     version = RECOVERY
@@ -227,7 +226,7 @@ class HeadCollection(Extension):
         self._members, self._pins = members, pins
         self._collections: dict[RequestId, _Collection] = {}
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         return (2 * len(message.tails), 0) if isinstance(message, SealHeads) else (SCAN_CHECKS, 1)
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
@@ -284,7 +283,7 @@ class HeadCollection(Extension):
 
     # Asking.
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, CollectHeads)
         can_ask = command.timeout_us > 0 and len(self._collections) < COLLECTION_COUNT_MAX
         holders: dict[PeerId, _Holder] = {}
@@ -351,7 +350,7 @@ class HeadCollection(Extension):
                 del self._collections[request]
                 effects.append(Reply(request, self._result(collection)))
         waiting = (peer for each in self._collections.values() for peer, _ in each.waiting())
-        self._pins.keep(self.name, dict.fromkeys(waiting))
+        self._pins.keep(self, dict.fromkeys(waiting))
         return effects
 
     def _advance(self, collection: _Collection, peer: PeerId, holder: _Holder, now: Now) -> Effects:

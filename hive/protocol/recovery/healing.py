@@ -14,9 +14,9 @@ from typing import Final
 from hive.memory.delta import Delta, Header
 from hive.memory.fork import ForkProof
 from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.dispatch import Dispatcher
-from hive.protocol.extension import Extension
 from hive.protocol.machine import Sign, Token, earliest
 from hive.protocol.ports import PutMeta, all_cut_offs
 from hive.protocol.reconciliation.events import ReconcileRequested
@@ -27,6 +27,7 @@ from hive.protocol.recovery.withdrawals import Withdrawals
 from hive.trust.records import chain_digest
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_at
 from hive.wire.ids import Digest, Inception, PeerId
+from hive.wire.version import EXTENSIONS
 
 STEP_US: Final = 20 * MILLISECOND_US
 REVIEW_US: Final = SECOND_US // 4
@@ -41,20 +42,22 @@ CLOCK_JUMP_US: Final = 5 * SECOND_US
 PIN_COUNT: Final = 8
 
 
-class Healing(Extension):
+class Healing(Component):
     """`holders` ranks the nodes that hold a namespace."""
 
-    name = "healing"
+    version = EXTENSIONS
 
     def __init__(
-        self, core: Core, parts: Dispatcher, holders: Callable[[str, Now], list[PeerId]]
+        self, core: Core, dispatcher: Dispatcher, holders: Callable[[str, Now], list[PeerId]]
     ) -> None:
         super().__init__(core)
-        self._parts, self._holders = parts, holders
-        self.withdrawals = Withdrawals(core, parts.write_queue, parts.fork_proofs, self._withdrawn)
-        self.branches = BranchFetcher(core, parts.write_queue, self._found)
-        self._catch_up = CatchUp(core, parts.replication.reconciler)
-        self._replay = Replay(core, parts, self._must_wait)
+        self._dispatcher, self._holders = dispatcher, holders
+        self.withdrawals = Withdrawals(
+            core, dispatcher.write_queue, dispatcher.fork_proofs, self._withdrawn
+        )
+        self.branches = BranchFetcher(core, dispatcher.write_queue, self._found)
+        self._catch_up = CatchUp(core, dispatcher.replication.reconciler)
+        self._replay = Replay(core, dispatcher, self._must_wait)
         self._forks: dict[Digest, tuple[ForkProof, int]] = {}
         """The lowest standing proof of each own log that may be healed, and when it came."""
         self._seen_version = 0
@@ -73,7 +76,7 @@ class Healing(Extension):
         withdrawn = self.core.quarantine.withdrawn.by_id.values()
         if withdrawn:
             self._pass_at_us = now.monotonic_us
-        kept_ms = now.wall_us // MILLISECOND_US - self._parts.write_queue.cut_off.keep_ms
+        kept_ms = now.wall_us // MILLISECOND_US - self._dispatcher.write_queue.cut_off.keep_ms
         if any(self._is_own(each.header) and each.last_hlc >> 16 > kept_ms for each in withdrawn):
             self.branches.start(now)
 
@@ -107,7 +110,7 @@ class Healing(Extension):
     def deadline(self) -> MonotonicUs | None:
         if self._seen_version != self.core.quarantine.version:
             return MonotonicUs(0)
-        is_stepping = self._steps is not None or self._parts.authoring.has_delayed
+        is_stepping = self._steps is not None or self._dispatcher.authoring.has_delayed
         return earliest(
             self._step_at_us if is_stepping else None,
             self._pass_at_us if self._steps is None else None,
@@ -123,11 +126,11 @@ class Healing(Extension):
         if now.monotonic_us >= self._step_at_us or self._steps is None:
             self._step_at_us = now.monotonic_us + STEP_US
             effects += self._advance(now)
-        if self._parts.authoring.has_delayed:
+        if self._dispatcher.authoring.has_delayed:
             if self._catch_up.is_comparing(now):  # at once, instead of after the usual jitter
-                for peer in tuple(self._parts.replication.reconciler.uncompared):
-                    effects += self._parts.replication.reconcile(ReconcileRequested(peer), now)
-            effects += self._parts.authoring.resume_delayed(now)
+                for peer in tuple(self._dispatcher.replication.reconciler.uncompared):
+                    effects += self._dispatcher.replication.reconcile(ReconcileRequested(peer), now)
+            effects += self._dispatcher.authoring.resume_delayed(now)
         return effects
 
     def _follow_clock(self, now: Now) -> None:
@@ -156,7 +159,7 @@ class Healing(Extension):
             self._review_at_us = now.monotonic_us
             self.branches.start(now)
         if not self._forks:
-            self._parts.replication.pins.keep(self.name, ())
+            self._dispatcher.replication.pins.keep(self, ())
 
     def _found(self, delta: Delta, now: Now) -> bool:
         """A peer has returned a delta with this node's receipt. Returns whether to keep it."""
@@ -166,7 +169,7 @@ class Healing(Extension):
         if fork and self._awake.wall_us // MILLISECOND_US <= delta.header.hlc >> 16:
             proof = fork[0]
             if delta.id in (proof.first.id, proof.second.id):
-                self._parts.write_queue.owe([PutMeta(_verdict(proof), b"equivocation")])
+                self._dispatcher.write_queue.owe([PutMeta(_verdict(proof), b"equivocation")])
                 del self._forks[proof.chain]
                 return False
         self._review_at_us = min(self._review_at_us, now.monotonic_us + REVIEW_US)
@@ -191,7 +194,7 @@ class Healing(Extension):
         if unproven:
             self._seek_holders(unproven, now)
         if is_searching:
-            effects += self._parts.replication.reconcile(ReconcileRequested(None), now)
+            effects += self._dispatcher.replication.reconcile(ReconcileRequested(None), now)
         return effects
 
     def _seek_holders(self, namespaces: list[str], now: Now) -> None:
@@ -199,7 +202,7 @@ class Healing(Extension):
         ranked = self._holders(namespaces[self._pin_count % len(namespaces)], now)
         start = self._pin_count // len(namespaces) * PIN_COUNT % max(1, len(ranked))
         self._pin_count += 1
-        self._parts.replication.pins.keep(self.name, (ranked[start:] + ranked[:start])[:PIN_COUNT])
+        self._dispatcher.replication.pins.keep(self, (ranked[start:] + ranked[:start])[:PIN_COUNT])
 
     def _withdraw(self, proof: ForkProof, now: Now) -> Effects:
         core = self.core
@@ -210,7 +213,7 @@ class Healing(Extension):
         withdrawal = Withdrawal(proof.to_bytes(), max(first_hlc, now_hlc, *stamps), core.own.record)
         token = core.tokens.fresh()
         self._signing[token] = withdrawal
-        return [core.sign(self.name, Sign(token, Withdrawal.LABEL, withdrawal.id))]
+        return [core.sign(self, Sign(token, Withdrawal.LABEL, withdrawal.id))]
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         withdrawal = self._signing.pop(token)
@@ -222,7 +225,7 @@ class Healing(Extension):
     # From the withdrawal to the whole log.
 
     def _withdrawn(self, withdrawn: Withdrawn, now: Now) -> Effects:
-        chain, replication = withdrawn.proof.chain, self._parts.replication
+        chain, replication = withdrawn.proof.chain, self._dispatcher.replication
         if self._is_own(withdrawn.header):
             self._repairing[chain] = now.monotonic_us
             self._catch_up.reset(chain)

@@ -12,11 +12,11 @@ from itertools import islice
 from typing import Final
 
 from hive.memory.log import State
-from hive.protocol.commands import ExtensionAnswer, ExtensionCommand
+from hive.protocol.commands import Answer, Command
+from hive.protocol.component import Component
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.events import Reply, RequestId, SendFrame
-from hive.protocol.extension import Extension
 from hive.protocol.ingress.verdicts import Arrival
 from hive.protocol.messages import WantDeltas, WantRecords
 from hive.protocol.persistence.damage import (
@@ -42,7 +42,7 @@ PAUSE_US_MAX: Final = 60 * SECOND_US
 
 
 @dataclass(frozen=True, slots=True)
-class Repair(ExtensionCommand):
+class Repair(Command):
     """Adds to what is being fetched. With empty damage it only asks for the progress."""
 
     damage: Damage
@@ -51,17 +51,16 @@ class Repair(ExtensionCommand):
 
 
 @dataclass(frozen=True, slots=True)
-class RepairProgress(ExtensionAnswer):
+class RepairProgress(Answer):
     """What is still being fetched."""
 
     entries: tuple[DeltaId, ...]
     records: tuple[RecordId, ...]
 
 
-class Repairs(Extension):
+class Repairs(Component):
     """Asks the connected holders in turn, and backs off while none of them helps."""
 
-    name = "repair"
     commands = (Repair,)
     version = OWN.floor
 
@@ -84,7 +83,7 @@ class Repairs(Extension):
     def deadline(self) -> MonotonicUs | None:
         return self._due_us if self.pending_count else None
 
-    def asked(self, request: RequestId, command: ExtensionCommand, now: Now) -> Effects:
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, Repair)
         if damage := command.damage:
             entries = damage.entries | self._entries | damage.bodies
@@ -167,6 +166,6 @@ class Repairs(Extension):
                 [each for each in peers if core.access.may_hold(each, at.namespace)]
             ):
                 asks.setdefault(peer, []).append(id)
-        effects = self._dispatcher.of(self._dispatcher.ingress.arrive(own, now), now) if own else []
+        effects = self._dispatcher.submit(own, now) if own else []
         frames = (SendFrame(to, WantDeltas(tuple(ids)).to_body()) for to, ids in asks.items())
         return [*effects, *frames]

@@ -38,8 +38,10 @@ Step: TypeAlias = Callable[[Now], Effects]
 class Replay:
     """`must_wait` says whether more of an own log may still arrive, or its fork stands."""
 
-    def __init__(self, core: Core, parts: Dispatcher, must_wait: Callable[[Header], bool]) -> None:
-        self._core, self._parts, self._must_wait = core, parts, must_wait
+    def __init__(
+        self, core: Core, dispatcher: Dispatcher, must_wait: Callable[[Header], bool]
+    ) -> None:
+        self._core, self._dispatcher, self._must_wait = core, dispatcher, must_wait
         self._writing: Author | None = None
         self._updates: dict[str, list[tuple[DeltaId, bytes]]] = {}
         self.unfinished: dict[Digest, None] = {}
@@ -49,9 +51,9 @@ class Replay:
     def is_ready(self) -> bool:
         """Whether the previous step is durable."""
         core, command = self._core, self._writing
-        if command and self._parts.authoring.is_reissuing(command.agent, command.namespace):
+        if command and self._dispatcher.authoring.is_reissuing(command.agent, command.namespace):
             return False
-        return not core.pending.cuts and not self._parts.ingress.is_judging(core.own.peer)
+        return not core.pending.cuts and not self._dispatcher.ingress.is_judging(core.own.peer)
 
     def steps(self) -> Iterator[Step]:
         """One pass."""
@@ -90,12 +92,12 @@ class Replay:
             header = delta.header
             head = heads.get(header.chain) or core.pending.head(header.chain)
             is_next = continuation(delta.id, header, head, None) is Continuation.NEXT
-            if is_next and not self._parts.fork_proofs.is_excluded(header):
+            if is_next and not self._dispatcher.fork_proofs.is_excluded(header):
                 heads[header.chain], self.unfinished[header.chain] = head_after(delta), None
                 arrivals.append(Arrival(delta.to_bytes(), core.own.peer, is_charged=True))
         if not arrivals:
             return _nothing
-        return lambda now: self._parts.of(self._parts.ingress.arrive(arrivals, now), now)
+        return lambda now: self._dispatcher.submit(arrivals, now)
 
     # The writer.
 
@@ -121,7 +123,7 @@ class Replay:
         if first is None:
             return _nothing
         self._writing = command = Author(Inception(first.author), first.namespace, tuple(batch))
-        return lambda now: self._parts.authoring.reissue(command, now)
+        return lambda now: self._dispatcher.authoring.reissue(command, now)
 
     def _draft(self, delta: Delta) -> Draft:
         """A forget also covers the versions that the revert had hidden from its author."""
@@ -166,7 +168,7 @@ class Replay:
         lineage = _lineage(kept.delta)
         if any(core.pending.has(id) or restored_copies(core, id, header) for id in lineage):
             return False
-        return self._parts.write_queue.cut_off.is_restorable(kept)
+        return self._dispatcher.write_queue.cut_off.is_restorable(kept)
 
     def _awaits_any(self, named: list[DeltaId], header: Header) -> bool:
         """Whether a named delta will get a new id first. A forget reaches later copies anyway."""

@@ -15,11 +15,11 @@ from typing import Annotated, Final
 from hive.errors import MalformedFrame
 from hive.memory.withdrawal import SignedWithdrawal, Withdrawal, Withdrawn
 from hive.protocol.attestation.fork_proofs import ForkProofs
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import ForkHealed
-from hive.protocol.extension import Extension
 from hive.protocol.limits.bounded import SharedMap
-from hive.protocol.machine import Check, Token, Verify, earliest
+from hive.protocol.machine import Check, Token, earliest
 from hive.protocol.messages import IDS_PER_CHECK, WantRecords
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta, Truncate, Write
@@ -71,10 +71,9 @@ class _Offer:
     pause_us: int = RETRY_US
 
 
-class Withdrawals(Extension):
+class Withdrawals(Component):
     """`applied` is called after each new withdrawal."""
 
-    name = "withdrawals"
     frames = (WithdrawalIds, WantWithdrawals, SignedWithdrawal)
     version = RECOVERY
 
@@ -93,8 +92,8 @@ class Withdrawals(Extension):
         self._stored_count = 0
         self._review_at_us = 0
 
-    def load(self) -> None:
-        """Call it before the fork proofs are loaded. Peers offer a damaged entry again."""
+    def load(self, now: Now) -> None:
+        """Fork proofs are recovered after this. Peers offer a damaged entry again."""
         for entry in stored_withdrawals(self.core.reader):
             self._stored_count += 1
             withdrawn = parse_stored(entry.value)
@@ -164,7 +163,7 @@ class Withdrawals(Extension):
         key, token = writer.key, core.tokens.fresh()
         own = Check(key.algorithm, key.octets, Withdrawal.LABEL, withdrawn.id, signed.signature)
         self._checks.put(core.budgets.org_of(sender), token, withdrawn)
-        return [Verify(core.tokens.route(self.name, token), (own, *checks))]
+        return [core.verify(self, token, (own, *checks))]
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
         withdrawn = self._checks.pop(token)
@@ -209,7 +208,7 @@ class Withdrawals(Extension):
         offer.pause_us = min(2 * offer.pause_us, RETRY_US_MAX) if ids else RETRY_US
         return self.send(peer, WithdrawalIds(offer.number, offer.page)) if ids else []
 
-    def cost(self, message: Record) -> tuple[int, int]:
+    def cost(self, message: Record) -> Cost:
         if isinstance(message, WithdrawalIds | WantWithdrawals):
             return 1 + len(message.ids) // IDS_PER_CHECK, 1
         return 3, 0

@@ -66,7 +66,7 @@ home = Home(pathlib.Path(sys.argv[1]))
 def ready(node):
     rates = {"requests_per_second": 10**6, "verifications_per_second": 10**8}
     patient = Budgets(BudgetConfig(health_permille_min=1_000, **rates))
-    patient.home_of = node.peer.handshakes.home_of
+    patient.home_of = node.peer.core.budgets.home_of
     node.peer.core.budgets = node.peer.view.budgets = patient
     print("ready", flush=True)
 async def main():
@@ -316,7 +316,7 @@ async def _attack(attacker: Home, victim: _Victim, plan: _Plan) -> FuzzReport:
     log = Log(io.StringIO(), "error")
     async with running(attacker, attacker.settings(), None, is_online=True, log=log) as node:
         damage = Mutator(Stream(plan.seed.to_bytes(32, "big"), "fuzz", b""))
-        _, tag = node.peer.neighbours.directories
+        _, tag = node.peer.directories.by_tag
         tape, nonsense = _Tape(), RandomMessages(damage, tag)
         arsenal = _Arsenal(tape, damage, nonsense)
         tape.on(node, nonsense)

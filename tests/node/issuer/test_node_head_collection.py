@@ -169,7 +169,7 @@ def test_only_what_holders_prove_or_witness_is_sealed(tmp_path, monkeypatch):
 
         async def sealed(lie, liars=(db,), reason="compromised"):
             with monkeypatch.context() as patch:
-                for part in (each.node.peer.extensions["seal-heads"] for each in liars):
+                for part in (each.node.peer.head_collection for each in liars):
                     patch.setattr(part, "_page", lambda *a, honest=part._page: lie(honest(*a)))
                 collected = await issuer.node.head_collector.collect(scribe, reason, 60)
             seal = seal_of(issuer.node.store, [], collected)

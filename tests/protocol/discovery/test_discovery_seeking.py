@@ -141,7 +141,7 @@ def test_reads_for_peers_named_by_one_contact_run_two_at_a_time_and_delay_no_oth
 
 def test_a_contact_outside_the_table_is_returned_from_the_fallback(scene: Scene) -> None:
     kept, stranger = scene.teller, make_contact(777)
-    kept.machine.set_contact_fallback(lambda peer: stranger if peer == stranger.peer else None)
+    kept.machine._service.contact_of = lambda peer: stranger if peer == stranger.peer else None
     asked = Find(request=5, target=stranger.peer, skip=0)
     received = Received(scene.newcomer.peer, encode_message(asked))
     (answer,) = kept.machine.handle(received, scene.world.clock())
@@ -153,7 +153,7 @@ def test_a_contact_outside_the_table_is_returned_from_the_fallback(scene: Scene)
 
 def test_a_suspected_contact_is_not_returned_from_the_fallback(scene: Scene) -> None:
     kept, sought = scene.teller.machine, scene.sought
-    kept.set_contact_fallback(lambda peer: sought.contact if peer == sought.peer else None)
+    kept._service.contact_of = lambda peer: sought.contact if peer == sought.peer else None
     kept.handle(ContactSuspected(sought.peer), scene.world.clock())
     asked = Received(scene.newcomer.peer, encode_message(Find(5, sought.peer, 0)))
     (answer,) = kept.handle(asked, scene.world.clock())

@@ -97,7 +97,7 @@ def test_who_is_sought_is_greeted_at_more_than_its_first_address() -> None:
     assert not knows(seeker, sought)
     world.heal()
     now = world.now(seeker)
-    world._perform(seeker, seeker.peer.neighbours.directory.locate(id_of(sought), now))
+    world._perform(seeker, seeker.peer.directories.main.locate(id_of(sought), now))
     world.run(2)
     assert knows(seeker, sought)
 

@@ -152,7 +152,7 @@ def test_among_nodes_that_run_no_such_directory_yet_records_are_not_signed_witho
     world.run(5)
     world.remember(new, agent, "bed seven has a fever", namespace=WIDE)
     world.run(300)
-    providers = new.peer.neighbours.providers[-1]
+    providers = new.peer.directories.providers[-1]
     assert count_held(old, WIDE) == 1
     assert providers.counts.records_signed <= 20, "two in each of thirty looks would be 60"
     world.unheard = None
@@ -167,7 +167,9 @@ def test_a_provider_that_is_known_to_have_left_the_set_is_not_dialled(
     """Its record outlives its move, and a call would tell it who seeks."""
     _, node, _ = alone(CapabilityRules({"commons/seals": ("eu",)}))
     scope = Scope(("eu",), lambda peer: region)
-    providers = Providers(node.peer.core, ProviderConfig(), node.peer.handshakes, scope)
+    providers = Providers(
+        node.peer.core, ProviderConfig(), node.peer.handshakes, scope, node.peer.directories.main
+    )
     assert bool(read_of(providers, 0, provider(1, b"h"))) == is_dialled
 
 

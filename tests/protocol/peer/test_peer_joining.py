@@ -71,7 +71,7 @@ def test_every_node_is_found_by_the_last_one(grown):
     node = world.nodes[last]
     for peer in others:
         if not node.peer.handshakes.contact(peer):
-            world._perform(node, node.peer.neighbours.directory.locate(peer, world.now(node)))
+            world._perform(node, node.peer.directories.main.locate(peer, world.now(node)))
     world.run_until(lambda: all(map(node.peer.handshakes.contact, others)), 1)
 
 
@@ -102,7 +102,7 @@ def test_a_peer_record_is_looked_up_only_when_it_is_overdue(monkeypatch, delay_s
     world.delay_us = delay_s * 1_000_000
     newcomer = world.add("acme", "newcomer", config=SMALL, cell="rhine/newcomer")
     sought = []
-    directory = newcomer.peer.neighbours.directory
+    directory = newcomer.peer.directories.main
     monkeypatch.setattr(directory, "locate", lambda peer, now: sought.append(peer) or [])
     world.join_all(world.nodes[seed], newcomer)
     world.run(20)
@@ -116,7 +116,7 @@ def test_the_search_for_a_peer_ends_when_the_peer_answers():
     strangers = [each for each in world.nodes.values() if each is not node]
     other = next(e for e in strangers if e.peer.core.own.peer not in node.peer.handshakes.known)
     peer, discovery = other.peer.core.own.peer, node.peer.discovery
-    world._perform(node, node.peer.neighbours.directory.locate(peer, world.now(node)))
+    world._perform(node, node.peer.directories.main.locate(peer, world.now(node)))
     assert discovery.is_reading(peer)
     world.run_until(lambda: node.peer.handshakes.contact(peer), 1)
     assert not discovery.is_reading(peer)

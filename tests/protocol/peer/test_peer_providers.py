@@ -119,7 +119,7 @@ def test_who_wants_a_namespace_finds_its_holder_though_no_neighbour_has_it(
     world.run(40)
     assert peer_of(holder) not in reader.peer.replication.disseminator.cell.active
     assert count_held(reader) == (0 if is_twin else 2)
-    found = reader.peer.neighbours.directory.providers.names_of(holder.peer.core.own.peer)
+    found = reader.peer.directories.main.providers.names_of(holder.peer.core.own.peer)
     assert found == (() if is_twin else ("commons",))
 
 
@@ -225,7 +225,7 @@ def test_a_record_is_signed_anew_before_it_ends_and_ends_with_its_signer() -> No
     world.run(30)
     first = record_at(two, SPACE)
     assert first is not None
-    assert one.peer.neighbours.directory.providers.provided[SPACE] == 1
+    assert one.peer.directories.main.providers.provided[SPACE] == 1
     world.run(4 * 60)
     later = record_at(two, SPACE)
     assert later is not None
@@ -245,7 +245,7 @@ def test_what_is_held_no_more_is_withdrawn_and_its_record_ends() -> None:
     for chain in [head.chain for head in one.store.heads(SPACE)]:
         one.store.apply([Truncate(chain, 0)])
     world.run(4 * 60)
-    assert one.peer.neighbours.directory.providers.provided == {}
+    assert one.peer.directories.main.providers.provided == {}
     assert record_at(two, SPACE) is None
 
 
@@ -254,9 +254,15 @@ def test_names_beyond_the_bound_are_divided_among_the_peers_that_hold_them() -> 
     for number in range(20):
         world.remember(one, agent, "x", namespace=f"commons/topic-{number}")
     world.run(60)
-    provided = one.peer.neighbours.directory.providers.provided
+    provided = one.peer.directories.main.providers.provided
     assert len(provided) == 6
-    other = Providers(two.peer.core, ProviderConfig(provided_max=6), two.peer.handshakes, EVERYBODY)
+    other = Providers(
+        two.peer.core,
+        ProviderConfig(provided_max=6),
+        two.peer.handshakes,
+        EVERYBODY,
+        two.peer.directories.main,
+    )
     other._core = replace(two.peer.core, reader=one.store)
     assert len(other._chosen()) == 6
     assert set(other._chosen()) != set(provided), "another peer takes another choice"
@@ -286,7 +292,7 @@ def test_nothing_is_signed_before_this_peer_is_in_the_dht() -> None:
     world.run(5)
     world.remember(alone, agent, "otters", namespace=SPACE)
     world.run(120)
-    providers = alone.peer.neighbours.directory.providers
+    providers = alone.peer.directories.main.providers
     assert count_held(alone) == 1
     assert providers.provided == {}
     assert providers.ticked(world.now(alone), is_joined=False) == Told()
@@ -310,7 +316,13 @@ def provider(node: int, org: bytes) -> FoundRecord:
 
 def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None:
     _, _, reader, _ = pair()
-    providers = Providers(reader.peer.core, ProviderConfig(), reader.peer.handshakes, EVERYBODY)
+    providers = Providers(
+        reader.peer.core,
+        ProviderConfig(),
+        reader.peer.handshakes,
+        EVERYBODY,
+        reader.peer.directories.main,
+    )
     liars = [provider(number, b"e") for number in range(60)]
     honest = provider(99, b"h")
     peer = peer_id(Inception(honest.record.inception), Inception(b"h" * 32))
@@ -320,7 +332,9 @@ def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None
 def test_who_was_found_and_did_not_help_comes_after_who_was_not() -> None:
     _, _, reader, _ = pair()
     config = ProviderConfig()
-    providers = Providers(reader.peer.core, config, reader.peer.handshakes, EVERYBODY)
+    providers = Providers(
+        reader.peer.core, config, reader.peer.handshakes, EVERYBODY, reader.peer.directories.main
+    )
     holders = [provider(number, b"h") for number in range(2 * config.holders_max)]
     first = read_of(providers, 0, *holders)
     second = read_of(providers, config.seek_interval_us, *holders)

@@ -307,9 +307,11 @@ def test_who_shows_the_record_of_another_does_not_choose_with_whom_it_pays() -> 
     crowded, own = ev.Endpoint("10.9.9.9", 7_440), ev.Endpoint("10.1.1.1", 7_440)
     node.peer.handle(ev.Greeted(b"c" * 16, crowded, (shown.to_bytes(),)), now)
     assert introductions.known.get(who) is not None
-    assert introductions.home_of(who) is None
+    assert node.peer.core.budgets.home_of(who) is None
     node.peer.handle(ev.Reached(who, own), now)
-    assert introductions.home_of(who) == Home(Inception(shown.record.org), subnet_of(own.host))
+    assert node.peer.core.budgets.home_of(who) == Home(
+        Inception(shown.record.org), subnet_of(own.host)
+    )
 
 
 def test_who_imports_what_is_refused_may_import_on() -> None:

@@ -76,7 +76,7 @@ def test_orphans_of_one_organisation_displace_no_orphan_of_another(is_shared: bo
     _, node = observer(federation)
     core = node.peer.core
     now = Now(MonotonicUs(1), WallUs((FOUNDED_MS + 1_000) * 1_000))
-    keeping = RecordSync(core, RecordSyncConfig(orphan_count_max=32), lambda *_: None)
+    keeping = record_sync(node.peer, RecordSyncConfig(orphan_count_max=32))
     orgs = {HONEST_PEER: HONEST if is_shared else HOSTILE}
     core.budgets.home_of = lambda peer: Home(orgs.get(peer, HOSTILE), "10.0.0.0/24")
     acme = federation.orgs["acme"]
@@ -88,6 +88,12 @@ def test_orphans_of_one_organisation_displace_no_orphan_of_another(is_shared: bo
     taken = keeping.take([unknown.to_bytes()], HONEST_PEER, now)
     assert unknown.id in taken.admitted
     assert (core.trust.signed(waiting.id) is not None) is is_shared
+
+
+def record_sync(peer, config):
+    return RecordSync(
+        peer.core, config, peer.write_queue, peer.freshness_gossip, lambda *_: None, lambda *_: []
+    )
 
 
 def _below(node: Signed, name: str) -> Signed:  # type: ignore[type-arg]
@@ -104,7 +110,7 @@ def test_an_orphan_under_a_forged_signature_displaces_none_and_costs_only_who_br
     _, node = observer(federation)
     core = node.peer.core
     now = Now(MonotonicUs(1), WallUs((FOUNDED_MS + 1_000) * 1_000))
-    keeping = RecordSync(core, RecordSyncConfig(), lambda *_: None)
+    keeping = record_sync(node.peer, RecordSyncConfig())
     unknown = federation.orgs["acme"].node("unknown", EU)
     waiting = _below(unknown, "waiting")
     entry = waiting.signatures[0]

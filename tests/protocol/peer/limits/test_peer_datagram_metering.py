@@ -219,7 +219,7 @@ def test_an_honest_cell_idle_or_busy_stays_far_within_its_budgets() -> None:
 
 def test_whoever_names_made_up_members_without_end_leaves_lookups_to_others() -> None:
     world, (victim, liar, other) = met()
-    discovery, config = victim.peer.neighbours.directory.discovery, DiscoveryConfig.for_lan()
+    discovery, config = victim.peer.directories.main.discovery, DiscoveryConfig.for_lan()
     for number in range(300):
         ids = [PeerId((1 + 7 * number + nth).to_bytes(20, "big")) for nth in range(7)]
         said = tuple(Signed(each, each, 0, 1, FORGED) for each in ids)

@@ -177,6 +177,6 @@ def test_the_records_of_many_unknown_authors_are_requested_together() -> None:
     world, node = observer(found("acme", "bell", threshold=1))
     ids = [RecordId(bytes([number]) * 32) for number in range(100)]
     now = Now(monotonic_us=0, wall_us=world.now_us)
-    frames = node.peer.dispatcher.of([RecordsMissing(PEERS[0], (id,)) for id in ids], now)
+    frames = node.peer.dispatcher.dispatch([RecordsMissing(PEERS[0], (id,)) for id in ids], now)
     asked = [list(WantRecords.from_body_untrusted(each.payload).ids) for each in frames]
     assert asked == [ids[:64], ids[64:]]

@@ -1,0 +1,85 @@
+"""`Extension`, the component interface of release dcc2cc0, which routed results by name."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from hive.protocol.component import Component
+from hive.protocol.core import Core, Effects
+from hive.protocol.machine import Token
+from hive.protocol.peer import Peer
+from hive.wire.clock import Now
+from hive.wire.ids import PeerId
+from hive.wire.schema import Record
+from hive.wire.version import EXTENSIONS
+
+NAMES = {
+    "AggregateAsker": "aggregate-asker",
+    "AggregateHolder": "aggregate-holder",
+    "Asker": "reach",
+    "BranchFetcher": "branches",
+    "ErasureReceipts": "erasure",
+    "Governance": "governance",
+    "Handover": "handover",
+    "HeadCollection": "seal-heads",
+    "Healing": "healing",
+    "HeldWrites": "held-writes",
+    "Holder": "reach-holder",
+    "LagMonitor": "lag",
+    "LegacyForgets": "legacy-forgets",
+    "PolicyService": "policy",
+    "ReceiptCollector": "receipt-collector",
+    "ReceiptSigner": "receipt-signer",
+    "Repairs": "repair",
+    "StreamPins": "pins",
+    "Withdrawals": "withdrawals",
+}
+
+
+class _OwnerName(str):
+    """An extension's name, which `core.sign` and `tokens.route` accept as the token's owner."""
+
+    owner: Component
+
+    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
+        return self.owner.signed(token, signature, now)
+
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        return self.owner.verified(token, verdicts, now)
+
+
+class Extension(Component):
+    """A component with a `name`, whose `store_failed` takes no refusal."""
+
+    name: str
+    version = EXTENSIONS
+
+    def __init_subclass__(cls) -> None:
+        if released := vars(cls).get("store_failed"):
+            adapted = lambda self, token, *rest: released(self, token, rest[-1])  # noqa: E731
+            cls.store_failed = adapted  # type: ignore[method-assign]
+
+    def __init__(self, core: Core) -> None:
+        super().__init__(core)
+        self.name = owner_name = _OwnerName(self.name)
+        owner_name.owner = self
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        return []
+
+
+class _Name:
+    def __get__(self, instance: object, owner: type) -> Any:
+        if owner.__name__ not in NAMES:
+            raise AttributeError("name")
+        return NAMES[owner.__name__]
+
+
+name = _Name()
+
+
+@property  # type: ignore[misc]
+def extensions(self: Peer) -> dict[str, Any]:
+    """The components that have a name."""
+    named: list[Any] = [each for each in self.components if hasattr(each, "name")]
+    return {each.name: each for each in named}

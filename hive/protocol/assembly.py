@@ -1,0 +1,287 @@
+"""Builds the components of a peer and connects them.
+
+Each component gets what it depends on as constructor arguments. Where two depend on each other, the
+one that is built first gets a lambda that looks the other up when it is called. All such cycles are
+closed in this file.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from hive.policy.table import PolicyTable
+from hive.protocol.aggregates.asker import AggregateAsker
+from hive.protocol.aggregates.holder import AggregateHolder
+from hive.protocol.attestation.fork_proofs import ForkProofs
+from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.attestation.private_writes import may_write_stale
+from hive.protocol.attestation.record_sync import RecordSync
+from hive.protocol.authoring import Authoring
+from hive.protocol.component import Component
+from hive.protocol.config import PeerConfig, PeerPorts
+from hive.protocol.connections.handshake import Handshakes, KnownPeer, home_of
+from hive.protocol.connections.metering import Metering
+from hive.protocol.consensus.service import Governance
+from hive.protocol.core import Core, OwnNode
+from hive.protocol.directory import Directories
+from hive.protocol.discovery.records import SignedRecord
+from hive.protocol.dispatch import Dispatcher
+from hive.protocol.durability.collecting import ReceiptCollector
+from hive.protocol.durability.lag import LagMonitor
+from hive.protocol.durability.placement import Placement
+from hive.protocol.ingress.checks import STEPS, Ingress
+from hive.protocol.ingress.pipeline import IngressPipeline
+from hive.protocol.ingress.verdicts import Step, View
+from hive.protocol.limits.bounded import SharedMap
+from hive.protocol.limits.quota import StorageQuotas
+from hive.protocol.limits.rate_limits import Budgets
+from hive.protocol.membership_service import MembershipService
+from hive.protocol.neighbours import Neighbours
+from hive.protocol.persistence.erasure import ErasureReceipts
+from hive.protocol.persistence.legacy_forgets import LegacyForgets
+from hive.protocol.persistence.record_retention import RecordRetention
+from hive.protocol.persistence.write_queue import WriteQueue
+from hive.protocol.policy.service import PolicyService
+from hive.protocol.reach.access import ReadAccess
+from hive.protocol.reach.asker import Asker
+from hive.protocol.reach.holder import Holder
+from hive.protocol.reach.kinds import GraphQuestion, RecallQuestion, WhereQuestion
+from hive.protocol.reach.routing import Routing
+from hive.protocol.recovery.head_collection import HeadCollection
+from hive.protocol.recovery.healing import Healing
+from hive.protocol.recovery.repair import Repairs
+from hive.protocol.replication import Replication
+from hive.protocol.state.access_policy import AccessPolicy
+from hive.protocol.state.contacts import Contacts
+from hive.protocol.state.freshness import Freshness
+from hive.protocol.state.pending import PendingStore
+from hive.protocol.state.quarantine import Quarantine
+from hive.trust.archive import RecordArchive
+from hive.trust.state import TrustState
+from hive.wire.ids import FederationId, PeerId
+from hive.wire.randomness import Stream
+
+
+class Assembly:
+    """The shared state and the components of one peer. `Peer` adds the routing."""
+
+    def __init__(
+        self,
+        config: PeerConfig,
+        federation: FederationId,
+        own: OwnNode,
+        own_record: SignedRecord,
+        ports: PeerPorts,
+        *,
+        seed: bytes,
+        steps: tuple[Step, ...] = STEPS,
+    ) -> None:
+        known: SharedMap[PeerId, KnownPeer] = SharedMap(config.introduction.contact_count_max, 1)
+        self.core: Core = self._make_core(config, federation, own, ports, known, seed)
+        self.metering = Metering(self.core)
+        self.handshakes = Handshakes(
+            self.core,
+            config.introduction,
+            own_record,
+            known,
+            wants_stream=lambda contact: self.replication.wants_stream(contact),
+        )
+        self.view = _make_view(self.core, config, ports)
+        self.ingress = IngressPipeline(
+            Ingress(self.view, steps), config.waiting, self.core.tokens.fresh
+        )
+        self._build_storage_and_trust(config, ports)
+        self._build_network(config, ports, seed)
+        self.dispatcher: Dispatcher = Dispatcher(
+            self.ingress, self.write_queue, self.authoring, self.fork_proofs, self.replication
+        )
+        self._build_services(config, ports)
+        self.components: list[Component] = [
+            self.membership,
+            self.directories,
+            self.neighbours,
+            self.replication,
+            self.record_sync,
+            self.freshness_gossip,
+            self.fork_proofs,
+            self.authoring,
+            self.legacy_forgets,
+            self.replication.pins,
+            self.erasure,
+            self.repairs,
+            self.governance,
+            self.head_collection,
+            self.policy,
+            self.policy.handover,
+            self.policy.held_writes,
+            self.receipts,
+            self.receipts.signer,
+            self.lag,
+            self.healing.withdrawals,
+            self.healing,
+            self.healing.branches,
+            self.reach,
+            self.reach_holder,
+            self.aggregates,
+            self.aggregate_asker,
+            self.dispatcher,
+            self.write_queue,
+        ]
+        """In the order in which their hooks are called. `neighbours` maintains `core.connected`,
+        so it precedes the components that send frames. `write_queue` is last, so that its tick
+        stores what the others have queued in theirs."""
+
+    def _make_core(
+        self,
+        config: PeerConfig,
+        federation: FederationId,
+        own: OwnNode,
+        ports: PeerPorts,
+        known: SharedMap[PeerId, KnownPeer],
+        seed: bytes,
+    ) -> Core:
+        trust = ports.trust or TrustState(federation, config.trust, ports.reader.record)
+        contacts = Contacts(own, known.get)
+        policies = PolicyTable(
+            has_log=lambda: self.governance.log.is_enabled,
+            is_syncing=lambda: self.governance.log.is_catching_up,
+            is_incomplete=lambda: self.policy.is_incomplete(),
+        )
+        return Core(
+            federation=federation,
+            own=own,
+            trust=trust,
+            reader=ports.reader,
+            pending=PendingStore(ports.reader, config.ingress.seen_count_max),
+            freshness=Freshness(config.freshness, trust),
+            quarantine=Quarantine(),
+            budgets=Budgets(config.budget, own.peer, partial(home_of, known)),
+            quotas=StorageQuotas(config.quota, trust.org_of),
+            epochs=ports.epochs,
+            custody=ports.custody,
+            contacts=contacts,
+            policies=policies,
+            access=AccessPolicy(
+                contacts, trust, ports.law, policies, lambda now: self.policy.leases.is_behind(now)
+            ),
+            stream=Stream(seed, "peer", own.peer),
+        )
+
+    def _build_storage_and_trust(self, config: PeerConfig, ports: PeerPorts) -> None:
+        core = self.core
+        retention = RecordRetention(core)
+        if ports.trust is None:
+            core.trust.use_store(RecordArchive(core.reader), core.custody.holds, retention.dropped)
+        self.write_queue = WriteQueue(core, config.expiry, retention)
+        self.fork_proofs = ForkProofs(core, self.write_queue)
+        self.freshness_gossip = FreshnessGossip(
+            core, admit=lambda envelope, now: self.record_sync.admit((envelope,), None, now)
+        )
+        self.record_sync: RecordSync = RecordSync(
+            core,
+            config.recordkeeping,
+            self.write_queue,
+            self.freshness_gossip,
+            refused=lambda sender, record: self.view.refused_leaves.put((sender, record), None),
+            admitted=lambda records, now: self.dispatcher.records_admitted(records, now),
+        )
+        self.authoring = Authoring(
+            core,
+            config.authorship,
+            self.ingress,
+            self.record_sync.agents,
+            self.record_sync.sessions,
+            dispatch=lambda outputs, now: self.dispatcher.dispatch(outputs, now),
+            must_wait=lambda author, namespace, now: self.healing.delays(author, namespace, now),
+        )
+        self.legacy_forgets = LegacyForgets(
+            core, dispatch=lambda outputs, now: self.dispatcher.dispatch(outputs, now)
+        )
+
+    def _build_network(self, config: PeerConfig, ports: PeerPorts, seed: bytes) -> None:
+        core, handshakes = self.core, self.handshakes
+        self.directories = Directories(
+            core,
+            config,
+            handshakes,
+            self.metering,
+            seed,
+            wanted=lambda: self.replication.disseminator,
+            orgs_sought=lambda regions: self.replication.holder_links.orgs_sought(regions),
+        )
+        self.discovery = self.directories.main.discovery
+        self.membership = MembershipService(
+            core, config, handshakes, self.directories, ports.members, seed
+        )
+        self.hierarchy = self.membership.hierarchy
+        self.neighbours = Neighbours(
+            config.introduction,
+            handshakes,
+            self.record_sync,
+            self.membership,
+            self.directories,
+            seed,
+        )
+        self.replication: Replication = Replication(
+            core,
+            config,
+            handshakes,
+            self.hierarchy,
+            self.directories,
+            seed,
+            metering=self.metering,
+            agents=self.record_sync.agents,
+            expired_in=self.write_queue.expiry.ended_of,
+            notices=self.legacy_forgets.notices,
+        )
+
+    def _build_services(self, config: PeerConfig, ports: PeerPorts) -> None:
+        core, dispatcher = self.core, self.dispatcher
+        pins, disseminator = self.replication.pins, self.replication.disseminator
+        agents, sessions = self.record_sync.agents, self.record_sync.sessions
+        self.erasure = ErasureReceipts(core, pins, ports.erasure_progress)
+        self.repairs = Repairs(dispatcher)
+        self.governance: Governance = Governance(
+            core, config.governance, pins, self.record_sync.admit, is_copy=ports.is_copy
+        )
+        log = self.governance.log
+        self.head_collection = HeadCollection(core, log.members, pins)
+        placement = Placement(core, self.handshakes, log.members)
+        self.receipts = ReceiptCollector(
+            core,
+            placement,
+            pins,
+            disseminator,
+            copied=lambda receipt, copy: self.lag.receipt_counted(receipt, copy),
+        )
+        self.lag: LagMonitor = LagMonitor(self.receipts)
+        self.policy: PolicyService = PolicyService(log, dispatcher, self.receipts, self.lag)
+        self.healing: Healing = Healing(core, dispatcher, placement.ranked)
+        reading = ReadAccess(core, lambda: disseminator.interest)
+        kinds = {each.LABEL: reading for each in (RecallQuestion, WhereQuestion, GraphQuestion)}
+        routing = Routing(core, self.handshakes, self.directories, self.replication)
+        self.reach = Asker(core, kinds, routing, (sessions, agents))
+        self.reach_holder = Holder(core, kinds, self.write_queue.expiry)
+        self.aggregates = AggregateHolder(core, log, lambda: disseminator.interest)
+        self.aggregate_asker = AggregateAsker(
+            core, self.aggregates.budgets, routing, (sessions, agents)
+        )
+
+
+def _make_view(core: Core, config: PeerConfig, ports: PeerPorts) -> View:
+    return View(
+        federation=core.federation,
+        access=core.access,
+        config=config.ingress,
+        trust=core.trust,
+        store=core.pending,
+        budgets=core.budgets,
+        freshness=core.freshness,
+        quarantine=core.quarantine,
+        quotas=core.quotas,
+        epochs=core.epochs,
+        may_write_stale=partial(may_write_stale, core),
+        durability=ports.durability,
+        sessions=lambda peer: peer in core.connected or peer == core.own.peer,
+        writer_record=lambda: core.own.record,
+    )

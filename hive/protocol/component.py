@@ -1,0 +1,145 @@
+"""The one interface between `Peer` and its parts.
+
+A component declares the frames, datagrams, commands and events that it handles, and overrides the
+hooks that it needs. `Peer` decodes each frame, charges the sender's rate limit and calls the hook.
+A hook that is not overridden is never called, so an idle component costs nothing per event.
+
+Namespace data that a component sends must pass `core.access.may_hold`.
+"""
+
+from __future__ import annotations
+
+from typing import ClassVar, Final, TypeAlias
+
+from hive.protocol.commands import Command
+from hive.protocol.core import Core, Effects
+from hive.protocol.events import DatagramOpened, Event, RequestId, SendFrame
+from hive.protocol.machine import Token
+from hive.protocol.refusals import Refusal
+from hive.wire.clock import Hlc, MonotonicUs, Now
+from hive.wire.ids import PeerId
+from hive.wire.schema import Record
+
+Cost: TypeAlias = tuple[int, int]
+"""The signature checks and the requests that a message costs its sender, beside its bytes."""
+REQUEST_DATAGRAM: Final[Cost] = (0, 1)
+ANY_VERSION: Final = 0
+"""The `version` of a component whose frames every node knows."""
+
+
+class Component:
+    """Base class of the parts of a peer. `Assembly` builds and lists them."""
+
+    version: ClassVar[int]
+    """The wire protocol that introduced `frames`. An older node treats an unknown frame as its
+    sender's fault, so `send` and `connected` leave such nodes out."""
+    frames: ClassVar[tuple[type[Record], ...]] = ()
+    """Passed to `received`."""
+    unbilled_frames: ClassVar[tuple[type[Record], ...]] = ()
+    """Those of `frames` whose sender is not charged for the bytes that are sent back to it."""
+    linkless_frames: ClassVar[tuple[type[Record], ...]] = ()
+    """Those of `frames` that a contact without a link may send in a `DISSEMINATION` datagram."""
+    takes_other_frames: ClassVar[bool] = False
+    """Whether the frames that no component declares are passed to `received_raw`."""
+    datagrams: ClassVar[tuple[int, ...]] = ()
+    """The kinds of sealed datagrams that are passed to `datagram`."""
+    commands: ClassVar[tuple[type[Command], ...]] = ()
+    """Passed to `asked`."""
+    events: ClassVar[tuple[type[Event], ...]] = ()
+    """The transport's events about contacts that are passed to `notified`."""
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+
+    def send(self, peer: PeerId, message: Record) -> Effects:
+        """The frame, or nothing if the peer is not connected or speaks an older protocol."""
+        if peer not in self.core.connected or not self.core.contacts.speaks(peer, self.version):
+            return []
+        return [SendFrame(peer, message.to_body())]
+
+    # Messages and commands: called on the component that declares them.
+
+    def cost(self, message: Record) -> Cost | None:
+        """What a frame costs its sender; None if the component charges for the content itself."""
+        return 1, 0
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        """One of `frames` has arrived. It is well-formed, but its content is untrusted."""
+        raise NotImplementedError(message.LABEL)
+
+    def received_by_datagram(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        """The same in a `SMALL_TALK` datagram. A reply by datagram leaves an idle link closed."""
+        return self.received(message, sender, now)
+
+    def received_raw(
+        self, untrusted: bytes, sender: PeerId, now: Now, *, by_datagram: bool
+    ) -> Effects:
+        """A frame that no component declares. It was charged as one check and one request."""
+        raise NotImplementedError
+
+    def datagram_cost(self, event: DatagramOpened) -> Cost | None:
+        """What a datagram costs its sender; None if it is read even beyond the rate limit."""
+        return REQUEST_DATAGRAM
+
+    def datagram(self, event: DatagramOpened, now: Now) -> Effects:
+        """One of `datagrams` has arrived. Its payload is not decoded yet."""
+        raise NotImplementedError(event.kind)
+
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        """One of `commands` was issued. Answer with one `Reply`, now or later."""
+        raise NotImplementedError(type(command).__name__)
+
+    def notified(self, event: Event, now: Now) -> Effects:
+        """One of `events` has happened."""
+        raise NotImplementedError(type(event).__name__)
+
+    # Results: called on the component that was passed to `core.sign` or `core.verify`.
+
+    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
+        """The signature is empty if the key refused."""
+        return []
+
+    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        """One verdict for each check; none if the sender of a datagram could not pay for them."""
+        return []
+
+    # Called on every component, in the order of `Assembly.components`.
+
+    def load(self, now: Now) -> None:
+        """The first phase of a start: loads what other components need for `recover`."""
+
+    def recover(self, now: Now) -> None:
+        """The second phase: the trust records, withdrawals and quotas are loaded by now."""
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        """The latest time at which `ticked` must be called. It is read after every event."""
+        return None
+
+    def ticked(self, now: Now) -> Effects:
+        """Called on every tick of the peer, also before `deadline`."""
+        return []
+
+    def connected(self, peer: PeerId, now: Now) -> Effects:
+        """`send` now reaches the peer. Repeated after each handshake, except for `ANY_VERSION`."""
+        return []
+
+    def disconnected(self, peer: PeerId, now: Now) -> Effects:
+        """The link to a peer of any version has closed, or could not be opened."""
+        return []
+
+    def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
+        """A durable write has changed a namespace near this time; None means at any time."""
+        return []
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        """A `Store` effect of any component is durable. Take tokens from `core.tokens.fresh()`."""
+        return []
+
+    def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        """A `Store` effect of any component failed, and the effects after it were dropped."""
+        return []
+
+    def after_event(self, now: Now) -> Effects:
+        """Called at the end of every event, so keep it to one comparison when there is no work."""
+        return []
