@@ -9,7 +9,7 @@ import click
 
 from ..command import command, group
 from ..custody import CUSTODY, call_with_custody
-from ..inputs import ALLOW, INVITE_BYTES_MAX, NAMESPACE, read_file_bounded
+from ..inputs import ALLOW, INVITE_BYTES_MAX, NAMESPACE, NEW_FILE, OLD_FILE, read_file_bounded
 from ..output import table
 from ..session import Session
 from ..times import moment
@@ -71,6 +71,7 @@ def agent() -> None:
     metavar="KEY",
     help="Comment or fingerprint of an ssh-agent key. Pass twice: the key, then its successor.",
 )
+@click.option("--public-key", help="From `hive agent keygen`: the agent keeps its own key.")
 def issue(
     session: Session,
     name: str,
@@ -80,6 +81,7 @@ def issue(
     hours: int,
     custody: str,
     ssh_keys: tuple[str, ...],
+    public_key: str | None = None,
 ) -> None:
     """Issue an agent with a subset of the issuer's or this node's capabilities.
 
@@ -92,6 +94,8 @@ def issue(
         raise click.UsageError(
             "--custody ssh-agent and two --ssh-key options must be used together"
         )
+    if public_key == "":  # an unset shell variable must not put the key on the node
+        raise click.UsageError("--public-key is empty")
     if (regions or assertions) and not allowed:
         raise click.UsageError("--region and --assertion require --allow")
     capabilities = [
@@ -105,6 +109,7 @@ def issue(
         capabilities=capabilities,
         hours=hours,
         ssh_keys=list(ssh_keys),
+        **({"public_key": public_key} if public_key else {}),
     )
     session.emit(made, _shown([made]))
 
@@ -215,6 +220,38 @@ def list_(session: Session, **options: Any) -> None:
         session.say("No agents yet. Run `hive doctor` to see how to add one.")
 
 
+@command("keygen", example="hive agent keygen scribe.key", has_home=False)
+@click.argument("file", type=NEW_FILE)
+def keygen(session: Session, file: Path) -> None:
+    """Create the key file of an agent that signs its own writes, and print its public key.
+
+    Run it where the agent runs, and give the public key to `hive agent issue --public-key`. If FILE
+    exists, this only prints its public key.
+    """
+    from hive.client.signing.key_file import AgentKey
+
+    with AgentKey(file) if file.exists() else AgentKey.create(file) as key:
+        session.emit({"public_key": key.public_key}, key.public_key)
+
+
+@command(
+    "reset-position", example="hive agent reset-position scribe.key acme/notes", has_home=False
+)
+@click.argument("file", type=OLD_FILE)
+@click.argument("namespace", type=NAMESPACE)
+def reset_position(session: Session, file: Path, namespace: str) -> None:
+    """Let a key file's next write in NAMESPACE continue from wherever its node's log ends.
+
+    Signed writes that the node has not confirmed are dropped. Do this only if you trust the node:
+    one that kept such a write can afterwards prove a fork, which quarantines the agent.
+    """
+    from hive.client.signing.key_file import AgentKey
+
+    with AgentKey(file) as key:
+        key.reset_position(namespace)
+    session.emit({"namespace": namespace}, f"The next write in {namespace} follows the node's log.")
+
+
 @command("renew", example="hive agent renew scribe")
 @click.argument("name", type=NAMESPACE)
 def renew(session: Session, name: str) -> None:
@@ -244,9 +281,11 @@ def _state(agent: dict[str, Any]) -> str:
     if agent.get("revoked"):
         return "not valid, revoked"
     return (
-        "idle, renewed on use" if agent.get("key") == "derived" else f"not valid, expiry {expiry}"
+        "idle, renewed on use"
+        if agent.get("key") in ("derived", "client")
+        else f"not valid, expiry {expiry}"
     )
 
 
-for _command in (issue, issue_many, join, list_, renew):
+for _command in (issue, issue_many, join, keygen, list_, renew, reset_position):
     agent.add_command(_command)

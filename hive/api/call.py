@@ -22,12 +22,13 @@ from hive.api.results import Written
 from hive.api.schema import ECHO_MAX
 from hive.api.tokens import TokenTable
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError, StoreError, Unauthenticated
-from hive.memory.authoring import Draft
+from hive.memory.authoring import Draft, Unsigned, drafts_of
 from hive.memory.copies import LOCAL, require_class
 from hive.memory.delta import ACTION_OF, Header, Kind
 from hive.memory.log import Held
 from hive.memory.tasks import task_markers
 from hive.node import clocks
+from hive.node.credentials.preparation import Preparation
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TaskTokens
 from hive.node.home import AGENT_PREFIX, ISSUER
@@ -36,6 +37,7 @@ from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.node.pending_writes import request_approval
 from hive.node.views import is_damaged
+from hive.policy.model import CLIENT_CUSTODY
 from hive.protocol.commands import Author, Authored, Declined
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.limits.bounded import BoundedMap
@@ -69,6 +71,10 @@ class Caller:
     rule: str = ""
     """The id of the workload rule that accepted its JWT."""
     task: TaskScope | None = None
+    preparation: Preparation | None = None
+    """Collects the call's writes unsigned, instead of storing them."""
+    may_be_expired: bool = False
+    """Accepts an expired record, for the call that renews it."""
 
     @property
     def is_operator(self) -> bool:
@@ -194,6 +200,8 @@ class Call:
         if self._chain is None:
             record = self.node.agents.record_of(self.agent)
             found = self.node.records.agent_chain(record, self._now, reads=self._read_only)
+            if record and self.caller.may_be_expired and not self.node.records.is_revoked(record):
+                found = self.node.trust.chain_of(record) or found
             if isinstance(found, Refusal):
                 raise refused(Declined(found))
             self._chain = found
@@ -347,7 +355,18 @@ class Call:
             drafts = _for_task(task, namespace, drafts)
         await paced_map(require_sayable, drafts)
         await self._check_durability(namespace, drafts)
-        answer = await self.node.driver.ask(Author(self.agent, namespace, tuple(drafts)))
+        command = Author(self.agent, namespace, tuple(drafts))
+        if preparation := self.caller.preparation:
+            head = preparation.heads.get(namespace)
+            batches = self.node.writes.prepare(command, head)
+            if isinstance(batches, Refusal):
+                if batches.reason is APPROVAL_REQUIRED:
+                    self.require_key_on_node("request an approval")
+                raise refused(Declined(with_nodes(self.node, batches, namespace)))
+            self._destinations.add(namespace)
+            return preparation.add(batches)
+        self.require_key_on_node("sign this write")
+        answer = await self.node.driver.ask(command)
         if isinstance(answer, Declined) and answer.refusal.reason is APPROVAL_REQUIRED:
             action = await request_approval(
                 self.node, self.chain, namespace, drafts[len(answer.already) :], self.durability
@@ -370,6 +389,26 @@ class Call:
         self._destinations.add(namespace)
         return answer.ids
 
+    async def write_signed(self, batch: Unsigned, signature: bytes) -> None:
+        """Stores a prepared batch that the agent's client signed, unless it is stored already."""
+        namespace = batch.head.namespace
+        if not self.node.store.has(batch.ids[-1]):
+            command = Author(self.agent, namespace, drafts_of(batch), (batch, signature))
+            if isinstance(answer := await self.node.driver.ask(command), Declined):
+                raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
+        self.stored += batch.ids
+        self._destinations.add(namespace)
+
+    def require_key_on_node(self, what: str) -> None:
+        """Raises `NotPermitted` if the acting agent keeps its own key."""
+        record = self.node.agents.record_of(self.agent)
+        chain = self.node.trust.chain_of(record) if record else None
+        if chain and chain.custody_class == CLIENT_CUSTODY:
+            raise NotPermitted(
+                f"agent {chain.name} keeps its own key, so its node cannot {what}",
+                hint="the Python client signs with `key=`; docs/credentials.md lists what it signs",
+            )
+
     def _namespace_hint(self, namespace: str, kind: Kind) -> str:
         """For callers who leave out the organisation, as in `my-project`."""
         nested = f"{self.default_namespace}/{namespace}"
@@ -383,7 +422,8 @@ class Call:
 
     def require_stored(self, id: DeltaId) -> Held:
         """A delta that `write` returned, whether or not the caller may read it."""
-        held = self.node.store.delta(id)
+        prepared = self.caller.preparation.deltas if self.caller.preparation else {}
+        held = prepared.get(id) or self.node.store.delta(id)
         if held is None:
             raise StateError(
                 f"{id.hex()[:12]} was written but has since been removed from its log",

@@ -22,6 +22,7 @@ TOPICS: Final = (
     "graph.stances",
     "graph.entities",
     "graph.lineage",
+    "credentials.signing",
     "admin.monitoring",
     "admin.data",
     "admin.erasure",

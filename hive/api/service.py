@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 from weakref import WeakKeyDictionary
@@ -100,6 +101,8 @@ class Api:
         found.validate(arguments)
         if self.node.store.is_read_only and not (found.read_only or verb in _COPYING):
             raise read_only.refusal()
+        if verb == "signing_renew":
+            caller = replace(caller, may_be_expired=True)
         named = dict(arguments)
         agent = named.pop("agent", None) if found.agents else None
         if found.agents:
@@ -117,6 +120,8 @@ class Api:
             call.warnings += namespace_warnings(call, prefix, result)
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
+        if caller.preparation and caller.preparation.batches:
+            return result
         is_write = call.stored or (found.needs and not found.read_only)
         return await acknowledge(call, result) if is_write and call.may_need_receipts else result
 

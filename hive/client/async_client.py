@@ -6,7 +6,7 @@ import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, Self, Unpack, cast
+from typing import TYPE_CHECKING, Any, Self, Unpack, cast
 
 import anyio
 
@@ -16,18 +16,14 @@ from hive.client import shapes
 from hive.client.client import PAGE_COUNT, Client, connect
 from hive.client.faults import closed, forked, silent
 from hive.client.graph import AsyncGraphMethods
+from hive.client.links import AsyncLink, require_signable
 from hive.client.pool import SocketPool
 from hive.client.requests import Credentials, is_url
+from hive.errors import HiveError
 from hive.node.layout import control_socket
 
 if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
-
-
-class _AsyncLink(Protocol):
-    async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]: ...
-
-    async def aclose(self) -> None: ...
 
 
 class _ThreadLink:
@@ -42,6 +38,17 @@ class _ThreadLink:
 
     async def aclose(self) -> None:
         await anyio.to_thread.run_sync(self._client.close)
+
+
+async def _signing(link: AsyncLink, key: Path | str) -> AsyncLink:
+    from hive.client.signing.key_file import AgentKey
+    from hive.client.signing.links import AsyncSigningLink
+
+    try:
+        return AsyncSigningLink(link, AgentKey(key))
+    except HiveError:
+        await link.aclose()
+        raise
 
 
 class AsyncClient(AsyncGraphMethods):
@@ -60,15 +67,19 @@ class AsyncClient(AsyncGraphMethods):
         token: str | None = None,
         agent: str | None = None,
         ca_file: Path | str | None = None,
+        key: Path | str | None = None,
     ) -> None:
+        if key is not None:
+            require_signable(home)
+        self._key = key
         self._home, self._patience_s, self._ca_file = home, patience_s, ca_file
         self._credentials = Credentials(token, agent)
         self._connect = partial(
             connect, home, passphrase, opens_store=opens_store, token=token, agent=agent
         )
-        self._link: _AsyncLink | None = None
+        self._link: AsyncLink | None = None
         self._opening = anyio.Lock()
-        self._is_closed = False
+        self._is_closed = self._is_embedded = False
         self._process = os.getpid()
 
     async def __aenter__(self) -> Self:
@@ -78,14 +89,17 @@ class AsyncClient(AsyncGraphMethods):
     async def __aexit__(self, *exception: object) -> None:
         await self.aclose()
 
-    async def _opened(self) -> _AsyncLink:
+    async def _opened(self) -> AsyncLink:
         async with self._opening:
             if self._is_closed:
                 raise closed()
-            self._link = self._link or await self._open()
+            if self._link is None:
+                link = await self._open()
+                self._is_embedded = isinstance(link, _ThreadLink)
+                self._link = link if self._key is None else await _signing(link, self._key)
             return self._link
 
-    async def _open(self) -> _AsyncLink:
+    async def _open(self) -> AsyncLink:
         if isinstance(self._home, Mapping):
             from hive.client.failover import AsyncFailoverLink, failover_options
             from hive.client.http import AsyncHttpLink
@@ -115,7 +129,7 @@ class AsyncClient(AsyncGraphMethods):
     @property
     def is_embedded(self) -> bool:
         """Whether this process holds the store itself."""
-        return isinstance(self._link, _ThreadLink)
+        return self._is_embedded
 
     async def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
         """Runs any operation by name, connecting first if needed; raises a `HiveError`."""

@@ -7,13 +7,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol, Self, Unpack, cast
+from typing import TYPE_CHECKING, Any, Final, Self, Unpack, cast
 
 from hive.api import results
 from hive.api.aggregates.results import Aggregates, Budgets
 from hive.client import shapes
 from hive.client.faults import forked
 from hive.client.graph import GraphMethods
+from hive.client.links import Link as Link
+from hive.client.links import require_signable
 from hive.client.remote import Remote
 from hive.client.requests import Credentials, is_url
 from hive.errors import ConfigError, TransportError
@@ -24,14 +26,6 @@ if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
 
 PAGE_COUNT: Final = 256
-
-
-class Link(Protocol):
-    """A way to reach a node: the control socket, HTTP or an embedded node."""
-
-    def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]: ...
-
-    def close(self) -> None: ...
 
 
 class Client(GraphMethods):
@@ -172,6 +166,7 @@ def connect(
     token: str | None = None,
     agent: str | None = None,
     ca_file: Path | str | None = None,
+    key: Path | str | None = None,
 ) -> Client:
     """Connects to a URL, or to the running node of a home, or else opens the home's store.
 
@@ -180,6 +175,8 @@ def connect(
 
     For failover, pass a mapping from each node's URL to its token, in order of preference.
 
+    `key` is the key file of an agent that signs its own writes; see `hive agent keygen`.
+
     With `opens_store=False` a stopped node is a `TransportError`. Use it beside `hive up`, which
     cannot start while a client holds the store. `patience_s` is the timeout of each call to a
     running node; None waits as long as the node responds.
@@ -187,24 +184,41 @@ def connect(
     Raises `ConfigError` if there is no home, `StateError` if the store is in use or a passphrase
     is missing, `StoreError`, `TransportError`, and `OSError` if the home is inaccessible.
     """
-    credentials = Credentials(token, agent)
+    if key is not None:
+        require_signable(home)
+    link = _link(home, passphrase, patience_s, opens_store, Credentials(token, agent), ca_file)
+    if key is None:
+        return Client(link)
+    from hive.client.signing.links import SigningLink
+
+    return Client(SigningLink(link, key))
+
+
+def _link(
+    home: Path | str | Mapping[str, str],
+    passphrase: Passphrase | None,
+    patience_s: float | None,
+    opens_store: bool,
+    credentials: Credentials,
+    ca_file: Path | str | None,
+) -> Link:
     if isinstance(home, Mapping):
         from hive.client.failover import FailoverLink, failover_options
         from hive.client.http import HttpLink
 
-        return Client(FailoverLink([*map(HttpLink, failover_options(home, patience_s, ca_file))]))
+        return FailoverLink([*map(HttpLink, failover_options(home, patience_s, ca_file))])
     if isinstance(home, list | tuple):
         raise ConfigError("each node has its own tokens", hint="pass {URL: TOKEN, ...}, not a list")
     if is_url(home):
         from hive.client.http import HttpLink, http_options
 
-        return Client(HttpLink(http_options(str(home), token, patience_s, ca_file)))
+        return HttpLink(http_options(str(home), credentials.token, patience_s, ca_file))
     folder = Path(home)
     if not exists(folder / CONFIG_FILE):
         raise absent(folder / CONFIG_FILE)
     if (socket := control_socket(folder)).exists():
         try:
-            return Client(Remote(socket, patience_s, credentials))
+            return Remote(socket, patience_s, credentials)
         except (ConnectionRefusedError, FileNotFoundError):
             pass  # the socket of a node that was killed
     # The client-only distribution has no embedded node.
@@ -213,4 +227,4 @@ def connect(
     from hive.client.embedded import Embedded
     from hive.node.home import Home
 
-    return Client(Embedded(Home(folder), passphrase, credentials))
+    return Embedded(Home(folder), passphrase, credentials)

@@ -17,13 +17,14 @@ from typing import Any, Final
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 PACKAGE: Final = "hive_client"
-LEFT_OUT: Final = ("embedded.py", "hatch_build.py")
+LEFT_OUT: Final = ("embedded.py", "hatch_build.py", "signing")
 _IMPORT: Final = re.compile(r"^( *from )(hive[\w.]*)(?= import )", re.MULTILINE)
 
 
 def sources(hive: Path) -> dict[str, str]:
     """The text of each file of the package, by its path in the wheel."""
-    pending = [path for path in (hive / "client").rglob("*.py") if path.name not in LEFT_OUT]
+    files = (hive / "client").rglob("*.py")
+    pending = [each for each in files if {each.name, each.parent.name}.isdisjoint(LEFT_OUT)]
     found = {f"{PACKAGE}/py.typed": "", f"{PACKAGE}/_core/__init__.py": ""}
     while pending:
         path = pending.pop()

@@ -2,46 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
 from hive.errors import MalformedFrame
 from hive.importers.files import read_all
 from hive.importers.model import Item
-from hive.memory.authoring import Unsigned
-from hive.memory.delta import (
-    BATCH_COUNT_MAX,
-    Delta,
-)
-from hive.memory.joined import (
-    Columns,
-    Common,
-    join,
-)
 from hive.memory.run import Run, decode_run_typed
 from hive.store.backup import _MARK
 from hive.wire.codec import decode_untrusted
-
-
-def recompose(deltas: Sequence[Delta]) -> Unsigned | None:
-    """What `compose` made for these deltas; None unless they are 1 to 64 in a row of one log.
-
-    Equal ids prove that the headers link up and that each commits to its body.
-    """
-    if not 1 <= len(deltas) <= BATCH_COUNT_MAX:
-        return None
-    first, parents = deltas[0].header, tuple(each.header.parents for each in deltas)
-    columns = Columns(
-        tuple(each.header.hlc for each in deltas),
-        tuple(each.header.kind for each in deltas),
-        parents if any(parents) else (),
-        tuple(each.body for each in deltas),
-    )
-    common = Common(*(getattr(first, name) for name in Common._fields))
-    run = join(None, (), common, first.sequence, first.previous, columns)
-    is_same = run.ids == tuple(each.id for each in deltas)
-    return Unsigned(run, *run.subject_of_all) if is_same else None
 
 
 def parse_run_untrusted(untrusted: bytes) -> Run:

@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hive.memory.bodies import Body
+from hive.memory.bodies import Body, parse_body_untrusted
 from hive.memory.delta import BATCH_COUNT_MAX, Delta, Kind
 from hive.memory.joined import RUN_BYTES_MAX, Columns, Common, Joined, join
 from hive.memory.log import Head
 from hive.memory.run import Run, alone
+from hive.trust.keys import SIGNATURE_BYTES
 from hive.wire.clock import Hlc, next_hlc
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, FederationId, Inception, RecordId
 
@@ -93,6 +94,35 @@ def compose(
     previous: bytes = head.delta if head else ZERO_DIGEST
     run = join(None, (), common, head.sequence + 1 if head else 1, previous, columns)
     return Unsigned(run, *run.subject_of_all)
+
+
+def recompose(deltas: Sequence[Delta]) -> Unsigned | None:
+    """What `compose` made for these deltas; None unless they are 1 to 64 in a row of one log.
+
+    Equal ids prove that the headers link up and that each commits to its body.
+    """
+    if not 1 <= len(deltas) <= BATCH_COUNT_MAX:
+        return None
+    first, parents = deltas[0].header, tuple(each.header.parents for each in deltas)
+    columns = Columns(
+        tuple(each.header.hlc for each in deltas),
+        tuple(each.header.kind for each in deltas),
+        parents if any(parents) else (),
+        tuple(each.body for each in deltas),
+    )
+    common = Common(*(getattr(first, name) for name in Common._fields))
+    run = join(None, (), common, first.sequence, first.previous, columns)
+    is_same = run.ids == tuple(each.id for each in deltas)
+    return Unsigned(run, *run.subject_of_all) if is_same else None
+
+
+def drafts_of(unsigned: Unsigned) -> tuple[Draft, ...]:
+    """What the deltas say; raises `MalformedFrame`."""
+    return tuple(
+        Draft(kind, parse_body_untrusted(kind, each.body), tuple(map(DeltaId, each.header.parents)))
+        for each in attach(unsigned, bytes(SIGNATURE_BYTES))
+        for kind in [Kind(each.header.kind)]
+    )
 
 
 def attach(unsigned: Unsigned, signature: bytes) -> tuple[Delta, ...]:

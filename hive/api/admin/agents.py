@@ -16,6 +16,7 @@ from hive.api.arguments import require_namespace
 from hive.api.pacing import paced_map
 from hive.errors import ConfigError, StateError
 from hive.node import clocks, config, signing
+from hive.node.credentials.public_key import parse_public_key
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
 from hive.node.identity.agent_table import CLIENT, AgentFilter, AgentRow, assertions_of
 from hive.node.identity.agents import NewAgent, require_hours
@@ -27,7 +28,7 @@ from hive.node.views import View
 from hive.trust.capability import ACTIONS, FOREVER_MS, Capability, without_assertions
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.invite import EnrolmentRequest, Invite, prove_possession, read_invite
-from hive.trust.issuing import names_of, narrowed
+from hive.trust.issuing import identity_of, names_of, narrowed
 from hive.trust.keys import PublicKey
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord
@@ -166,6 +167,21 @@ async def issue_agent(
             return await _issue_with_file(node, name, capabilities, hours, ssh_keys, custody)
     (made,) = await issue_agents(node, [(name, capabilities)], hours)
     make_default(node, made.record)
+    return agent_view(node, name, made)
+
+
+async def issue_for_client(
+    node: Node, name: str, capabilities: Sequence[Mapping[str, Any]], hours: int, public_key: str
+) -> View:
+    """Issues an agent whose private key the node never sees."""
+    key, next_digest = parse_public_key(public_key)
+    inception = identity_of(AgentRecord, node.issuer_service.org, key, next_digest)
+    if row := node.agents.table.of(inception):
+        hint = "create one key file for each agent"
+        raise StateError(f"agent {row.name!r} already has this key", hint=hint)
+    rights = _wanted(node, capabilities)
+    new = NewAgent(name, rights, hours, key=key, next_key_digest=next_digest, custody_class=CLIENT)
+    (made,) = await node.agents.create([new])
     return agent_view(node, name, made)
 
 

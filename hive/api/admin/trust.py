@@ -127,8 +127,13 @@ async def agent_issue(
     hours: int = 24,
     ssh_keys: Sequence[str] = (),
     custody: Custody = "",
+    public_key: Annotated[str, "From `hive agent keygen`: the agent keeps its own key."] = "",
 ) -> View:
-    """Issue an agent with narrowed capabilities; its key is here, in a device or in ssh-agent."""
+    """Issue an agent with narrowed capabilities; its key is here, in a device or its own."""
+    if public_key and (custody or ssh_keys):
+        raise ConfigError("a key has one custody", hint="give only `public_key`")
+    if public_key:
+        return await agents.issue_for_client(call.node, name, capabilities, hours, public_key)
     async with changing_keys(call, custody):
         return await agents.issue_agent(call.node, name, capabilities, hours, ssh_keys, custody)
 

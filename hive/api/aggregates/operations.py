@@ -81,6 +81,7 @@ async def aggregate(
 ) -> Aggregates:
     """Get noisy counts of another organisation's memories. Each call spends budget for good."""
     require_namespace(namespace)
+    call.require_key_on_node("sign an aggregate query")
     if top and not by:
         raise ConfigError("`top` needs a histogram", hint="set `by` to tag, relation or time")
     filter = parse_filter(

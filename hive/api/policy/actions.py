@@ -167,6 +167,7 @@ async def _vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
 def signing_chain(call: Call) -> Chain:
     """The record under which the caller votes."""
     if call.acts_as_agent:
+        call.require_key_on_node("sign a proposal or vote")
         return call.chain
     issuer = call.node.issuer_service.issuer()
     chain = call.node.trust.chain_of(issuer[0].id) if issuer else None

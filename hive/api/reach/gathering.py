@@ -36,6 +36,7 @@ class Gathering:
     def __init__(self, call: Call, prefix: str, timeout_s: float) -> None:
         if prefix:
             require_namespace(prefix)
+        call.require_key_on_node("sign a federation-wide query")
         self._call = call
         self._selection = {call.confine(prefix): True}
         self._deadline = trio.current_time() + timeout_s

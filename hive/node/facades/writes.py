@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from hive.memory.authoring import Draft
+from hive.memory.authoring import Draft, Unsigned
+from hive.memory.log import Head
+from hive.node import clocks
+from hive.protocol.commands import Author
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.peer import Peer
+from hive.protocol.refusals import Refusal
 
 
 class Writes:
@@ -23,3 +27,7 @@ class Writes:
     def as_signed(self, draft: Draft, namespace: str) -> Draft:
         """The draft with blinded ids for the parents that this namespace may not name."""
         return self._authoring.citing(draft, namespace)
+
+    def prepare(self, command: Author, head: Head | None) -> list[Unsigned] | Refusal:
+        """The batches for a client to sign, after `head` or else the end of the stored log."""
+        return self._authoring.prepare(command, head, clocks.read())

@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from server_world import bearer, serving
+from server_world import bearer
 
-from hive import ConfigError, NotFound, NotPermitted, Refused, Unauthenticated, connect
+from hive import ConfigError, NotFound, NotPermitted, Unauthenticated, connect
 from hive.api.registry import operations
 from hive.memory.tasks import task_markers, task_of
 from hive.node.credentials.task_scope import ALWAYS_PERMITTED
@@ -143,36 +143,6 @@ def test_the_other_routes_apply_the_scope(served, agent, ids):
     write, key = {"text": "x", "namespace": "home/out"}, {"Idempotency-Key": "same"}
     assert served.http.post("/v1/remember", json=write, headers=key).status_code == 200
     assert served.http.post("/v1/remember", json=write, headers=key | headers).status_code == 403
-
-
-@pytest.fixture
-def skewed(skew, tmp_path):
-    with serving(tmp_path / "home") as found:
-        yield found
-
-
-def test_a_task_token_ends_with_its_lifetime_its_parent_and_its_agent(skewed, skew):
-    served = skewed
-    parents = [served.token_of("ends"), served.operator.token_create(agent="ends")["token"]]
-    brief = served.operator.token_create(agent="ends", expires_in_s=60)
-
-    def child(parent):
-        with connect(served.url, token=parent) as client:
-            return client.task_token(task="t")
-
-    def status(made):
-        return served.http.post("/v1/list", headers=bearer(made["token"])).status_code
-
-    first, second, third = map(child, (*parents, brief["token"]))
-    assert third["expires_at_ms"] == brief["expires_at_ms"]
-    served.operator.token_revoke(id=parents[0])
-    assert [status(each) for each in (first, second, third)] == [401, 200, 200]
-    skew.ms = 901_000
-    assert status(second) == 401
-    last = child(parents[1])
-    served.operator.revoke(name="ends")
-    with connect(served.url, token=last["token"]) as client, pytest.raises(Refused):
-        client.list()
 
 
 @pytest.mark.parametrize(

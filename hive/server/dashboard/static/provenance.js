@@ -10,6 +10,8 @@ export function provenance(item) {
     el("li", { title: id }, muted(kind), " ", el("bdi", name || code(shortId(id))));
   return facts({
     Author: [author(item), " ", foreignBadge(item)],
+    Task: item.task && code(item.task),
+    "Key custody": item.custody,
     Namespace: link(item.namespace, "search", { prefix: item.namespace }),
     Written: time(item.hlc_ms),
     "Admitted by": `${item.writer_label ?? item.writer_name} in ${item.region}`,
