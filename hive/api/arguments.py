@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final, Required, TypedDict
 
 from hive.api.schema import ECHO_MAX, Pattern, Range
 from hive.errors import ConfigError
+from hive.memory.attributes import Attributes
 from hive.memory.metadata import PRIORITY_MAX
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 
@@ -48,8 +49,6 @@ ExpiresAt = Annotated[_Moment, "Erase it then: ISO 8601 or Unix milliseconds; 0 
 Ttl = Annotated[
     Annotated[float, Range(0.001, 10**10)] | timedelta | None, "Erase it after this many seconds."
 ]
-Indexed = Annotated[bool, "If false, get and list find it, but recall and search do not."]
-Verbatim = Annotated[bool, "Keep the text exactly: not normalised, and possibly empty."]
 Key = Annotated[str, "Any string that names one memory of a namespace and organisation."]
 KeyNamespace = Annotated[str | None, "The namespace of `key`. Default: the agent's own."]
 KeyOrg = Annotated[str | None, "The organisation of `key`. Default: the agent's own."]
@@ -62,7 +61,7 @@ ScopeId = Annotated[
 ]
 
 
-class MemoryFields(TypedDict, total=False):
+class MemoryFields(Attributes, total=False):
     """The optional fields of a memory."""
 
     source: Source
@@ -77,8 +76,6 @@ class MemoryFields(TypedDict, total=False):
     created_at_ms: CreatedAt
     expires_at_ms: ExpiresAt
     ttl_s: Ttl
-    indexed: Indexed
-    verbatim: Verbatim
 
 
 class Item(MemoryFields, total=False):

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date
+from typing import Any
 
 from hive.api.arguments import TIME_MS_MAX, Item
 from hive.api.results import Written
 from hive.errors import ConfigError, DeltaTooLarge, MalformedFrame, NotPermitted, Refused
 from hive.graph.model import format_time, is_ambiguous_ms, parse_time
+from hive.memory.attributes import ATTRIBUTES
 from hive.memory.authoring import Draft
 from hive.memory.authority import has_authority
 from hive.memory.bodies import (
@@ -88,9 +90,19 @@ def checked_content(item: Item) -> Content:
         created_at_ms=_time_ms(item.get("created_at_ms", 0), "created_at_ms"),
         key=None if key is None else checked_key(key),
         expires_at_ms=_expiry_ms(item),
-        indexed=item.get("indexed", True),
-        verbatim=is_verbatim,
+        **_attributes(item),
     )
+
+
+def _attributes(item: Mapping[str, Any]) -> dict[str, Any]:
+    found = {name: item[name] for name in ATTRIBUTES if name in item}
+    for name, value in found.items():
+        limit = ATTRIBUTES[name].limit
+        if isinstance(value, str):
+            found[name] = bounded_text(f"`{name}`", value, limit)
+        elif not isinstance(value, bool) and not 0 <= value <= limit:
+            raise ConfigError(f"`{name}` is out of range", hint=f"use 0 to {limit}")
+    return found
 
 
 def _time_ms(value: int | str | date, field: str) -> int:

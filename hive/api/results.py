@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Annotated, Any, NotRequired, TypedDict
 
 from hive.graph.shapes import LinkView
+from hive.memory.attributes import Attributes
 
 
 class Receipts(TypedDict):
@@ -142,7 +143,7 @@ class Evidence(TypedDict, total=False):
     evidence_incomplete: Annotated[str, "Why the keys above may lack something."]
 
 
-class Memory(Provenance, Evidence):
+class Memory(Provenance, Evidence, Attributes):
     """One version of a memory. Fields that its author left out are empty, 0 or null."""
 
     id: str
@@ -161,8 +162,6 @@ class Memory(Provenance, Evidence):
     supersedes: Annotated[str | None, "The id of the previous version."]
     key: NotRequired[str]
     expires_at_ms: NotRequired[Annotated[int, "It is erased at this time."]]
-    indexed: NotRequired[Annotated[bool, "False if recall and search leave it out."]]
-    verbatim: NotRequired[Annotated[bool, "True if the text was not normalised."]]
     invalidated_from_ms: NotRequired[Annotated[int, "No longer true from this time."]]
 
 

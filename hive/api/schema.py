@@ -25,6 +25,7 @@ from typing import (
     is_typeddict,
 )
 
+from hive.memory.attributes import Stored
 from hive.memory.metadata import DEPTH_MAX, is_json_value, is_text
 
 Schema = dict[str, Any]
@@ -164,6 +165,8 @@ def _annotated(base: JsonType, marks: Sequence[object]) -> JsonType:
                 base = replace(base, schema=base.schema | {"pattern": mark.regex})
             case Range():
                 base = _bounded(base, mark)
+            case Stored():
+                pass
             case _:
                 raise TypeError(f"{mark!r} is not a description, Range or Pattern")
     return base

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import fields
-from typing import Annotated, Any, Final, NotRequired, TypedDict, cast
+from typing import Annotated, Any, Final, NotRequired, TypedDict, Unpack, cast
 
 import trio
 
@@ -18,7 +18,6 @@ from hive.api.arguments import (
     ExpiresAt,
     IfAbsent,
     IfVersion,
-    Indexed,
     Item,
     Key,
     MemoryKind,
@@ -34,7 +33,6 @@ from hive.api.arguments import (
     Ttl,
     ValidFrom,
     ValidUntil,
-    Verbatim,
 )
 from hive.api.call import Call
 from hive.api.cursors import open_cursor, seal_cursor
@@ -44,6 +42,7 @@ from hive.api.operation import operation
 from hive.api.pacing import paced_map
 from hive.api.results import Remembered, WrittenIds
 from hive.errors import DeltaTooLarge
+from hive.memory.attributes import Attributes
 from hive.memory.log import Held, State
 from hive.node import views
 from hive.trust.capability import RECALL, REMEMBER
@@ -96,8 +95,7 @@ async def remember(
     if_version: IfVersion = None,
     expires_at_ms: ExpiresAt = 0,
     ttl_s: Ttl = None,
-    indexed: Indexed = True,
-    verbatim: Verbatim = False,
+    **attributes: Unpack[Attributes],
 ) -> Remembered:
     """Store one signed memory, durably. With `key`, it replaces the memory that has this key."""
     call.require_durability(durability, timeout_s)
@@ -119,8 +117,7 @@ async def remember(
         if_version=if_version,
         expires_at_ms=expires_at_ms,
         ttl_s=ttl_s,
-        indexed=indexed,
-        verbatim=verbatim,
+        **attributes,
     )
     (put,) = await Batch(call, namespace, once=once, numbered=False).store([item])
     done = cast("Remembered", call.written(put.id))

@@ -11,42 +11,9 @@ from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
 
 from hive.client.http import AsyncHttpLink, HttpLink, NotSent, http_options
+from hive.client.operations import READS
 from hive.errors import ConfigError, HiveError, Refused, TransportError
 
-READS: Final = frozenset(
-    (
-        "aggregate_budget",
-        "capabilities",
-        "changes",
-        "destination",
-        "entity_get_by_alias",
-        "find_paths",
-        "get",
-        "history",
-        "kg_contradictions",
-        "kg_links",
-        "kg_query",
-        "kg_timeline",
-        "lineage",
-        "lineage_bundle",
-        "list",
-        "log",
-        "policy_action",
-        "policy_diff",
-        "policy_explain",
-        "policy_history",
-        "policy_pending",
-        "policy_show",
-        "recall",
-        "remembered",
-        "search",
-        "show",
-        "task_token",
-        "taxonomy",
-        "wait_durable",
-    )
-)
-"""Any other operation is treated as a write."""
 CUT_OFF: Final = ("no_lease", "not_fresh", "replication_lag")
 """Refusals by a node that has lost contact with the others."""
 

@@ -20,12 +20,13 @@ from hive.importers.dates import DateReader
 from hive.importers.limits import fit
 from hive.importers.text import pieces
 from hive.importers.values import time_of
+from hive.memory.attributes import ATTRIBUTES
 from hive.memory.bodies import Content
 from hive.memory.metadata import DEPTH_MAX, is_json_value, parse_metadata
 
 IMPORT_ID: Final = "import_id"
 """The metadata key of a memory's id in the product that exported it."""
-_NOT_IMPORTED: Final = ("supersedes", "key", "expires_at_ms", "indexed", "verbatim")
+_NOT_IMPORTED: Final = ("supersedes", "key", "expires_at_ms", *ATTRIBUTES)
 FIELDS: Final = tuple(each.name for each in fields(Content) if each.name not in _NOT_IMPORTED)
 
 ITEM_COUNT_MAX: Final = 2_000_000

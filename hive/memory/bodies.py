@@ -6,9 +6,11 @@ Times are wall milliseconds on the axis of *valid time*; 0 means open.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Annotated, Any, Final
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
+from hive.memory.attributes import ATTRIBUTES
 from hive.memory.delta import BODY_BYTES_MAX, SALT_BYTES, Kind
 from hive.memory.metadata import METADATA_BYTES_MAX
 from hive.memory.metadata import PRIORITY_MAX as PRIORITY_MAX
@@ -33,6 +35,22 @@ _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 _Ms = Annotated[int, Integer()]
 _Key = Annotated[tuple[str, ...], Array(Text(KEY_BYTES_MAX), 1)]
 _Targets = Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), TARGET_COUNT_MAX)]
+C = TypeVar("C", bound=type)
+
+
+def _with_attributes(version: int | None = None) -> Callable[[C], C]:
+    """Appends the attributes that a body version introduced, or all, to a dataclass's fields."""
+
+    def append(cls: C) -> C:
+        for name, each in ATTRIBUTES.items():
+            if version in (None, each.version):
+                kind = type(each.default)
+                shape = {bool: Flag(), int: Integer(0, each.limit), str: Text(each.limit)}[kind]
+                cls.__annotations__[name] = Annotated[kind, shape]
+                setattr(cls, name, each.default)
+        return cls
+
+    return append
 
 
 @record("memory-body", 1, bytes_max=BODY_BYTES_MAX)
@@ -120,6 +138,7 @@ class ForgetBody(Record):
 
 
 @dataclass(frozen=True, slots=True)
+@_with_attributes()
 class Content:
     """What a memory or supersede body of any version says; `metadata` is JSON text."""
 
@@ -137,8 +156,15 @@ class Content:
     supersedes: DeltaId | None = None
     key: str | None = None
     expires_at_ms: int = 0
-    indexed: bool = True
-    verbatim: bool = False
+
+    if TYPE_CHECKING:  # the attributes on which hive itself acts
+        indexed: bool = True
+        verbatim: bool = False
+
+    def attributes(self) -> dict[str, Any]:
+        """The attributes that differ from their defaults."""
+        values = ((name, getattr(self, name), each.default) for name, each in ATTRIBUTES.items())
+        return {name: value for name, value, default in values if value != default}
 
     @property
     def is_removal(self) -> bool:
@@ -188,24 +214,22 @@ class SupersedeBodyV2(Record):
 
 @record("memory-body", 3, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
+@_with_attributes(3)
 class MemoryBodyV3(MemoryBodyV2):
-    """Adds a key (one string, or empty for none), an expiry and two flags."""
+    """Adds a key (one string, or empty for none), an expiry and attributes."""
 
     key: _Key
     expires_at_ms: _Ms
-    indexed: Annotated[bool, Flag()]
-    verbatim: Annotated[bool, Flag()]
 
 
 @record("supersede-body", 3, bytes_max=BODY_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
+@_with_attributes(3)
 class SupersedeBodyV3(SupersedeBodyV2):
     """Adds the same fields as `MemoryBodyV3`. Every version of a memory repeats its key."""
 
     key: _Key
     expires_at_ms: _Ms
-    indexed: Annotated[bool, Flag()]
-    verbatim: Annotated[bool, Flag()]
 
 
 Body = (
@@ -282,8 +306,7 @@ def _version_3_fields(body: Body) -> dict[str, Any]:
     return {
         "key": body.key[0] if body.key else None,
         "expires_at_ms": body.expires_at_ms,
-        "indexed": body.indexed,
-        "verbatim": body.verbatim,
+        **{name: getattr(body, name, each.default) for name, each in ATTRIBUTES.items()},
     }
 
 
@@ -296,9 +319,11 @@ def body_for(content: Content, salt: bytes) -> Body:
         return first
     confidence_ppm = -1 if c.confidence is None else round(c.confidence * PPM)
     fields = (*basic, c.title, c.kind, c.priority, confidence_ppm, c.metadata, c.created_at_ms)
-    if c.key is not None or c.expires_at_ms or not c.indexed or c.verbatim:
-        more = (*fields, () if c.key is None else (c.key,), c.expires_at_ms, c.indexed, c.verbatim)
-        return SupersedeBodyV3(salt, target, *more) if target else MemoryBodyV3(salt, *more)
+    if (attributes := c.attributes()) or c.key is not None or c.expires_at_ms:
+        more = (*fields, () if c.key is None else (c.key,), c.expires_at_ms)
+        if target:
+            return SupersedeBodyV3(salt, target, *more, **attributes)
+        return MemoryBodyV3(salt, *more, **attributes)
     return SupersedeBodyV2(salt, target, *fields) if target else MemoryBodyV2(salt, *fields)
 
 

@@ -335,8 +335,7 @@ def memory_view(core: Core, delta: Delta, content: Content) -> View:
         "supersedes": content.supersedes.hex() if content.supersedes else None,
         **({} if content.key is None else {"key": content.key}),
         **({"expires_at_ms": at_ms} if (at_ms := expires_at_ms(delta.header)) else {}),
-        **({} if content.indexed else {"indexed": False}),
-        **({"verbatim": True} if content.verbatim else {}),
+        **content.attributes(),
         **provenance(core, delta),
     }
 

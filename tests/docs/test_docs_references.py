@@ -17,9 +17,12 @@ each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
 
 
 def test_generated_pages_are_current():
-    generated = runpy.run_path(str(ROOT / "docs" / "generate.py"))["pages"]()
+    script = runpy.run_path(str(ROOT / "docs" / "generate.py"))
+    generated = script["pages"]()
     stale = [name for name, text in generated.items() if PAGES[ROOT / "docs" / name] != text]
     assert not stale, "run: python docs/generate.py"
+    table = script["CLIENT_TABLE_FILE"].read_text()
+    assert table == script["client_table"](), "run: python docs/generate.py"
 
 
 def unknown_words(arguments):
