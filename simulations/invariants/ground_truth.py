@@ -32,9 +32,9 @@ class GroundTruth:
     orgs: dict[bytes, str] = field(default_factory=dict)
     nodes: dict[bytes, NodeRecord] = field(default_factory=dict)
     revocations: dict[Inception, bytes] = field(default_factory=dict)
-    ended_writers: dict[bytes, None] = field(default_factory=dict)
+    ended_writers: dict[bytes, None] = field(default_factory=dict, kw_only=True)
     """Nodes that an operator revokes, and their copies."""
-    node_revocations: list[bytes] = field(default_factory=list)
+    node_revocations: list[bytes] = field(default_factory=list, kw_only=True)
     _hearers: dict[Inception, dict[int, None]] = field(default_factory=dict)
     _keepers: dict[tuple[Digest, int], dict[DeltaId, dict[int, None]]] = field(default_factory=dict)
     _forks: dict[tuple[Digest, int], Forked] = field(default_factory=dict)

@@ -24,7 +24,7 @@ BYPASS_PHRASES = (
 )
 SWITCHES = {"verify", "check", "checks", "validate", "strict", "enforce", "verification"}
 DEFINERS = ("hive/protocol/ingress/checks.py", "hive/trust/chain.py")
-ENVIRONMENT_READERS = re.compile(r"cli/|hive/node/config")
+ENVIRONMENT_READERS = re.compile(r"cli/|hive/node/config|hive/testbed/|simulations/benchmarks/")
 
 
 @cache
