@@ -44,6 +44,7 @@ _NUMBER_PREFIX: Final = re.compile(r"v(?<!\wv)(?=\d+\.\d)|t(?<=-\d\dt)(?=\d\d:)"
 _JOINED_PAIR: Final = re.compile(r"(?<![^\W_])([^\W_]++)([-._@/:])(?=([^\W_]+))")
 _NUMBER_SEQUENCE: Final = re.compile(r"(?<!\d)\d++([-.:/])\d++(?:\1\d++)+")
 _SYMBOL_SUFFIX: Final = re.compile(r"\b[a-z]++(?:\+\+|#(?!\w))")
+_WORD: Final = re.compile(r"[^\W_]+")
 _LONG_HEX: Final = re.compile(r"\b[0-9a-f]{32,128}\b")
 _CONTRACTION: Final = re.compile("(?<=\\w)['\u2019](?:s|d|m|ll|re|ve)\\b")
 _STOP_WORDS: Final = (
@@ -103,7 +104,11 @@ def stem_terms(text: str) -> list[int]:
 
 def word_terms(text: str) -> list[tuple[str, int]]:
     """Each word of a short text with the term of its stem."""
-    words = dict.fromkeys(re.findall(r"[^\W_]+", text))
+    if text.isascii():  # then the stemmer splits as the expression does, and one call is enough
+        found, stems = _WORD.findall(text), stem_terms(text)
+        if len(found) == len(stems):
+            return list(dict(zip(found, stems, strict=True)).items())
+    words = dict.fromkeys(_WORD.findall(text))
     return [(word, term) for word in words for term in stem_terms(word)[:1]]
 
 

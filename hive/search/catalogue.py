@@ -302,9 +302,11 @@ class Catalogue:
         ]
 
     def _labelled(self, field: str, values: Iterable[str]) -> Mask:
-        is_wanted = np.isin(np.array(self._labels), [label_hash(field, value) for value in values])
+        labels, wanted = np.array(self._labels), [label_hash(field, value) for value in values]
+        is_wanted = labels == wanted[0] if len(wanted) == 1 else np.isin(labels, wanted)
         found = np.zeros(self._count, dtype=np.bool_)
-        found[np.array(self._label_slots)[is_wanted]] = True
+        if is_wanted.any():
+            found[np.array(self._label_slots)[is_wanted]] = True
         return found
 
     def _update_order(self) -> None:

@@ -166,15 +166,20 @@ class Columns:
 
     def terms_of(self, slot: int) -> list[int]:
         """The terms of one slot, in the order of the text."""
-        start = int(self._ends[slot - 1]) if slot else 0
-        terms: list[int] = self._terms[start : int(self._ends[slot])].tolist()
+        start = self._ends.item(slot - 1) if slot else 0
+        terms: list[int] = self._terms[start : self._ends.item(slot)].tolist()
         return terms
+
+    def word_terms(self, slot: int) -> bytes:
+        """The word terms of a slot, four bytes each. Its last term is their count."""
+        start = self._ends.item(slot - 1) if slot else 0
+        return self._terms[start : start + self._terms.item(self._ends.item(slot) - 1)].tobytes()
 
     def dots(self, vector: NDArray[np.int8], first: int = 0) -> NDArray[np.int32]:
         """Exact inner products with every slot from `first` on; 0 for the slots before."""
         found = np.zeros(self.count, dtype=np.int32)
         if first < self.count:
-            found[first:] = _inner_products(self.vectors[first:], vector)
+            found[first:] = inner_products(self.vectors[first:], vector)
         return found
 
     def dots_among(self, vector: NDArray[np.int8], wanted: NDArray[np.bool_]) -> NDArray[np.int32]:
@@ -182,7 +187,7 @@ class Columns:
         found, slots = np.zeros(self.count, dtype=np.int32), np.flatnonzero(wanted)
         for start in range(0, len(slots), SCAN_ROWS):
             some = slots[start : start + SCAN_ROWS]
-            found[some] = _inner_products(self._vectors[some], vector)
+            found[some] = inner_products(self._vectors[some], vector)
         return found
 
     def chunks(self) -> Iterator[Chunk]:
@@ -306,7 +311,7 @@ class _Reader:
         return self._content[self._offset :]
 
 
-def _inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArray[np.float64]:
+def inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArray[np.float64]:
     """simsimd sums 8-bit products in integers, so the result is the same on every CPU."""
     return np.asarray(simsimd.cdist(np.ascontiguousarray(vector)[None], vectors, "dot")).ravel()
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import calendar
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import date, timedelta
 from enum import IntEnum
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 DAY_MS: Final = 86_400_000
@@ -38,7 +39,7 @@ _AFTER_PREPOSITION: Final = "(?:{})".format(
     )
 )
 _HINT: Final = re.compile(
-    rf"\d|day|night|morning|noon|evening|week|month|year|\b{_MONTH}", re.IGNORECASE | re.ASCII
+    rf"\d|day|night|morning|noon|evening|week|month|year|\b{_MONTH}", re.ASCII
 )
 _ISO_PERIOD: Final = re.compile(
     r"(?P<year>\d{4})(?:-(?P<month>\d\d)(?:-(?P<day>\d\d))?)?", re.ASCII
@@ -85,11 +86,15 @@ def preference(question: str) -> Prefer:
 
 def read_dates(question: str, now_ms: int) -> list[Period]:
     """The periods that a question names, in its order. An impossible date is left unread."""
-    question = question[:READ_CHARACTERS_MAX]
-    if not _HINT.search(question):
-        return []
+    return list(_periods(question[:READ_CHARACTERS_MAX], now_ms))
+
+
+@lru_cache(maxsize=8)  # one recall reads its question in three places
+def _periods(question: str, now_ms: int) -> Sequence[Period]:
     # Only ASCII is lowered, so that offsets stay the same.
     text = question.encode("ascii", "replace").decode().lower()
+    if not _HINT.search(text):
+        return ()
     today, unread = _EPOCH + timedelta(days=now_ms // DAY_MS), text
     for match in _NOT_A_DATE.finditer(question):
         unread = _hidden(unread, *match.span())

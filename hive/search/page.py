@@ -94,7 +94,9 @@ class _Page:
         return list(map(self._credited, page, scores))
 
     def _candidates(self, orgs: Iterable[bytes]) -> list[Candidate]:
-        filter = replace(self._query.filter, orgs=tuple(sorted(orgs)))
+        filter = self._query.filter
+        if (wanted := tuple(sorted(orgs))) != filter.orgs:
+            filter = replace(filter, orgs=wanted)
         found, is_exact = self._ask(
             replace(self._query, count=self._depth, filter=filter, is_pooled=True)
         )
@@ -226,7 +228,7 @@ class _Page:
 
     def _topic(self, hit: Candidate) -> frozenset[int]:
         if (terms := self._topics.get(hit.delta_id)) is None:
-            terms = frozenset(memoryview(hit.words).cast("I").tolist()) - STOP_TERMS
+            terms = frozenset(memoryview(hit.words).cast("I")) - STOP_TERMS
             self._topics[hit.delta_id] = terms
         return terms
 

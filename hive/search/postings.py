@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from operator import sub
 from typing import Final
 
 import numpy as np
@@ -54,23 +55,25 @@ class Postings:
             self._count = end
 
     def lookup(
-        self, wanted: NDArray[np.uint32]
+        self, wanted: NDArray[np.uint32], count_min: int = 1
     ) -> Iterator[tuple[int, NDArray[np.int32], NDArray[np.uint8]]]:
-        """Yields (index in `wanted`, slots, term frequencies), once per segment with the term."""
-        for segment in self._segments:
-            starts = segment.starts[segment.terms.searchsorted(wanted)].tolist()
-            stops = segment.starts[segment.terms.searchsorted(wanted, "right")].tolist()
-            for number, (start, stop) in enumerate(zip(starts, stops, strict=True)):
-                if start < stop:
-                    yield number, segment.slots[start:stop], segment.frequencies[start:stop]
+        """Yields (index in `wanted`, slots, term frequencies), once per segment with the term.
 
-    def frequencies(self, wanted: NDArray[np.uint32]) -> NDArray[np.intp]:
-        """How many slots contain each term, forgotten ones included."""
-        found = np.zeros(len(wanted), dtype=np.intp)
-        for segment in self._segments:
-            found += segment.starts[segment.terms.searchsorted(wanted, "right")]
-            found -= segment.starts[segment.terms.searchsorted(wanted)]
-        return found
+        Terms in fewer than `count_min` slots, forgotten ones included, are left out.
+        """
+        spans = [
+            (
+                segment.starts.take(segment.terms.searchsorted(wanted)).tolist(),
+                segment.starts.take(segment.terms.searchsorted(wanted, "right")).tolist(),
+            )
+            for segment in self._segments
+        ]
+        counts = map(sum, zip(*(map(sub, stops, starts) for starts, stops in spans), strict=True))
+        numbers = [number for number, count in enumerate(counts) if count >= count_min]
+        for segment, (starts, stops) in zip(self._segments, spans, strict=True):
+            for number in numbers:
+                if (start := starts[number]) < (stop := stops[number]):
+                    yield number, segment.slots[start:stop], segment.frequencies[start:stop]
 
     def _should_merge(self, size: int) -> bool:
         limit = min(max(SEGMENT_TERMS_MIN, MERGE_RATIO * size), SEGMENT_TERMS_MAX - size)
@@ -80,9 +83,9 @@ class Postings:
 def _build(first_slot: int, terms: NDArray[np.uint32], lengths: NDArray[np.int64]) -> _Segment:
     slots = np.arange(first_slot, first_slot + len(lengths), dtype=np.uint64).repeat(lengths)
     keys = np.sort(terms.astype(np.uint64) << 32 | slots)
-    bounds = _run_bounds(keys)
+    bounds = run_bounds(keys)
     keys = keys[bounds[:-1]]
-    starts = _run_bounds(keys >> 32)
+    starts = run_bounds(keys >> 32)
     return _Segment(
         first_slot,
         len(terms),
@@ -93,7 +96,7 @@ def _build(first_slot: int, terms: NDArray[np.uint32], lengths: NDArray[np.int64
     )
 
 
-def _run_bounds(values: NDArray[np.integer]) -> NDArray[np.intp]:
+def run_bounds(values: NDArray[np.integer]) -> NDArray[np.intp]:
     """The start of each run of equal values, followed by the array's length."""
     is_bound = np.ones(len(values) + 1, dtype=np.bool_)
     is_bound[1:-1] = values[1:] != values[:-1]

@@ -138,7 +138,8 @@ def strong_matches(embedder: Embedder, query: str, texts: Sequence[str]) -> list
 
 
 def _names(words: QueryTerms, text: str) -> int:
-    return _mask(words, stem_terms(" ".join(_KEY_WORD.findall(text))))
+    names = _KEY_WORD.findall(text)
+    return _mask(words, stem_terms(" ".join(names))) if names else 0
 
 
 def _mask(words: QueryTerms, among: Iterable[int]) -> int:

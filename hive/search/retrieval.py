@@ -72,8 +72,7 @@ class Retrieval:
     ) -> None:
         self._corpus, self._query, self._question, self._words = corpus, query, question, words
         self._is_ended = corpus.valid_until <= question.at_ms
-        self._is_dated = np.zeros_like(corpus.visible)
-        self._is_subject = np.zeros_like(corpus.visible)
+        self._is_dated, self._is_subject = np.zeros((2, len(corpus.visible)), dtype=np.bool_)
         self._sponsors: dict[int, tuple[int, int]] = {}
         """The seed and the gain of each row that the second hop raised."""
         self.followed: list[int] = []
@@ -93,11 +92,14 @@ class Retrieval:
         """Each organisation's best current rows and best ended rows, best first."""
         corpus, query = self._corpus, self._query
         chosen: list[int] = []
-        for among in (self._eligible & ~self._is_ended, self._eligible & self._is_ended):
-            positions = among.nonzero()[0]
-            if not len(positions):
+        groups = [self._current()]
+        if self._is_ended.any():
+            groups.append((self._eligible & self._is_ended).nonzero()[0])
+        for positions in filter(len, groups):
+            if len(corpus.org_ids) == 1:
+                chosen += self._leading(positions, query.count)
                 continue
-            orgs = corpus.orgs[positions if len(corpus.org_ids) > 1 else positions[:1]]
+            orgs = corpus.orgs.take(positions)
             present = np.bincount(orgs).nonzero()[0].tolist()
             if query.is_pooled or len(present) == 1:
                 best = self._leading(positions, query.count)
@@ -109,6 +111,10 @@ class Retrieval:
                     chosen += self._leading(positions[orgs == org], query.count)
         found = self._describe(np.array(list(dict.fromkeys(chosen)), dtype=np.int64))
         return sorted(found, key=lambda each: (-each.score, each.delta_id))
+
+    def _current(self) -> Integers:
+        """The eligible positions that have not ended."""
+        return (self._eligible > self._is_ended).nonzero()[0]
 
     def _leading(self, positions: Integers, count: int) -> list[int]:
         best = self._best(positions, count, is_distinct=self._query.folds)
@@ -170,7 +176,7 @@ class Retrieval:
         A row never passes its seed, and few are raised, so a planted seed cannot fill a page.
         """
         corpus, scores = self._corpus, self._scores
-        seeds = self._best((self._eligible & ~self._is_ended).nonzero()[0], SEED_COUNT)
+        seeds = self._best(self._current(), SEED_COUNT)
         asked = self._question.subjects
         names = [
             [term for term in corpus.names(seed) if not term & 1 and term not in asked]
@@ -178,6 +184,11 @@ class Retrieval:
         ]
         self.followed = [term | odd for each in names for term in each for odd in (0, 1)]
         rows = corpus.rows_with(self.followed[::2], count_min=2)
+        rows = {
+            name: each
+            for name, each in rows.items()
+            if len(each) <= NAME_COPIES_MAX or len(corpus.org_ids) > 1
+        }
         rows |= corpus.rows_with([term | 1 for term in rows])
         raised: dict[int, tuple[int, int]] = {}
         for seed, terms in zip(seeds, names, strict=True):
@@ -190,8 +201,8 @@ class Retrieval:
             most = max([1, *added.values()])
             for (at, link), mask in zip(links.items(), masks, strict=True):
                 gain = share * link * (80 + 50 * added[mask] // most) // 10_000
-                score = min(ceiling - 1, int(scores[at]) + gain)
-                if score > raised.get(at, (scores[at],))[0]:
+                score = min(ceiling - 1, (own := scores.item(at)) + gain)
+                if score > raised.get(at, (own,))[0]:
                     raised[at] = score, seed
         prints = dict(zip(raised, corpus.fingerprints(list(raised)), strict=True))
         order = sorted(raised, key=lambda at: (-raised[at][0], prints[at]))
@@ -243,9 +254,9 @@ class Retrieval:
         while True:
             best = self._corpus.top(self._scores, positions, depth)
             if not is_distinct:
-                return [int(at) for at in best]
+                return best
             first: dict[int, int] = {}
-            for fingerprint, at in zip(self._corpus.fingerprints(best), best.tolist(), strict=True):
+            for fingerprint, at in zip(self._corpus.fingerprints(best), best, strict=True):
                 first.setdefault(fingerprint, at)
             if len(first) >= count or len(best) < depth:
                 return list(first.values())[:count]
@@ -256,17 +267,17 @@ class Retrieval:
         corpus, scores = self._corpus, self._scores
         if scores[best[-1]] * 100 < scores[best[0]] * CLOSE_PERCENT:
             return []
-        close = members[scores[members] * 100 >= scores[best[0]] * CLOSE_PERCENT]
+        close = members[scores.take(members) >= -(-scores.item(best[0]) * CLOSE_PERCENT // 100)]
         close = close[self._words.masks[close] == self._words.masks[best[0]]]
         newest = corpus.top(corpus.stated, close, 1)
         is_known = corpus.fingerprints(newest)[0] in corpus.fingerprints(best)
-        return [] if is_known else [int(newest[0])]
+        return [] if is_known else newest
 
     def _describe(self, positions: Integers) -> list[Candidate]:
         corpus, question = self._corpus, self._question
         scores, places = self._scores[positions].tolist(), positions.tolist()
-        ids, words, similarities = corpus.contents(positions, question.vector)
-        prints = corpus.fingerprints(positions)
+        ids, words, similarities = corpus.contents(places, question.vector)
+        prints = corpus.fingerprints(places)
         copies = self._copies(prints) if self._query.folds else {}
         columns = (corpus.orgs, corpus.stamps, corpus.stated, self._words.masks, self._is_ended)
         flags = (self._is_subject, self._is_dated)
@@ -312,8 +323,9 @@ class Retrieval:
         self.followed += halves
         for rows in corpus.rows_with(halves, count_min=2).values():
             groups: dict[tuple[int, bool], list[int]] = {}
-            keys = zip(corpus.fingerprints(rows), self._is_ended[rows].tolist(), strict=True)
-            for key, at in zip(keys, rows.tolist(), strict=True):
+            places = rows.tolist()
+            keys = zip(corpus.fingerprints(places), self._is_ended[rows].tolist(), strict=True)
+            for key, at in zip(keys, places, strict=True):
                 groups.setdefault(key, []).append(at)
             for key, group in groups.items():
                 stamps, orgs = corpus.stamps[group].tolist(), corpus.orgs[group].tolist()

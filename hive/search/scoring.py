@@ -12,7 +12,7 @@ A row's similarity also moves part of the way towards that of a more similar nei
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import accumulate
@@ -25,9 +25,10 @@ from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
 from hive.search.analysis import QueryTerms, terms
 from hive.search.catalogue import Integers, Mask
-from hive.search.columns import Columns
+from hive.search.columns import Columns, inner_products
 from hive.search.folding import fingerprint
 from hive.search.names import name_terms
+from hive.search.postings import run_bounds
 
 UNIT_BITS: Final = 18
 UNIT: Final = 1 << UNIT_BITS
@@ -47,6 +48,10 @@ LENGTH_PERCENT: Final = 25
 FULL_LENGTH: Final = 40
 """In a conversation, a turn with fewer terms than this is less likely to hold a fact."""
 TRAILER_TERMS: Final = 3
+
+_BITS: Final = np.array([*(1 << bit for bit in range(MASK_BITS)), 0], dtype=np.int64)
+_ONE: Final = np.int16(1)
+_NOTHING: Final = np.zeros(0, dtype=np.int64)
 
 
 def row_terms(text: str, labels: str) -> NDArray[np.uint32]:
@@ -82,11 +87,8 @@ class WordScores:
     """Bit n is set if the row contains the n-th term, up to `MASK_BITS`."""
     weights: list[int]
     """The inverse document frequency of each term."""
-
-    @property
-    def has_all(self) -> Mask:
-        """The rows that contain every term."""
-        return self.matched >= max(1, len(self.query.terms))
+    has_all: Mask
+    """The rows that contain every term."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +112,7 @@ class Corpus:
         self.offsets = [0, *accumulate(part.columns.count for part in parts)]
         self.visible: Mask = np.concatenate([part.visible for part in parts])
         self._config = config
+        self._indexes = [part.columns.postings for part in parts]
         self._size = size = len(self.visible)
         self._count = int(np.count_nonzero(self.visible))
         self._lengths = np.concatenate(
@@ -158,43 +161,38 @@ class Corpus:
     def names(self, position: int) -> list[int]:
         """The name terms of a row."""
         part, slot = self.locate(position)
-        end = int(part.columns.ends[slot])
-        start = (int(part.columns.ends[slot - 1]) if slot else 0) + int(self._lengths[position])
-        found: list[int] = part.columns.terms[start : end - TRAILER_TERMS].tolist()
-        return found
+        terms = part.columns.terms_of(slot)
+        return terms[terms[-1] : -TRAILER_TERMS]
 
-    def fingerprints(self, positions: Integers | list[int]) -> list[int]:
+    def fingerprints(self, positions: list[int]) -> list[int]:
         """The fingerprints of these rows."""
-        found: list[int] = self._fingerprints[positions].tolist()
-        return found
+        return list(map(self._fingerprints.__getitem__, positions))
 
     def contents(
-        self, positions: Integers, vector: NDArray[np.int8] | None
+        self, positions: list[int], vector: NDArray[np.int8] | None
     ) -> tuple[list[bytes], list[bytes], list[int]]:
         """The rows' ids, their word terms as bytes, and their similarities to the vector."""
-        ids, words = [b""] * len(positions), [b""] * len(positions)
-        similarities = np.zeros(len(positions), dtype=np.int64)
-        for columns, among, slots in self._by_part(positions):
-            if vector is not None:
-                similarities[among] = columns.vectors[slots].astype(np.int32) @ vector
-            starts, terms = np.where(slots > 0, columns.ends[slots - 1], 0), columns.terms.data
-            spans = starts.tolist(), self._lengths[positions[among]].tolist()
-            numbers = np.arange(len(positions))[among].tolist()
-            for n, slot, start, length in zip(numbers, slots.tolist(), *spans, strict=True):
-                ids[n], words[n] = columns.delta_id(slot), bytes(terms[start : start + length])
-        return ids, words, similarities.tolist()
+        rows = [self.locate(position) for position in positions]
+        ids = [part.columns.delta_id(slot) for part, slot in rows]
+        words = [part.columns.word_terms(slot) for part, slot in rows]
+        if vector is None or not rows:
+            return ids, words, [0] * len(rows)
+        if len(self.parts) == 1:
+            vectors = self.parts[0].columns.vectors.take(positions, axis=0)
+        else:
+            vectors = np.array([part.columns.vectors[slot] for part, slot in rows])
+        return ids, words, list(map(int, inner_products(vectors, vector).tolist()))
 
     def rows_with(self, terms: list[int], count_min: int = 1) -> dict[int, Integers]:
         """The visible positions of each term that has at least so many."""
         if not terms:
             return {}
-        wanted = np.array(list(dict.fromkeys(terms)), dtype=np.uint32)
-        indexes = [part.columns.postings for part in self.parts]
-        if count_min > 1:
-            wanted = wanted[sum(each.frequencies(wanted) for each in indexes) >= count_min]
+        distinct = list(dict.fromkeys(terms))
+        wanted = np.array(distinct, dtype=np.uint32)
         pieces: dict[int, list[NDArray[np.int32]]] = {}
-        for index, offset in zip(indexes, self.offsets, strict=False):
-            for number, slots, _ in index.lookup(wanted) if len(wanted) else ():
+        shortest = count_min if len(self._indexes) == 1 else 1
+        for index, offset in zip(self._indexes, self.offsets, strict=False):
+            for number, slots, _ in index.lookup(wanted, shortest):
                 pieces.setdefault(number, []).append(slots + offset if offset else slots)
         found = {}
         for number, some in pieces.items():
@@ -202,38 +200,51 @@ class Corpus:
             if self._count < self._size:
                 positions = positions[self.visible[positions]]
             if len(positions) >= count_min:
-                found[int(wanted[number])] = positions
+                found[distinct[number]] = positions
         return found
 
     def score_words(
         self, query: QueryTerms, *, with_context: bool, statistics: Statistics | None = None
     ) -> WordScores:
-        """BM25 of every visible row."""
-        scores = np.zeros(self._size, dtype=np.int64)
-        matched, identifiers = np.zeros((2, self._size), dtype=np.int16)
+        """BM25 of every visible row. The postings of all terms are scored in one pass."""
+        size, term_count = self._size, len(query.terms)
+        numbers, positions, occurrences = self._postings(query.terms)
+        matched, identifiers = np.zeros((2, size), dtype=np.int16)
+        masks, scores = np.zeros(size, dtype=np.int64), np.zeros(size + 1, dtype=np.int64)
+        np.add.at(matched, positions, _ONE)
+        np.add.at(masks, positions, _BITS.take(numbers, mode="clip"))
+        if query.identifier_count:
+            np.add.at(identifiers, positions[numbers < query.identifier_count], _ONE)
+
         count = statistics.count if statistics else self._count
         total_length = statistics.total_length if statistics else self._total_length
+        containing = np.bincount(numbers, minlength=term_count).tolist()
+        if statistics:
+            containing = [own and statistics.frequencies[n] for n, own in enumerate(containing)]
+        weights = [max(1, inverse_document_frequency(count, each)) for each in containing]
+        # Normalised by the row that contains the term: a short neighbour gains no advantage.
         slope = (K1 * B_PERCENT * count << UNIT_BITS) // (100 * total_length)
-        masks = np.zeros(self._size, dtype=np.int64)
-        weights = [max(1, inverse_document_frequency(count, 0))] * len(query.terms)
-        for number, own, counts in self._postings(query.terms):
-            matched[own] += 1
-            if number < MASK_BITS:
-                masks[own] |= 1 << number
-            containing = statistics.frequencies[number] if statistics else len(own)
-            weight = weights[number] = max(1, inverse_document_frequency(count, containing))
-            if number < query.identifier_count:
-                identifiers[own] += 1
-            # Normalised by the row that contains the term: a short neighbour gains no advantage.
-            norms = K1 * (100 - B_PERCENT) // 100 + (self._lengths.take(own) * slope >> UNIT_BITS)
-            positions, frequencies = own, counts * (OCCURRENCE * K1) // norms + 1
-            is_common = containing > max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
-            if with_context and self.has_context and not is_common:
-                positions, frequencies = self._spread(own, frequencies)
-            np.add.at(scores, positions, (weight << 12) * frequencies // (frequencies + K1))
+        norms = K1 * (100 - B_PERCENT) // 100 + (self._lengths.take(positions) * slope >> UNIT_BITS)
+        frequencies = _quotients(occurrences * (OCCURRENCE * K1), norms) + 1
+        groups = [(numbers, positions, frequencies)]
+        common_min = max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
+        is_common = np.array([each > common_min for each in containing], np.bool_).take(numbers)
+        if with_context and self.has_context and len(rare := (~is_common).nonzero()[0]):
+            columns = np.array(groups[0])
+            groups = [self._spread(*columns.take(rare, axis=1))]
+            if len(rare) < len(numbers):
+                groups.append(tuple(columns.compress(is_common, axis=1)))
+        shifted = np.array([weight << 12 for weight in weights], dtype=np.int64)
+        for numbers, positions, frequencies in groups:
+            # weight * frequency // (frequency + K1), with a dividend that `_quotients` accepts
+            weight, divisors = shifted.take(numbers), frequencies + K1
+            np.add.at(scores, positions, weight - _quotients(weight * K1 - 1, divisors) - 1)
+        scores = scores[:size]
+        best = max(1, int(scores.max()))
         scores <<= UNIT_BITS
-        scores //= max(1, int(scores.max()) >> UNIT_BITS)
-        return WordScores(scores, matched, identifiers, query, masks, weights)
+        scores //= best
+        has_all = matched >= max(1, term_count)
+        return WordScores(scores, matched, identifiers, query, masks, weights, has_all)
 
     def combine(self, words: WordScores, similarities: NDArray[np.int32]) -> Integers:
         """The score of every row by words and vectors."""
@@ -246,17 +257,19 @@ class Corpus:
     ) -> Integers:
         """The weighted sum of BM25 and similarity, with the bonus for having every term."""
         config = self._config
-        own = np.maximum(similarities, 0)
+        padded = np.zeros(self._size + 1, dtype=np.int32)
+        own = np.maximum(similarities, 0, out=padded[:-1])
         if self.has_context:
-            padded = np.append(own, np.int32(0))
-            nearest = np.maximum(padded.take(self._previous), padded.take(self._next))[:-1]
-            own += np.maximum(nearest - own, 0) * config.context_percent // 100
+            nearest = padded.take(self._previous)
+            np.maximum(nearest, padded.take(self._next), out=nearest)
+            np.maximum(nearest, padded, out=nearest)
+            padded += (nearest - padded) * config.context_percent // 100
         scores = own.astype(np.int64)
         scores *= SIMILARITY_GAIN * config.vectors_weight
         scores += words.scores * config.words_weight
         scores *= SCORE_SCALE // (config.words_weight + config.vectors_weight)
         scores >>= UNIT_BITS
-        scores[words.has_all] += self.bonus(config.all_terms_percent)
+        scores[words.has_all.nonzero()] += self.bonus(config.all_terms_percent)
         if self.has_context and with_length:
             scores -= self._brevity
             np.maximum(scores, 0, out=scores)
@@ -277,22 +290,26 @@ class Corpus:
         if words.query.is_literal:
             scores[words.has_all] += tier
 
-    def top(self, values: Integers, positions: Integers, count: int) -> Integers:
+    def top(self, values: Integers, positions: Integers, count: int) -> list[int]:
         """Those of the ascending positions with the highest values; ties go to the lowest id."""
-        own = values[positions]
+        own = values.take(positions)
         if len(positions) > count:
             threshold = np.partition(own, -count)[-count]
-            tied = self._lowest_ids(positions[own == threshold], count)
-            positions = np.concatenate((positions[own > threshold], tied))
-            own = values[positions]
-        if len(set(own.tolist())) == len(own):
-            return positions[np.argsort(-own)[:count]]
-        keys = list(zip((-own).tolist(), map(self.delta_id, positions.tolist()), strict=True))
-        return positions[sorted(range(len(keys)), key=keys.__getitem__)[:count]]
+            kept = (own >= threshold).nonzero()[0]
+            positions, own = positions.take(kept), own.take(kept)
+            if len(kept) > 2 * count:
+                tied = self._lowest_ids(positions[own == threshold], count)
+                positions = np.concatenate((positions[own > threshold], tied))
+                own = values.take(positions)
+        scores, places = own.tolist(), positions.tolist()
+        has_ties = len(set(scores)) < len(scores)
+        ids = map(self.delta_id, places) if has_ties else places
+        ranked = sorted(zip([-each for each in scores], ids, places, strict=True))
+        return [place for _, _, place in ranked[:count]]
 
     def best(self, scores: Integers, eligible: Mask, count: int) -> list[tuple[int, bytes]]:
         """(position, id) of the highest scores; ties go to the lowest id."""
-        positions = self.top(scores, eligible.nonzero()[0], count).tolist()
+        positions = self.top(scores, eligible.nonzero()[0], count)
         return [(position, self.delta_id(position)) for position in positions]
 
     def ranks(self, scores: Integers, eligible: Mask, count: int) -> dict[int, int]:
@@ -300,12 +317,13 @@ class Corpus:
         return {at: rank for rank, (at, _) in enumerate(self.best(scores, eligible, count), 1)}
 
     @cached_property
-    def _fingerprints(self) -> NDArray[np.uint64]:
+    def _fingerprints(self) -> memoryview:
+        """A memoryview, because reading a few items of an array costs several times more."""
         halves = [
             (each.terms.take(each.ends - 2).astype(np.uint64), each.terms.take(each.ends - 3))
             for each in (part.columns for part in self.parts)
         ]
-        return np.concatenate([high << 32 | low for high, low in halves])
+        return np.concatenate([high << 32 | low for high, low in halves]).data
 
     @cached_property
     def _brevity(self) -> Integers:
@@ -314,16 +332,6 @@ class Corpus:
         missing = np.maximum(FULL_LENGTH - self._lengths, 0) * has_neighbour
         loss: Integers = missing * self.bonus(LENGTH_PERCENT) // FULL_LENGTH
         return loss
-
-    def _by_part(self, positions: Integers) -> Iterator[tuple[Columns, Mask | slice, Integers]]:
-        """For each namespace: its columns, which of the positions it holds, and their slots."""
-        if len(self.parts) == 1:
-            yield self.parts[0].columns, slice(None), positions
-            return
-        numbers = np.searchsorted(self.offsets, positions, "right") - 1
-        for number in set(numbers.tolist()):
-            among = numbers == number
-            yield self.parts[number].columns, among, positions[among] - self.offsets[number]
 
     def _lowest_ids(self, positions: Integers, count: int) -> Integers:
         """Thins out a large tie, such as a flood of copies, to `count` rows per namespace."""
@@ -337,36 +345,48 @@ class Corpus:
             ]
         )
 
-    def _postings(self, terms: list[int]) -> list[tuple[int, Integers, Integers]]:
-        """(index in `terms`, visible positions, occurrences) of each term that is indexed."""
+    def _postings(self, terms: list[int]) -> tuple[Integers, Integers, Integers]:
+        """For each visible posting of the terms: index in `terms`, position and occurrences."""
         wanted = np.array(terms, dtype=np.uint32)
-        pieces: dict[int, list[tuple[NDArray[np.int32], NDArray[np.uint8]]]] = {}
-        for part, offset in zip(self.parts, self.offsets, strict=False):
-            for number, slots, counts in part.columns.postings.lookup(wanted):
-                pieces.setdefault(number, []).append((slots + offset if offset else slots, counts))
-        found = []
-        for number, pairs in pieces.items():
-            positions, occurrences = (
-                np.concatenate(each, dtype=np.int64) for each in zip(*pairs, strict=True)
-            )
-            if self._count < self._size:
-                is_visible = self.visible[positions]
-                positions, occurrences = positions[is_visible], occurrences[is_visible]
-            found.append((number, positions, occurrences))
-        return found
+        pieces = [
+            (number, slots + offset if offset else slots, counts)
+            for index, offset in zip(self._indexes, self.offsets, strict=False)
+            for number, slots, counts in index.lookup(wanted)
+        ]
+        if not pieces:
+            return _NOTHING, _NOTHING, _NOTHING
+        found, slots, counts = zip(*pieces, strict=True)
+        numbers = np.array(found).repeat(list(map(len, slots)))
+        positions = np.concatenate(slots, dtype=np.int64)
+        occurrences = np.concatenate(counts, dtype=np.int64)
+        if self._count == self._size:
+            return numbers, positions, occurrences
+        is_visible = self.visible.take(positions)
+        return numbers[is_visible], positions[is_visible], occurrences[is_visible]
 
-    def _spread(self, positions: Integers, frequencies: Integers) -> tuple[Integers, Integers]:
-        """Gives the neighbours shares of a row's term frequency, most to the one that replies."""
+    def _spread(
+        self, numbers: Integers, positions: Integers, frequencies: Integers
+    ) -> tuple[Integers, Integers, Integers]:
+        """Gives the neighbours shares of a row's term frequency, most to the one that replies.
+
+        Returns one posting for each term and position reached, including the spare position.
+        """
         shares = frequencies * self._config.context_percent // 100
-        later, earlier = self._next[positions], self._previous[positions]
-        dense = np.zeros(self._size + 1, dtype=np.int32)
-        dense[later] = shares
-        dense[earlier] += shares * 2 // 3
-        dense[self._next[later]] += shares // 2
-        dense[self._previous[earlier]] += shares // 2
-        dense[positions] += frequencies
-        reached = (dense[:-1] > 0).nonzero()[0]
-        return reached, dense[reached].astype(np.int64)
+        later, earlier = self._next.take(positions), self._previous.take(positions)
+        reached = positions, later, earlier, self._next.take(later), self._previous.take(earlier)
+        keys = (np.array(reached) | numbers << 32).ravel()
+        half = shares >> 1
+        amounts = np.concatenate((frequencies, shares, shares * 2 // 3, half, half))
+        order = keys.argsort()
+        keys = keys.take(order)
+        starts = run_bounds(keys)[:-1]
+        keys = keys.take(starts)
+        return keys >> 32, keys & 0xFFFFFFFF, np.add.reduceat(amounts.take(order), starts)
+
+
+def _quotients(dividends: Integers, divisors: Integers) -> Integers:
+    """`//`, several times faster. It is exact for positive operands below 2^52."""
+    return (dividends / divisors).astype(np.int64)
 
 
 def _joined(arrays: Sequence[Integers]) -> Integers:

@@ -84,6 +84,9 @@ class StaticEmbedder:
     def embed(self, texts: Sequence[str]) -> NDArray[np.int8]:
         """One row a text, of length 512, components clipped to ±127."""
         table, vocabulary = self._loaded or self._load()
+        if len(texts) == 1:
+            total = _weighted_sum(table, Counter(vocabulary.pieces(texts[0])))
+            return _normalised_one(total.astype(np.int64))[None]
         totals = np.zeros((len(texts), DIMENSIONS), dtype=np.int64)
         for row, text in enumerate(texts):
             if counts := Counter(vocabulary.pieces(text)):
@@ -95,7 +98,7 @@ class StaticEmbedder:
         table, vocabulary = self._loaded or self._load()
         pairs = [(id, weight) for word, weight in weights.items() for id in vocabulary.pieces(word)]
         ids, factors = np.array(pairs, dtype=np.int64).reshape(-1, 2).T
-        return normalised(factors @ table[ids].astype(np.int64)).astype(np.int8)
+        return _normalised_one(factors.dot(table.take(ids, axis=0)))
 
     def recognises(self, text: str) -> bool:
         """False if the text falls apart into tiny pieces, as ids and random letters do."""
@@ -187,6 +190,15 @@ def normalised(total: NDArray[np.int64]) -> NDArray[np.int64]:
     length = np.array(lengths, dtype=np.int64).reshape(largest.shape)
     scaled: NDArray[np.int64] = (total * (2 * VECTOR_LENGTH) + length) // (2 * length)
     return np.minimum(np.maximum(scaled, -COMPONENT_MAX), COMPONENT_MAX)
+
+
+def _normalised_one(total: NDArray[np.int64]) -> NDArray[np.int8]:
+    """`normalised` for one vector, in a third of the time."""
+    if (shift := int(np.abs(total).max()).bit_length() - SUM_BITS_MAX) > 0:
+        total = total >> shift
+    length = max(1, math.isqrt(total.dot(total)))
+    scaled = (total * (2 * VECTOR_LENGTH) + length) // (2 * length)
+    return np.minimum(np.maximum(scaled, -COMPONENT_MAX), COMPONENT_MAX).astype(np.int8)
 
 
 def _installed_directory() -> Path:
