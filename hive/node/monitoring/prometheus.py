@@ -124,6 +124,8 @@ def _ingress(node: Node) -> Iterator[MetricFamily]:
 
 
 def _waiting(node: Node) -> Iterator[MetricFamily]:
+    shed_count = node.metrics.counts["http_calls_shed"]
+    yield one("hive_http_shed_total", "counter", "HTTP calls refused for load.", shed_count)
     waiting = len(node.peer.ingress.waiting)
     yield one(
         "hive_waiting_arrivals",

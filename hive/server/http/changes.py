@@ -16,6 +16,7 @@ from hive.api.call import Caller
 from hive.api.errors import to_problem
 from hive.api.service import Api
 from hive.errors import HiveError
+from hive.server.http.shedding import mark_idle
 
 T = TypeVar("T")
 
@@ -42,6 +43,7 @@ def router(api: Api) -> APIRouter:
         query.cursor = request.headers.get("last-event-id") or query.cursor
         # Read before the headers go out, so that a bad cursor gets an error status.
         first = await api.call("changes", query.model_dump(), request.auth)
+        mark_idle(request.scope)
         return _EventStream(api, request.auth, query.model_dump(exclude={"from_start"}), first)
 
     return routes

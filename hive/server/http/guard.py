@@ -1,4 +1,4 @@
-"""The checks before every route, in order: Host, Origin, token, rate, body size and body time.
+"""The checks before every route, in order: Host, Origin, token, rate, load, body size and time.
 
 A route runs only once its whole body has arrived, so a broken upload writes nothing.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from typing import Final
 
 import trio
@@ -30,6 +30,7 @@ from hive.errors import (
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
 from hive.server.http.problems import Rejected, problem
+from hive.server.http.shedding import LoadShedder
 
 BODY_S: Final = 10
 LINGER_S: Final = 2
@@ -62,6 +63,7 @@ class Guard:
         self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, BUCKET_COUNT_MAX)
         self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, BUCKET_COUNT_MAX)
         self._running = Counter[str]()
+        self._shedder = LoadShedder()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -76,10 +78,14 @@ class Guard:
                 scope["auth"] = await self._authenticate(scope, headers)
                 scope["state"]["connection"].is_authenticated = True
                 account, limit = scope["auth"].agent.hex(), REQUEST_BYTES_MAX
-            with self._admitted(account):
+            load = self._shedder.admitted(account, scope) if "auth" in scope else nullcontext()
+            with self._admitted(account), load:
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
                 await self._app(scope, exchange.receive, exchange.send)
         except (HiveError, Rejected) as error:
+            if isinstance(error, Rejected) and error.is_shed:
+                self._api.node.driver.metrics.counts["http_calls_shed"] += 1
+                scope["state"]["connection"].is_last_request = True
             await exchange.fail(problem(error))
         except Exception as defect:  # noqa: BLE001 (reported to the client and the log)
             await exchange.fail(problem(internal_error(self._api.node.log, defect)))
@@ -111,7 +117,8 @@ class Guard:
     def _admitted(self, account: str) -> Iterator[None]:
         if self._running[account] >= CONCURRENT_COUNT_MAX:
             message = f"more than {CONCURRENT_COUNT_MAX} requests at once"
-            raise Rejected(429, ResourceError(message, hint="close unused streams, then retry"))
+            hint = "close unused streams, then retry"
+            raise Rejected(429, ResourceError(message, hint=hint), is_shed=True)
         if not self._buckets.take(account, int(trio.current_time() * 10**6)):
             hint = "retry in a second; the operator can raise http_requests_per_s"
             raise Rejected(429, ResourceError(f"more than {self._rate} requests/s", hint=hint))
@@ -119,7 +126,9 @@ class Guard:
         try:
             yield
         finally:
-            self._running -= Counter([account])
+            self._running[account] -= 1
+            if not self._running[account]:
+                del self._running[account]
 
 
 def _bearer_token(headers: Headers) -> str:
@@ -137,6 +146,7 @@ class _Exchange:
 
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
         self._connection = scope["state"]["connection"]
+        self._is_http1 = scope["http_version"].startswith("1")
         self._receive, self._send = receive, send
         self._body: bytes | None = None
         self._has_more = True
@@ -171,6 +181,8 @@ class _Exchange:
             self._has_responded = True
             own = dict(message["headers"])
             defaults = [each for each in _DEFAULT_HEADERS.items() if each[0] not in own]
+            if self._connection.is_last_request and self._is_http1:
+                defaults.append((b"connection", b"close"))
             message["headers"] = [*message["headers"], *defaults]
         await self._send(message)
 

@@ -19,7 +19,6 @@ from typing import Any, Final, cast
 import trio
 from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
-from hypercorn.trio.tcp_server import TCPServer
 from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import ConnectionState
 from starlette.types import ASGIApp
@@ -32,7 +31,7 @@ from hive.node.logs import Log
 from hive.node.node import Node
 from hive.server.control import BACKLOG_COUNT, DESCRIPTOR_SHARE, LAST_ANSWERS_S
 from hive.server.http.app import open_app
-from hive.server.http.connection import Connection
+from hive.server.http.connection import Connection, HttpServer
 from hive.transport.addresses import format_address, parse_address
 from hive.trust.tls import is_pem_valid_at
 
@@ -127,6 +126,8 @@ class _Server:
                 await trio.sleep(ACCEPT_RETRY_S)
                 continue
             self._connections[connection] = None
+            # Idle keep-alive connections must leave room for new clients.
+            connection.is_last_request = 4 * len(self._connections) > 3 * self._count_max
             if len(self._connections) > self._count_max:
                 evicted = next(each for each in self._connections if not each.is_authenticated)
                 evicted.abort()
@@ -141,7 +142,7 @@ class _Server:
             stream = trio.SSLStream(stream, self._tls, server_side=True, https_compatible=True)
         try:
             with connection.scope:
-                await TCPServer(app, self._config, self._context, state, stream).run()
+                await HttpServer(app, self._config, self._context, state, stream).run()
         except Exception as error:  # noqa: BLE001 (hypercorn raises on some malformed requests)
             self._log.write("warning", "http_connection_failed", reason=type(error).__name__)
         finally:

@@ -23,7 +23,7 @@ ERRORS: Final = {
     "421": "The Host is not one of the node's names.",
     "422": "The Idempotency-Key was used for a different request.",
     "429": "Too many requests; see Retry-After.",
-    "503": "The disk, the network or a quorum is unavailable.",
+    "503": "The disk, the network or a quorum is unavailable; with Retry-After, overload.",
 }
 _TEXT: Final = {"type": "string"}
 _IDEMPOTENCY_KEY: Final = {

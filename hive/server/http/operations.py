@@ -19,6 +19,7 @@ from hive.errors import ConfigError, NotFound, TransportError
 from hive.server.http.changes import while_connected
 from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys
 from hive.server.http.problems import JSON, Rejected
+from hive.server.http.shedding import mark_idle
 
 
 def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[Response]]:
@@ -44,6 +45,8 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
                 key = f"{task.name} {task.prefix} {task.actions} {key}"
             return await keys.run_once(request.auth.agent, key, [name, arguments], run)
         is_long_poll = operation.read_only and arguments.get("wait_s")
+        if is_long_poll:
+            mark_idle(request.scope)
         result = await (while_connected(request.receive, run) if is_long_poll else run())
         if result is None:
             raise TransportError("the client disconnected")

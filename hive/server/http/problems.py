@@ -19,14 +19,16 @@ _HEADERS: Final = {401: {"WWW-Authenticate": 'Bearer realm="hive"'}, 429: {"Retr
 class Rejected(Exception):
     """An error that is sent with another status than the usual one for its class."""
 
-    def __init__(self, status: int, error: HiveError) -> None:
-        self.status, self.error = status, error
+    def __init__(self, status: int, error: HiveError, *, is_shed: bool = False) -> None:
+        """`is_shed`: the request was refused for load, and can be repeated later."""
+        self.status, self.error, self.is_shed = status, error, is_shed
 
 
 def problem(error: HiveError | Rejected, headers: Mapping[str, str] | None = None) -> Response:
     """The response for an error."""
     if isinstance(error, Rejected):
         body = to_problem(error.error, error.status)
+        headers = _HEADERS[429] if error.is_shed else headers
     else:
         body = to_problem(error)
     status = body["status"]

@@ -13,6 +13,7 @@ from starlette.types import Receive, Scope, Send
 from hive.api.arguments import require_namespace
 from hive.api.service import Api
 from hive.errors import ConfigError
+from hive.server.http.shedding import mark_idle
 from hive.server.mcp.server import Context, make_server
 from hive.server.mcp.tools import PROFILES
 
@@ -53,6 +54,8 @@ class McpEndpoint:
         self, context: Context, name: str, arguments: dict[str, Any]
     ) -> tuple[dict[str, Any], str]:
         assert context.request is not None
+        if name == "changes" and arguments.get("wait_s"):
+            mark_idle(context.request.scope)
         result = await self._api.call(name, arguments, context.request.auth)
         return result, self._api.node.own.org.hex()
 
