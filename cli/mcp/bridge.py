@@ -16,7 +16,7 @@ from hive.errors import HiveError, MalformedFrame, StateError, StoreError
 from hive.server.mcp import stdio
 from hive.server.mcp.catalogue import recorded
 from hive.server.mcp.hints import FOR_THE_USER
-from hive.server.mcp.server import make_server
+from hive.server.mcp.server import Toolbox
 
 from ..session import Session
 from .connection import LocalNode as LocalNode
@@ -71,6 +71,8 @@ class _Bridge:
 
     async def _connected(self) -> str:
         """The organisation's id, from a node that is running."""
+        if self._org and (self._url or self.node.is_running):
+            return self._org
         async with self._starting:
             if not (self._url or self.node.is_running):
                 self._org = ""
@@ -107,14 +109,12 @@ async def serve(
     bridge = _Bridge(session, agent, url)
     if not (url or own_token()):
         bridge.node.check_new_agent(agent)
-    server = make_server(
-        bridge.call, profile, None, lambda _: namespace, recorded(), bridge.is_needed.set
-    )
+    toolbox = Toolbox(bridge.call, profile, None, lambda _: namespace, recorded())
     with closing(bridge.node):
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(bridge.start)
-                await stdio.serve(server, bridge.started)
+                await stdio.serve(toolbox.server(bridge.is_needed.set), bridge.started, toolbox)
         finally:
             await bridge.client.aclose()
     if bridge.failure:

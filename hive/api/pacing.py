@@ -1,6 +1,6 @@
 """Builds and encodes large results in short slices, so that the event loop keeps running.
 
-A worker thread would not help: `json.dumps` holds the GIL, and views read the peer's state.
+A worker thread would not help: JSON encoders hold the GIL, and views read the peer's state.
 """
 
 from __future__ import annotations
@@ -27,12 +27,13 @@ TEXT_SLICE: Final = 12 * 2**16
 async def paced_map(function: Callable[[T], R], items: Iterable[T]) -> list[R]:
     """Like `list(map(...))`, but yields to other tasks every `SLICE_S`."""
     results = []
-    pause_at = trio.current_time() + SLICE_S
+    now = trio.lowlevel.current_clock().current_time
+    pause_at = now() + SLICE_S
     for item in items:
         results.append(function(item))
-        if trio.current_time() >= pause_at:
+        if now() >= pause_at:
             await trio.lowlevel.checkpoint()
-            pause_at = trio.current_time() + SLICE_S
+            pause_at = now() + SLICE_S
     return results
 
 
@@ -40,7 +41,19 @@ async def encode_result(
     result: Mapping[str, Any], prefix: bytes = b"", suffix: bytes = b""
 ) -> bytes:
     """An operation's result as JSON, between `prefix` and `suffix`."""
-    return await _joined([prefix, *await paced_map(str.encode, _pieces(result)), suffix])
+    if not is_long(result):
+        return prefix + encode_json(result) + suffix
+    return await _joined([prefix, *await paced_map(bytes, _pieces(result)), suffix])
+
+
+def encode_json(value: object) -> bytes:
+    """Compact JSON in UTF-8, three times faster than `json.dumps`."""
+    from pydantic_core import to_json  # commands that open the store themselves never need it
+
+    try:
+        return to_json(value)
+    except ValueError:  # a lone surrogate, as in a file name that is not UTF-8
+        return json.dumps(value, separators=(",", ":")).encode()
 
 
 async def to_base64(content: bytes) -> str:
@@ -65,28 +78,32 @@ async def _joined(chunks: list[bytes]) -> bytes:
     return await trio.to_thread.run_sync(b"".join, chunks)  # a large join releases the GIL
 
 
-def _is_long(value: object) -> bool:
+def is_long(value: object) -> bool:
+    """Whether encoding a value at once might hold up the event loop. It samples each list."""
+    if isinstance(value, str):
+        return len(value) > TEXT_SLICE
     if isinstance(value, list):
-        return len(value) > ENCODE_COUNT or (bool(value) and _is_long(value[0]))
+        return len(value) > ENCODE_COUNT or (bool(value) and is_long(value[0]))
     if isinstance(value, dict):
-        return any(map(_is_long, value.values())) and all(isinstance(key, str) for key in value)
-    return isinstance(value, str) and len(value) > TEXT_SLICE
+        parts = filter(None, value.values())
+        return any(map(is_long, parts)) and all(isinstance(key, str) for key in value)
+    return False
 
 
-def _pieces(value: Any) -> Iterator[str]:
-    if not _is_long(value):
-        yield json.dumps(value)
+def _pieces(value: Any) -> Iterator[bytes]:
+    if not is_long(value):
+        yield encode_json(value)
     elif isinstance(value, str):
-        yield '"'
-        yield from (json.dumps(each)[1:-1] for each in _slices(value))
-        yield '"'
+        yield b'"'
+        yield from (encode_json(each)[1:-1] for each in _slices(value))
+        yield b'"'
     elif isinstance(value, dict):
         for position, (name, each) in enumerate(value.items()):
-            yield ("," if position else "{") + json.dumps(name) + ":"
+            yield (b"," if position else b"{") + encode_json(name) + b":"
             yield from _pieces(each)
-        yield "}"
+        yield b"}"
     else:
-        step = 1 if _is_long(value[0]) else ENCODE_COUNT
+        step = 1 if is_long(value[0]) else ENCODE_COUNT
         for first in range(0, len(value), step):
-            yield ("," if first else "[") + json.dumps(value[first : first + step])[1:-1]
-        yield "]"
+            yield (b"," if first else b"[") + encode_json(value[first : first + step])[1:-1]
+        yield b"]"

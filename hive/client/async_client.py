@@ -136,6 +136,8 @@ class AsyncClient(AsyncGraphMethods):
         if os.getpid() != self._process:
             raise forked()
         link = self._link or await self._opened()
+        if self._patience_s is None:
+            return await link.call(verb, arguments)
         with anyio.move_on_after(self._patience_s):
             return await link.call(verb, arguments)
         raise silent()

@@ -28,7 +28,7 @@ class SocketPool:
     def __init__(self, path: Path, credentials: Credentials) -> None:
         self._path = path
         self._credentials = credentials
-        self._slots = anyio.Semaphore(CONNECTION_COUNT_MAX)
+        self._slots = anyio.Semaphore(CONNECTION_COUNT_MAX, fast_acquire=True)
         self._idle: list[SocketStream] = []
         self._calls: set[anyio.CancelScope] = set()
         self._is_closed = False

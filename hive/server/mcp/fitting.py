@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
-from hive.api.pacing import paced_map
+from hive.api.pacing import encode_json, is_long, paced_map
 
 Result = dict[str, Any]
 
@@ -25,12 +24,12 @@ _QUERY_WORD_COUNT: Final = 16
 
 def to_json(value: Any) -> str:
     """The text that a model reads."""
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return encode_json(value).decode()
 
 
 def size_of(value: Any) -> int:
     """UTF-8 bytes, which follow tokens more closely than characters do."""
-    return len(to_json(value).encode())
+    return len(encode_json(value))
 
 
 def excerpt(text: str, length: int, query: str = "") -> str:
@@ -97,6 +96,8 @@ async def fit(result: Result, limit: int, query: str = "") -> tuple[Result, dict
 
     Each list keeps at least one item.
     """
+    if not is_long(result) and size_of(result) < limit:
+        return result, {}
     lists = {name: value for name, value in result.items() if isinstance(value, list) and value}
     room = limit - size_of({**result, **dict.fromkeys(lists, ())})
     sizes = await _sizes(lists)

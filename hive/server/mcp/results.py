@@ -43,6 +43,7 @@ class ResultShape:
             n: ResultShape(s, is_root=False) for n, s in fields.items() if n not in self._dropped
         }
         self._nested = {name: shape for name, shape in kept.items() if shape._marks}
+        self._special = self._dropped | self._optional | self._nested.keys()
         inner = (*self._nested.values(), *self._members, self._items)
         self._marks: bool = self._has_author or any(each and each._marks for each in inner)
         if self._items:
@@ -82,9 +83,10 @@ class ResultShape:
             shown["untrusted"] = value.get("foreign", value.get("org") != own_org)
             marks.add(shown["untrusted"])
         for name, field in value.items():
-            is_unset = field is None if name == "confidence" else not field
-            if name in self._nested:
-                shown[name] = self._nested[name]._apply(field, own_org, marks)
-            elif name not in self._dropped and not (is_unset and name in self._optional):
+            if name not in self._special:
+                shown[name] = field
+            elif name in self._nested:
+                shown[name] = field and self._nested[name]._apply(field, own_org, marks)
+            elif name in self._optional and (field is not None if name == "confidence" else field):
                 shown[name] = field
         return shown

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from mcp import MCPError, types
 from mcp.server.context import ServerRequestContext
@@ -38,29 +38,49 @@ INSTRUCTIONS: Final = (
 )
 
 
-def make_server(
-    backend: Backend,
-    profile: str,
-    log: Log | None,
-    namespace_of: Callable[[Context], str] = lambda context: "",
-    operations: Mapping[str, Declaration] | None = None,
-    on_list: Callable[[], None] = lambda: None,
-) -> Server[Any]:
-    """A server with the tools of a profile. Tools outside it cannot be called.
+class Reply(NamedTuple):
+    """The outcome of a tool call. `text` is the JSON of `structured`, if that is present."""
 
-    `namespace_of` gives a request's default namespace, and `on_list` is told of each `tools/list`.
-    Without a `log`, defects are logged on stderr.
+    text: str
+    structured: Result | None = None
+    is_error: bool = False
+
+
+class Toolbox:
+    """Runs the tools of a profile. Tools outside it cannot be called.
+
+    `namespace_of` gives a request's default namespace. Without a `log`, defects go to stderr.
     """
-    is_lean = profile == "lean"
-    table = lean.lean_tools(operations) if is_lean else tools(profile, operations)
 
-    async def list_tools(context: Context, params: object) -> types.ListToolsResult:
-        on_list()
-        return types.ListToolsResult(tools=[tool.definition for tool in table.values()])
+    def __init__(
+        self,
+        backend: Backend,
+        profile: str,
+        log: Log | None,
+        namespace_of: Callable[[Any], str],
+        operations: Mapping[str, Declaration] | None,
+    ) -> None:
+        self._backend, self._log, self._namespace_of = backend, log, namespace_of
+        self._operations = operations
+        self._is_lean = profile == "lean"
+        self.tools = lean.lean_tools(operations) if self._is_lean else tools(profile, operations)
 
-    async def run(context: Context, tool: Tool, given: dict[str, Any]) -> Result:
-        call = partial(backend, context)
-        namespace = await full_namespace(call, namespace_of(context))
+    async def call(self, context: Any, tool: Tool, given: dict[str, Any]) -> Reply:
+        """Reports every failure in the reply. `context` is passed to the backend."""
+        try:
+            shown = await self._run(context, tool, given)
+            return Reply(to_json(shown), None if self._is_lean else shown)
+        except HiveError as error:
+            return _failure(error, *tool.explain(error, self.tools))
+        except Exception as defect:  # noqa: BLE001 (reported to the client and the log)
+            from hive.node.logs import Log
+
+            failure = internal_error(self._log or Log(), defect)
+            return _failure(failure, str(failure), failure.hint)
+
+    async def _run(self, context: Any, tool: Tool, given: dict[str, Any]) -> Result:
+        call, table = partial(self._backend, context), self.tools
+        namespace = await full_namespace(call, self._namespace_of(context))
         shown = await tool.run(call, given, namespace)
         if tool.operation.name == "capabilities":
             allowed = shown["operations"]
@@ -70,40 +90,51 @@ def make_server(
             shown["warnings"] = [for_model(w, table, tool.outer_names) for w in shown["warnings"]]
         return shown
 
-    async def call_tool(
-        context: Context, params: types.CallToolRequestParams
+    def server(self, on_list: Callable[[], None]) -> Server[Any]:
+        """The SDK's server for these tools. `on_list` is told of each `tools/list`."""
+        table = self.tools
+
+        async def list_tools(context: Context, params: object) -> types.ListToolsResult:
+            on_list()
+            return types.ListToolsResult(tools=[tool.definition for tool in table.values()])
+
+        server = Server(
+            "hive",
+            version=version(),
+            instructions=lean.INSTRUCTIONS if self._is_lean else INSTRUCTIONS,
+            get_tool_input_schema=lambda name: table[name].input_schema if name in table else None,
+            on_list_tools=list_tools,
+            on_call_tool=self._call_from_sdk,
+        )
+        server.middleware.clear()  # the SDK's tracing
+        return server
+
+    async def _call_from_sdk(
+        self, context: Context, params: types.CallToolRequestParams
     ) -> types.CallToolResult:
-        if (tool := table.get(params.name)) is None:
-            is_known = params.name in tools("full", operations)
+        if (tool := self.tools.get(params.name)) is None:
+            is_known = params.name in tools("full", self._operations)
             hint = "; it needs the profile `full`" if is_known else ""
             raise MCPError(types.INVALID_PARAMS, f"unknown tool {params.name[:ECHO_MAX]!r}{hint}")
-        try:
-            shown = await run(context, tool, params.arguments or {})
-        except HiveError as error:
-            return _failure(error, *tool.explain(error, table))
-        except Exception as defect:  # noqa: BLE001 (reported to the client and the log)
-            from hive.node.logs import Log
-
-            failure = internal_error(log or Log(), defect)
-            return _failure(failure, str(failure), failure.hint)
+        reply = await self.call(context, tool, params.arguments or {})
         return types.CallToolResult(
-            content=[types.TextContent(text=to_json(shown))],
-            structured_content=None if is_lean else shown,
+            content=[types.TextContent(text=reply.text)],
+            structured_content=reply.structured,
+            is_error=reply.is_error,
         )
 
-    server = Server(
-        "hive",
-        version=version(),
-        instructions=lean.INSTRUCTIONS if is_lean else INSTRUCTIONS,
-        get_tool_input_schema=lambda name: table[name].input_schema if name in table else None,
-        on_list_tools=list_tools,
-        on_call_tool=call_tool,
-    )
-    server.middleware.clear()  # the SDK's tracing
-    return server
+
+def make_server(
+    backend: Backend,
+    profile: str,
+    log: Log | None,
+    namespace_of: Callable[[Context], str] = lambda context: "",
+) -> Server[Any]:
+    """The SDK's server for a `Toolbox` of the registry's operations."""
+    return Toolbox(backend, profile, log, namespace_of, None).server(lambda: None)
 
 
-def _failure(error: HiveError, message: str, hint: str) -> types.CallToolResult:
+def _failure(error: HiveError, message: str, hint: str) -> Reply:
     text = f"{to_plain(error)['code']}: {excerpt(message, ERROR_LENGTH_MAX)}"
     text += f"\nhint: {excerpt(hint, ERROR_LENGTH_MAX)}" if hint else ""
-    return types.CallToolResult(content=[types.TextContent(text=text)], is_error=True)
+    return Reply(text, is_error=True)

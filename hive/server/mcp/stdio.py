@@ -2,6 +2,10 @@
 
 The SDK's default streams read lines of any length, ignore lines that are not JSON, replace invalid
 UTF-8 silently and use a thread for each read and write. These streams take their place.
+
+The SDK spends about 2 ms on routing a call and on validating its result several times. So a
+well-formed `tools/call` in an initialised session goes straight to the `Toolbox`. Every other
+message, including every malformed call, goes to the SDK.
 """
 
 from __future__ import annotations
@@ -16,7 +20,12 @@ import trio
 from mcp import types
 from mcp.server.lowlevel import Server
 from mcp.server.stdio import stdio_server
+from pydantic_core import from_json
 from trio.lowlevel import FdStream
+
+from hive.server.mcp.fitting import to_json
+from hive.server.mcp.server import Reply, Toolbox
+from hive.server.mcp.tools import Tool
 
 LINE_BYTES_MAX: Final = 32 * 2**20
 DRAIN_S: Final = 10
@@ -25,15 +34,18 @@ _RESPONSE_START: Final = re.compile(r'\{"jsonrpc":"2.0","id":(\d+),')
 
 
 async def serve(
-    server: Server[Any], ready: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
+    server: Server[Any],
+    ready: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
+    toolbox: Toolbox | None = None,
 ) -> None:
     """Serves until the client closes its end. `DRAIN_S` starts once `ready` has returned."""
     async with FdStream(os.dup(0)) as stdin, FdStream(os.dup(1)) as stdout:
         os.dup2(2, 1)  # a stray print must not corrupt the protocol
-        with trio.CancelScope() as scope:
-            lines: Any = _Lines(stdin, stdout, scope, ready)
+        async with trio.open_nursery() as nursery:
+            lines: Any = _Lines(stdin, stdout, nursery, ready, toolbox)
             async with stdio_server(lines, lines) as (reading, writing):
                 await server.run(reading, writing, server.create_initialization_options())
+            nursery.cancel_scope.cancel()
 
 
 class _Lines:
@@ -43,11 +55,16 @@ class _Lines:
         self,
         stdin: FdStream,
         stdout: FdStream,
-        scope: trio.CancelScope,
+        nursery: trio.Nursery,
         ready: Callable[[], Awaitable[None]],
+        toolbox: Toolbox | None,
     ) -> None:
-        self._ready = ready
-        self._stdin, self._stdout, self._scope = stdin, stdout, scope
+        self._ready, self._toolbox = ready, toolbox
+        self._stdin, self._stdout, self._nursery = stdin, stdout, nursery
+        self._is_initialised = False
+        self._initialize_id: str | None = None
+        self._calls: dict[str, trio.CancelScope] = {}
+        """The running calls that bypass the SDK, by request id."""
         self._rest = b""
         self._writing = trio.Lock()
         self._unanswered: set[str] = set()
@@ -78,12 +95,12 @@ class _Lines:
         return line
 
     async def _checked(self, line: bytearray) -> str:
-        """The line as text; "" after answering it with a parse error."""
+        """The line as text; "" if it is answered here."""
         id = None
         try:
             if len(line) > LINE_BYTES_MAX:
                 raise ValueError(f"the message exceeds {LINE_BYTES_MAX} bytes")
-            message = json.loads(line.decode("utf-8-sig", "replace"))
+            message, is_valid = _parsed(line)
             if not isinstance(message, dict):
                 raise ValueError("the message is not a JSON object")
             id = message.get("id")
@@ -92,26 +109,86 @@ class _Lines:
             error = {"code": types.PARSE_ERROR, "message": f"Parse error: {problem}"}
             await self._send(json.dumps({"jsonrpc": "2.0", "id": id, "error": error}) + "\n")
             return ""
-        params = message.get("params")
-        if message.get("method") == "notifications/cancelled" and isinstance(params, dict):
-            self._unanswered.discard(str(params.get("requestId")))
+        method, params = message.get("method"), message.get("params")
+        if method == "notifications/cancelled" and isinstance(params, dict):
+            self._unanswered.discard(cancelled := str(params.get("requestId")))
+            if scope := self._calls.get(cancelled):
+                scope.cancel()
         elif "method" in message and isinstance(id, str | int):
             self._unanswered.add(str(id))
+            if method == "initialize":
+                self._initialize_id = str(id)
+            elif is_valid and (tool := self._directly_called(message)):
+                scope = self._calls[str(id)] = trio.CancelScope()
+                self._nursery.start_soon(self._call, id, tool, message["params"], scope)
+                return ""
         return text
 
+    def _directly_called(self, request: dict[str, Any]) -> Tool | None:
+        """The tool, if this is a call in which the SDK would find nothing to reject or act on."""
+        match request:
+            case {
+                "jsonrpc": "2.0",
+                "id": id,
+                "method": "tools/call",
+                "params": {"name": str(name), **rest},
+            } if self._toolbox and self._is_initialised and len(request) == 4:
+                arguments, meta = rest.pop("arguments", {}), rest.pop("_meta", {})
+                if isinstance(arguments, dict) and not rest and _is_plain(id, meta):
+                    return None if str(id) in self._calls else self._toolbox.tools.get(name)
+        return None
+
+    async def _call(
+        self, id: str | int, tool: Tool, params: dict[str, Any], scope: trio.CancelScope
+    ) -> None:
+        assert self._toolbox
+        with scope:
+            reply = await self._toolbox.call(None, tool, params.get("arguments", {}))
+        if not scope.cancel_called:  # a cancelled request gets no response
+            await self._send(_response(id, reply))
+        del self._calls[str(id)]
+        self._unanswered.discard(str(id))
+
     async def write(self, text: str) -> None:
+        start = _RESPONSE_START.match(text)  # saves decoding a large result
+        id = start[1] if start else str(json.loads(text).get("id"))
+        if id == self._initialize_id:
+            self._initialize_id, self._is_initialised = None, "result" in json.loads(text)
         await self._send(text)
-        if start := _RESPONSE_START.match(text):  # saves decoding a large result
-            self._unanswered.discard(start[1])
-        else:
-            self._unanswered.discard(str(json.loads(text).get("id")))
+        self._unanswered.discard(id)
 
     async def _send(self, text: str) -> None:
         async with self._writing:
             try:
                 await self._stdout.send_all(text.encode())
             except trio.BrokenResourceError:  # the client has exited
-                self._scope.cancel()
+                self._nursery.cancel_scope.cancel()
 
     async def flush(self) -> None:
         """Nothing is buffered."""
+
+
+def _parsed(line: bytearray) -> tuple[object, bool]:
+    """The message, and whether the SDK's parser accepts it. If not, its id is still wanted."""
+    try:
+        return from_json(line), True
+    except ValueError:
+        return json.loads(line.decode("utf-8-sig", "replace")), False
+
+
+def _is_plain(id: object, meta: object) -> bool:
+    """Whether the id is valid, and `_meta` has at most a progress token and a host's own keys."""
+    return (
+        type(id) in (str, int)
+        and isinstance(meta, dict)
+        and type(meta.get("progressToken", 0)) in (str, int)
+        and not any("modelcontextprotocol" in key for key in meta)
+    )
+
+
+def _response(id: str | int, reply: Reply) -> str:
+    """What the SDK would send. The result is encoded once, for both of its places."""
+    content = f'"content":[{{"text":{to_json(reply.text)},"type":"text"}}]'
+    structured = "" if reply.structured is None else f',"structuredContent":{reply.text}'
+    result = f'{{{content},"isError":{"true" if reply.is_error else "false"}{structured}}}'
+    return f'{{"jsonrpc":"2.0","id":{json.dumps(id)},"result":{result}}}\n'
