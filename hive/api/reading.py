@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Annotated, Final, Unpack, cast
 
 from hive.api.arguments import Cursor, HistoryFilters, Offset, Prefix, require_namespace
@@ -37,6 +38,7 @@ from hive.memory.log import Held
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
 from hive.memory.scopes import id_of
 from hive.node import clocks
+from hive.node.views import View
 from hive.protocol import commands
 from hive.protocol.commands import Recall, Recalled
 from hive.search.dates import read_dates
@@ -100,15 +102,15 @@ async def _ranked(
     timeout_s: float,
     offset: int,
 ) -> Recollection:
-    command = replace(command, count=offset + command.count)
-    if command.count > RECALL_COUNT_MAX:
+    count = offset + command.count
+    if count > RECALL_COUNT_MAX:
         raise ConfigError(
             f"`offset` and `count` add up to more than {RECALL_COUNT_MAX}",
             hint="narrow the query with filters, or use `list`",
         )
     # Versions of one memory often have the same text, and the caller asked to see each.
     folds = command.folds and not command.filter.include_superseded
-    command = replace(command, folds=folds, now_ms=clocks.read().wall_us // 1_000)
+    command = replace(command, count=count, folds=folds, now_ms=clocks.read().wall_us // 1_000)
     if reach == "federation":
         recalled, report = await recall_everywhere(call, command, timeout_s, offset)
         remote = report, timeout_s
@@ -117,8 +119,9 @@ async def _ranked(
     if command.prefix:
         require_namespace(command.prefix)
     then = await past(call, command.prefix, command.filter.as_of_ms)
-    wanted = replace(command.filter, hidden=then.hidden)
-    command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
+    if then.hidden or then.final:
+        wanted = replace(command.filter, hidden=then.hidden)
+        command = replace(command, filter=wanted, is_exact=command.is_exact or then.final)
     namespaces = call.agent_namespaces(command.prefix)
     answer = await call.node.recaller.recall(command, namespaces)
     if offset:
@@ -140,7 +143,7 @@ async def recollection(
     final: bool,
 ) -> Recollection:
     """The result for ranked hits. `remote` is a federation-wide recall's report and timeout."""
-    found = await paced_map(lambda hit: _hit_view(call, hit), answer.hits)
+    found = await paced_map(partial(_hit_view, call, {}), answer.hits)
     hits, tokens = await within_budget(found, budget_tokens)
     spare_bytes = None if budget_tokens is None else (budget_tokens - tokens) * BYTES_PER_TOKEN
     links, gap = await add_evidence(call, hits, answer, asked, remote, spare_bytes)
@@ -162,16 +165,16 @@ async def recollection(
     return result
 
 
-def _hit_view(call: Call, hit: commands.Hit) -> Hit:
+def _hit_view(call: Call, provenances: dict[object, View], hit: commands.Hit) -> Hit:
     """A recalled memory with its provenance and its copies."""
-    leaves = {RecordId(each.delta.header.leaf) for each in (hit.held, *hit.copies)}
-    ranking = {
-        "match": "strong" if hit.is_strong else "weak",
-        "also_stated_by": [_statement(call, each) for each in hit.copies],
-        "copy_count": hit.copy_count,
-        "corroboration": len(set(map(call.node.trust.org_of, leaves))),
-    }
-    return cast("Hit", call.node.render.hit(hit.held, hit.score) | ranking)
+    view = call.node.render.hit(call.node.indexer.memories.decoded(hit.held), provenances)
+    leaves = (RecordId(each.delta.header.leaf) for each in (hit.held, *hit.copies))
+    view["score"] = hit.score
+    view["match"] = "strong" if hit.is_strong else "weak"
+    view["also_stated_by"] = [_statement(call, each) for each in hit.copies]
+    view["copy_count"] = hit.copy_count
+    view["corroboration"] = len(set(map(call.node.trust.org_of, leaves))) if hit.copies else 1
+    return cast("Hit", view)
 
 
 def _statement(call: Call, held: Held) -> Statement:

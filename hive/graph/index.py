@@ -290,6 +290,12 @@ class GraphIndex:
                     found[Fact(*fields)] = id
         return found
 
+    def has_links_or_marks(self, targets: Sequence[str]) -> bool:
+        """Whether there is any link at all, or a mark on one of these hex ids, in any scope."""
+        sql = f"""SELECT EXISTS (SELECT 1 FROM links)
+            OR EXISTS (SELECT 1 FROM marks WHERE target IN {_marks(targets)})"""
+        return bool(self.db.execute(sql, targets).fetchone()[0])
+
     def children(self, id: bytes) -> list[bytes]:
         """Id prefixes of the deltas that may name this id as a parent."""
         return self._candidates("children", id)

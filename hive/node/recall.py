@@ -1,17 +1,17 @@
 """Runs a local recall: ranks in the search index, then drops what may no longer be returned.
 
-A recall costs one worker-thread call, which ranks, loads each hit from the store once and checks
-its hash. The checks that need the peer's state follow on the event loop.
+A recall costs one worker-thread call, which ranks, then loads and verifies each hit that is not in
+the `MemoryCache`. The checks that need the peer's state follow on the event loop.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import cache
 
-from hive.memory.log import Held
+from hive.memory.log import Held, State
 from hive.memory.ranking import Candidate
-from hive.node import clocks
+from hive.node import clocks, views
+from hive.node.memory_cache import DecodedMemory
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.indexer import Indexer
 from hive.protocol import recall
@@ -62,27 +62,53 @@ class Recaller:
         """The candidates, whether the ranking is exact, and the memories that may be returned."""
         driver, erasure_count = self._driver, self._indexer.erasure_count
 
-        @cache
-        def load(id: bytes) -> Held | None:
-            return driver.store.delta(DeltaId(id))
+        cached = self._indexer.memories
+        loaded: dict[bytes, DecodedMemory | None] = {}
+        damaged: list[Held] = []
 
-        def read(index: SearchBackend) -> tuple[list[Candidate], bool, list[tuple[Held, bool]]]:
-            candidates, is_exact = self._indexer.rank_in(index, query, load)
-            found = filter(None, (load(id) for each in candidates for id in each.ids))
-            return candidates, is_exact, [(held, recall.is_intact(held)) for held in found]
+        def load(id: bytes) -> DecodedMemory | None:
+            if id not in loaded:
+                loaded[id] = cached.get(id) or self._load(id, damaged)
+            return loaded[id]
+
+        def text_of(id: bytes) -> str:
+            if (memory := load(id)) is None:
+                return ""
+            title, text = memory.content.title, memory.content.text
+            return f"{title}\n{text}" if title else text
+
+        def read(index: SearchBackend) -> tuple[list[Candidate], bool, list[DecodedMemory]]:
+            candidates, is_exact = self._indexer.rank_in(index, query, text_of)
+            ids = [id for each in candidates for id in each.ids]
+            return candidates, is_exact, list(filter(None, map(load, ids)))
 
         candidates, is_exact, found = await self._indexer.read(read, drops_erased=True)
         if erasure_count != self._indexer.erasure_count:  # a hit may have been forgotten meanwhile
-            found = [(now, ok) for held, ok in found if (now := driver.store.delta(held.delta.id))]
+            found = [each for each in found if self._is_unchanged(each.held)]
         core, expiry = driver.peer.core, driver.peer.write_queue.expiry
         expiry.now_is(clocks.read())
-        memories: dict[bytes, Held] = {}
         namespaces = frozenset(query.namespaces)
-        for held, is_intact in found:
-            if not recall.is_recallable(core, expiry, held, namespaces):
-                continue
-            if is_intact:
-                memories[held.delta.id] = held
-            else:
+        for held in damaged:
+            if recall.is_recallable(core, expiry, held, namespaces):
                 driver.report(recall.damage_report(held))
+        memories: dict[bytes, Held] = {}
+        for each in found:
+            if recall.is_recallable(core, expiry, each.held, namespaces):
+                cached.put(each)
+                memories[each.held.delta.id] = each.held
         return candidates, is_exact, memories
+
+    def _load(self, id: bytes, damaged: list[Held]) -> DecodedMemory | None:
+        """Reads a live memory from the store. If its hashes are wrong, adds it to `damaged`."""
+        held = self._driver.store.delta(DeltaId(id))
+        if held is None or held.state is not State.LIVE or not held.delta.body:
+            return None
+        body = views.body_of(held.delta)  # it checks the hashes
+        if body is not None or recall.is_intact(held):
+            return DecodedMemory.of(held, body)
+        damaged.append(held)
+        return None
+
+    def _is_unchanged(self, held: Held) -> bool:
+        now = self._driver.store.delta(held.delta.id)
+        return now is not None and (now.state, now.delta.body) == (held.state, held.delta.body)

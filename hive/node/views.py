@@ -318,6 +318,11 @@ def body_view(body: Body | None) -> View:
 
 def memory_view(core: Core, delta: Delta, content: Content) -> View:
     """One version of a memory, with its provenance."""
+    return content_view(delta, content) | provenance(core, delta)
+
+
+def content_view(delta: Delta, content: Content) -> View:
+    """The part of `memory_view` that depends on the delta alone."""
     return {
         "id": delta.id.hex(),
         "text": content.text,
@@ -336,15 +341,7 @@ def memory_view(core: Core, delta: Delta, content: Content) -> View:
         **({} if content.key is None else {"key": content.key}),
         **({"expires_at_ms": at_ms} if (at_ms := expires_at_ms(delta.header)) else {}),
         **content.attributes(),
-        **provenance(core, delta),
     }
-
-
-def hit_view(core: Core, held: Held, score: int) -> View:
-    """A recalled memory with its score."""
-    body = body_of(held.delta)
-    content = content_of(body) or Content(str(body_view(body)))
-    return memory_view(core, held.delta, content) | {"score": score}
 
 
 def log_view(core: Core, held: Held) -> View:

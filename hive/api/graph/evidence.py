@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, Final, TypeVar, cast
 
 from hive.api.call import Call
@@ -24,6 +25,7 @@ from hive.graph.evidence import (
     reference_ms,
 )
 from hive.graph.evidence_lookups import WORDS
+from hive.graph.index import needs_origin
 from hive.graph.marks import Mark
 from hive.graph.model import Link, Scope, format_time
 from hive.graph.relevance import relevant_links
@@ -50,6 +52,8 @@ FLAW_COUNT_MAX: Final = 16
 ALIAS_STEP_COUNT_MAX: Final = 2_000
 REMOTE_TIME_SHARE: Final = 0.5
 """Of a recall's timeout: the further time that holders get to send the evidence."""
+QUICK_COUNT_MAX: Final = 64
+_NO_EVIDENCE: Final = Evidence(Standing(), [], [], False)
 
 
 async def add_evidence(
@@ -73,6 +77,9 @@ async def add_evidence(
     listed = call.agent_namespaces if asked.agent else call.namespaces
     names = answer.namespaces if is_confined or not asked.prefix else None
     now_ms, wanted = reference_ms(_scope(call, (), filter), call.now_ms), _link_filter(asked)
+    if not remote and await _has_no_evidence(call, [*held, *chain(*copies.values())]):
+        await _describe_all(call, hits, held, [_NO_EVIDENCE] * len(held), now_ms)
+        return [], ""
 
     def read(reader: EvidenceReader) -> tuple[list[Evidence], list[LinkView]]:
         found = reader.read(held, copies)
@@ -98,6 +105,15 @@ async def add_evidence(
     if spare_bytes is not None:
         links = _within(spare_bytes, hits, links)
     return links, gap
+
+
+async def _has_no_evidence(call: Call, deltas: Sequence[Held]) -> bool:
+    """A cheap test for the usual case, in which the graph has nothing to add to a recall."""
+    if len(deltas) > QUICK_COUNT_MAX or any(needs_origin(each.delta.header) for each in deltas):
+        return False
+    memories = list(map(call.node.indexer.memories.decoded, deltas))
+    ids = [id for each in memories for id in (each.fields["id"], each.blinded_id)]
+    return await call.node.graph.is_silent_on(ids)
 
 
 def _within(spare_bytes: int, hits: Sequence[Memory], links: Sequence[LinkView]) -> list[LinkView]:

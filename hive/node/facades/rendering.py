@@ -6,7 +6,9 @@ from hive.memory.bodies import Content
 from hive.memory.delta import Delta
 from hive.memory.fork import ForkProof
 from hive.memory.log import Held
+from hive.memory.metadata import parse_metadata
 from hive.node import views
+from hive.node.memory_cache import DecodedMemory
 from hive.node.views import View
 from hive.protocol.core import Core
 
@@ -18,8 +20,19 @@ class Renderer:
     def memory(self, delta: Delta, content: Content) -> View:
         return views.memory_view(self._core, delta, content)
 
-    def hit(self, held: Held, score: int) -> View:
-        return views.hit_view(self._core, held, score)
+    def hit(self, memory: DecodedMemory, provenances: dict[object, View]) -> View:
+        """Like `memory`, but faster. The hits of one result share one `provenances`."""
+        delta, header = memory.held.delta, memory.held.delta.header
+        key = header.author, header.leaf, header.writer, memory.node_record, header.parents
+        if (provenance := provenances.get(key)) is None:
+            provenance = provenances[key] = views.provenance(self._core, delta)
+        view = memory.fields | provenance
+        view["hlc_ms"], view["admitted_at_ms"] = header.hlc >> 16, memory.admitted_at_ms
+        # An embedded client gets these very objects, and may change them.
+        view["tags"] = list(memory.content.tags)
+        view["metadata"] = parse_metadata(memory.content.metadata)
+        view["chain"] = list(map(dict.copy, provenance["chain"]))
+        return view
 
     def log_entry(self, held: Held) -> View:
         return views.log_view(self._core, held)

@@ -33,6 +33,8 @@ T = TypeVar("T")
 BATCH_COUNT_MAX: Final = 4_096
 BATCH_BYTES: Final = 4 * 1_024 * 1_024
 READ_COUNT: Final = 512
+CHECKED_COUNT_MAX: Final = 16
+"""New rows that `is_silent_on` reads on the event loop."""
 GATHER_S: Final = 1.0
 """How long the background task lets new rows accumulate."""
 RETRY_S: Final = 60
@@ -54,6 +56,8 @@ class GraphIndexer(StoreFollower):
         self._log = log
         self._index: GraphIndex | None = None
         self._pager = Pager()
+        self._plain_row = 0
+        """The rows after `row` and up to this one add neither links nor marks."""
 
     async def page(self, scope: Scope, query: Query[T], count: int, cursor: str | None) -> Page[T]:
         return await self.read(lambda index: self._pager.page(index, scope, query, count, cursor))
@@ -76,6 +80,29 @@ class GraphIndexer(StoreFollower):
                     f"the graph index failed: {error}",
                     hint=f"free disk space, or delete {self._folder} to have it rebuilt",
                 ) from error
+
+    async def is_silent_on(self, ids: Sequence[str]) -> bool:
+        """True if it is certain that the graph has no links, and no marks on these hex ids.
+
+        It needs no worker thread, and no indexing while the new rows are only plain memories.
+        """
+        if self._lock.locked():
+            async with self._lock:
+                return self._is_silent_on(ids)
+        return self._is_silent_on(ids)
+
+    def _is_silent_on(self, ids: Sequence[str]) -> bool:
+        checked, last = max(self.row, self._plain_row), self._reader.last_row()
+        if self._index is None or last - checked > CHECKED_COUNT_MAX:
+            return False
+        try:
+            new = self._reader.rows_after(Row(checked), CHECKED_COUNT_MAX) if last > checked else ()
+            if any(needs_origin(held.delta.header) for held in new):
+                return False
+            self._plain_row = last
+            return not self._index.has_links_or_marks(ids)
+        except (sqlite3.Error, StoreError):
+            return False  # `read` reports or repairs it
 
     async def scrub(self) -> None:
         """Removes every remaining byte of erased text from the graph's files."""
@@ -174,6 +201,7 @@ class GraphIndexer(StoreFollower):
 
     def _close(self) -> None:
         self._pager.reset()
+        self._plain_row = 0
         if self._index is not None:
             self._index.close()
             self._index = None

@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Final, TypeVar
@@ -18,9 +19,9 @@ import trio
 from hive.errors import ConfigError, StoreError
 from hive.memory.authority import org_in
 from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.memory.log import Held
 from hive.memory.ranking import Candidate
 from hive.node import clocks
+from hive.node.memory_cache import MemoryCache
 from hive.node.runtime.follower import ERASED_ROWS_MAX, StoreFollower
 from hive.protocol.ports import Row, StoreReader
 from hive.search.backend import IndexFull, Query, SearchBackend
@@ -55,7 +56,6 @@ SAVE_SHARE: Final = 50
 """The pause between snapshots, as a multiple of the time that the last one took."""
 
 Result = TypeVar("Result")
-Load = Callable[[DeltaId], Held | None]
 
 
 class Indexer(StoreFollower):
@@ -73,7 +73,11 @@ class Indexer(StoreFollower):
     ) -> None:
         """`make` opens the index on first use, in a worker thread. `failed` logs errors."""
         super().__init__(reader)
+        self.memories = MemoryCache()
         self._reranker = reranker
+        self._turn = trio.Lock()
+        """The embedded index runs one query at a time. More threads would only fight for the GIL,
+        with each other and with the event loop."""
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
         self._version_scan = VersionScan(reader, self._org_of)
         self._make = make
@@ -121,6 +125,10 @@ class Indexer(StoreFollower):
             await self.apply_erasures()
 
     # Following the store.
+
+    def store_changed(self, erased_rows: Sequence[int]) -> None:
+        self.memories.erase(erased_rows)
+        super().store_changed(erased_rows)
 
     @property
     def is_open(self) -> bool:
@@ -253,18 +261,15 @@ class Indexer(StoreFollower):
         return await self.read(partial(self.rank_in, query=query), drops_erased=True)
 
     def rank_in(
-        self, index: SearchBackend, query: Query, load: Load | None = None
+        self, index: SearchBackend, query: Query, text_of: Callable[[bytes], str] | None = None
     ) -> tuple[list[Candidate], bool]:
-        """The blocking part of `rank`, for use inside `read`. `load` replaces the store's reads."""
+        """The blocking part of `rank`, for use inside `read`. `text_of` replaces store reads."""
         from hive.search.page import rank_page
 
         reranker = None if query.is_keyword or query.is_exact else self._reranker
-        query = replace(query, now_ms=query.now_ms or clocks.read().wall_us // 1_000)
-
-        def text_of(id: bytes) -> str:
-            held = (load or self._reader.delta)(DeltaId(id))
-            entry = entry_of(held, self._org_of) if held else None
-            return entry.text if entry else ""
+        text_of = text_of or self._text_of
+        if not query.now_ms:
+            query = replace(query, now_ms=clocks.read().wall_us // 1_000)
 
         def ask(asked: Query) -> tuple[list[Candidate], bool]:
             if reranker is None:
@@ -273,6 +278,11 @@ class Indexer(StoreFollower):
             return rerank(reranker, asked.text, found, text_of), False
 
         return rank_page(ask, query, text_of)
+
+    def _text_of(self, id: bytes) -> str:
+        held = self._reader.delta(DeltaId(id))
+        entry = entry_of(held, self._org_of) if held else None
+        return entry.text if entry else ""
 
     async def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
         """Whether each text would be a strong hit for the query. It need not be stored."""
@@ -351,10 +361,11 @@ class Indexer(StoreFollower):
         try:
             while not self.is_open or last - self.row > FEED_ROWS:
                 await self._step(self._add)
-            if self.row >= last:
-                return await trio.to_thread.run_sync(read, self.projection)
-            async with self._lock:  # a short backlog shares the query's thread switch
-                return await trio.to_thread.run_sync(feed_and_read)
+            async with self._turn if self.is_local and not self._reranker else nullcontext():
+                if self.row >= last:
+                    return await trio.to_thread.run_sync(read, self.projection)
+                async with self._lock:  # a short backlog shares the query's thread switch
+                    return await trio.to_thread.run_sync(feed_and_read)
         except OSError as error:
             raise _unwritable(error) from error
 

@@ -54,9 +54,23 @@ def count_in(value: bytes) -> int:
     return value[1]
 
 
-@lru_cache(maxsize=BLOCKS_READ)
+class _Block(NamedTuple):
+    """A cache key that hashes only the first id, because hashing the whole value is slow."""
+
+    value: bytes
+
+    def __hash__(self) -> int:
+        return hash(self.value[: _FRONT + DIGEST_BYTES])
+
+
 def run_in(value: bytes) -> Joined:
     """The run in a block; `StoreError` where the disk returns something else."""
+    return _decode(_Block(value))
+
+
+@lru_cache(maxsize=BLOCKS_READ)
+def _decode(block: _Block) -> Joined:
+    value = block.value
     end = _FRONT + value[1] * DIGEST_BYTES
     ids = tuple(DeltaId(value[at : at + DIGEST_BYTES]) for at in range(_FRONT, end, DIGEST_BYTES))
     try:

@@ -9,9 +9,9 @@ import trio
 from node_world import eventually, living, run
 
 from hive import ConfigError, DeltaTooLarge, NotFound, StateError, connect, initialise
-from hive.api import forgetting, pacing
+from hive.api import forgetting, pacing, reading
 from hive.api.registry import operations
-from hive.node import clocks, views
+from hive.node import clocks
 from hive.node.home import Home
 
 FIELDS = {
@@ -227,9 +227,11 @@ def test_bad_input_writes_nothing(hive, name, arguments, error):
 
 def test_other_tasks_run_while_a_recall_result_is_built_and_encoded(tmp_path, monkeypatch):
     initialise(tmp_path / "home", listen="127.0.0.1:0")
-    turns, seen, hit_view = [], set(), views.hit_view
+    turns, seen, hit_view = [], set(), reading._hit_view
     monkeypatch.setattr(pacing, "SLICE_S", 0)
-    monkeypatch.setattr(views, "hit_view", lambda *given: seen.add(len(turns)) or hit_view(*given))
+    monkeypatch.setattr(
+        reading, "_hit_view", lambda *given: seen.add(len(turns)) or hit_view(*given)
+    )
 
     async def take_turns():
         while True:

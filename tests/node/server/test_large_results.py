@@ -4,14 +4,13 @@ import base64
 import json
 from collections import Counter
 from contextlib import suppress
-from types import SimpleNamespace
 
 import pytest
 import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.api import pacing
+from hive.api import pacing, reading
 from hive.api.admin import data
 from hive.graph import queries
 from hive.node import views
@@ -47,10 +46,10 @@ def work(ids, monkeypatch):
     monkeypatch.setattr(pacing, "SLICE_S", 0)
     monkeypatch.setattr(pacing, "TEXT_SLICE", 12 * SIZE)
     monkeypatch.setattr("hive.node.runtime.driver.YIELD_AFTER_US", 0)
-    dumps = counted(json.dumps, lambda text: len(text) // SIZE)
-    monkeypatch.setattr(pacing, "json", SimpleNamespace(dumps=dumps))
+    encode = counted(pacing.encode_json, lambda text: len(text) // SIZE)
+    monkeypatch.setattr(pacing, "encode_json", encode)
     monkeypatch.setattr(fitting, "size_of", counted(fitting.size_of, lambda size: size // SIZE))
-    for owner, name in ((views, "hit_view"), (views, "log_view"), (LmdbStore, "delta")):
+    for owner, name in ((reading, "_hit_view"), (views, "log_view"), (LmdbStore, "delta")):
         monkeypatch.setattr(owner, name, counted(getattr(owner, name)))
     return done
 
@@ -71,7 +70,9 @@ def test_a_large_recall_is_read_and_encoded_in_slices(served, work, interface):
     else:
         result = over_mcp(served, context="pump", limit=COUNT, max_bytes=2**21)["structuredContent"]
     assert len(result["hits"]) == COUNT
-    assert sum(amount for key, amount in work.items() if key[0] in ("dumps", "size_of")) >= COUNT
+    assert (
+        sum(amount for key, amount in work.items() if key[0] in ("encode_json", "size_of")) >= COUNT
+    )
     assert max(work.values()) <= COUNT // 2
 
 

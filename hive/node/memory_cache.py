@@ -1,0 +1,85 @@
+"""Keeps recently recalled memories verified and decoded, because hits recur.
+
+Loading a hit from the store, hashing it and decoding it costs more than ranking it. The cache holds
+only what follows from the delta's own bytes. Rights, expiry, trust and evidence are checked on
+every recall.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from hive.memory.bodies import Body, Content, content_of
+from hive.memory.log import Held
+from hive.memory.receipt import parse_receipt_untrusted
+from hive.node import views
+
+BYTES_MAX: Final = 12 * 2**20
+ENTRY_BYTES: Final = 2_500
+"""An estimate for the objects of an entry, apart from the body and its decoded copy."""
+
+
+class DecodedMemory(NamedTuple):
+    """A stored delta, with what a recall reads from it."""
+
+    held: Held
+    content: Content
+    fields: views.View
+    """Its `content_view`. Shared: copy it, and its tags and metadata, before changing it."""
+    node_record: bytes
+    admitted_at_ms: int
+    blinded_id: str
+
+    @classmethod
+    def of(cls, held: Held, body: Body | None) -> DecodedMemory:
+        """`body` is the result of `views.body_of`."""
+        delta = held.delta
+        content = content_of(body) or Content(str(views.body_view(body)))
+        receipt = parse_receipt_untrusted(delta.receipt).receipt if delta.receipt else None
+        admission = (receipt.node_record, receipt.admitted_at_ms) if receipt else (b"", 0)
+        fields = views.content_view(delta, content)
+        return cls(held, content, fields, *admission, delta.blinded_id.hex())
+
+    @property
+    def size_bytes(self) -> int:
+        return ENTRY_BYTES + 2 * len(self.held.delta.body) + 8 * len(self.content.metadata)
+
+
+class MemoryCache:
+    """Evicts the least recently used. Only the event loop changes it; any thread may `get`."""
+
+    def __init__(self, bytes_max: int = BYTES_MAX) -> None:
+        self._bytes_max, self._size_bytes = bytes_max, 0
+        self._by_id: dict[bytes, DecodedMemory] = {}
+        self._by_row: OrderedDict[int, DecodedMemory] = OrderedDict()
+
+    def get(self, id: bytes) -> DecodedMemory | None:
+        return self._by_id.get(id)
+
+    def decoded(self, held: Held) -> DecodedMemory:
+        """Decodes a delta, unless it is cached. It may come from another node."""
+        cached = self._by_id.get(held.delta.id)
+        if cached and cached.held is held:
+            return cached
+        return DecodedMemory.of(held, views.body_of(held.delta))
+
+    def put(self, memory: DecodedMemory) -> None:
+        """The memory must be intact, and must not have been erased since it was read."""
+        id, row = memory.held.delta.id, memory.held.row
+        if id in self._by_id:
+            self._by_row.move_to_end(self._by_id[id].held.row)
+            return
+        self.erase([row])
+        self._by_id[id] = self._by_row[row] = memory
+        self._size_bytes += memory.size_bytes
+        while self._size_bytes > self._bytes_max:
+            self.erase([next(iter(self._by_row))])
+
+    def erase(self, rows: Iterable[int]) -> None:
+        """Drops these rows of the store. It must be told of every erasure."""
+        for row in rows:
+            if memory := self._by_row.pop(row, None):
+                del self._by_id[memory.held.delta.id]
+                self._size_bytes -= memory.size_bytes
