@@ -21,6 +21,7 @@ from ..simulation.options import module
 BENCHES: Final[dict[str, str]] = {
     "agents": "Measure the start time and memory of a node among 10^5 agents.",
     "aggregate": "Measure private aggregates over 10^5 memories, beside one governance commit.",
+    "compare": "Run the main speed benchmarks beside a baseline and peers, and print one table.",
     "context": "Measure how much neighbouring memories improve recall.",
     "custody": "Measure writes with keys in a SoftHSM token beside key files.",
     "durability": "Measure quorum writes beside local ones, and the loss of a region.",
@@ -52,6 +53,7 @@ BENCHES: Final[dict[str, str]] = {
 LEAST: Final[dict[str, dict[str, int]]] = {
     "agents": {"agent_count": 1, "day_count": 1},
     "aggregate": {"memories_count": 1, "queries_count": 1},
+    "compare": {"memories_count": 1, "call_count": 1, "client_count": 1, "round_count": 1},
     "context": {"queries_count": 100},
     "custody": {"write_count": 1, "round_count": 1},
     "durability": {"write_count": 2},
@@ -99,6 +101,7 @@ _QUESTION_SETS: Final = [
 OPTIONS: Final = {
     "quality": _QUESTION_SETS,
     "agents": [_BASELINE],
+    "compare": [_BASELINE, _HYPERCORE],
     "mcp": [_BASELINE],
     "replication": [_BASELINE, _HYPERCORE],
     "startup": [_BASELINE],

@@ -84,12 +84,12 @@ def measure(
     single_count: int = 1_000,
     batch_count: int = 32,
     round_count: int = 2,
-    memory_count: int = 12_000,
+    memory_count: int | None = 12_000,
     *,
     baseline: Path | None = None,
     hypercore: Path | None = None,
 ) -> ReplicationReport:
-    """The first two counts are per round. The last phase starts at `memory_count` memories."""
+    """The first two counts are per round. A third phase starts at `memory_count`, if given."""
     texts, written = _texts(), 0
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
@@ -111,6 +111,8 @@ def measure(
             return {name: _mean([each[name] for each in rounds]) for name in pairs}
 
         costs = {"single": phase(single_count, 1), "batched": phase(batch_count, BATCH_SIZE)}
+        if memory_count is None:
+            return ReplicationReport(costs)
         if written < memory_count:
             write((memory_count - written) // BATCH_SIZE + 1, BATCH_SIZE)
         return ReplicationReport({**costs, "batched_large_store": phase(batch_count, BATCH_SIZE)})

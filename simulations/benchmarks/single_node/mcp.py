@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
 import tempfile
-import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from statistics import median
 from typing import Any, Final
 
 from hive.client.client import connect
-from hive.errors import StateError
 from hive.server.mcp.fitting import to_json
 
-from ..fixtures.program import environment, programs, run
+from ..fixtures.mcp_host import connected, handshake_s
+from ..fixtures.program import programs, run
 
 LEAN_GOALS: Final = {"definitions": 6_000, "ten_hits": 1_600, "largest": 20_000}
 HANDSHAKE_GOAL: Final = 0.6
@@ -75,35 +71,6 @@ class McpReport:
         return "\n".join(lines + ratio)
 
 
-class _Host:
-    """A minimal MCP client."""
-
-    def __init__(self, server: subprocess.Popen[bytes]) -> None:
-        self._server = server
-
-    def send(self, **message: object) -> None:
-        assert self._server.stdin
-        self._server.stdin.write(json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n")
-        self._server.stdin.flush()
-
-    def request(self, method: str, **params: object) -> Any:
-        assert self._server.stdout
-        self.send(id=time.perf_counter_ns(), method=method, params=params)
-        response = json.loads(self._server.stdout.readline() or "{}")
-        if "result" not in response or response["result"].get("isError"):
-            raise StateError(f"{method} failed: {response}")
-        return response["result"]
-
-    def characters(self, tool: str, **arguments: object) -> int:
-        result = self.request("tools/call", name=f"memory_{tool}", arguments=arguments)
-        return len(result["content"][0]["text"])
-
-    @property
-    def cpu_s(self) -> float:
-        """The server's clock, as clock_getcpuclockid(3) names it."""
-        return time.clock_gettime(~self._server.pid << 3 | 2)
-
-
 def measure(round_count: int = 7, *, baseline: Path | None = None) -> McpReport:
     """Each program has a running node of its own, and the programs take turns."""
     compared = programs(baseline)
@@ -116,7 +83,7 @@ def measure(round_count: int = 7, *, baseline: Path | None = None) -> McpReport:
                 run(program, homes[name], "up", "--detach")
                 started.append(name)
             rounds = [
-                {name: _handshake(compared[name], homes[name]) for name in compared}
+                {name: handshake_s(compared[name], homes[name]) for name in compared}
                 for _ in range(round_count)
             ]
             characters = _characters(compared["hive"], homes["hive"])
@@ -127,13 +94,6 @@ def measure(round_count: int = 7, *, baseline: Path | None = None) -> McpReport:
         {name: median(each[name][at] for each in rounds) for name in compared} for at in (0, 1)
     )
     return McpReport(characters, *times)
-
-
-def _handshake(program: Sequence[str], home: Path) -> tuple[float, float]:
-    start = time.perf_counter()
-    with _connected(program, home, "core") as host:
-        host.request("tools/list")
-        return time.perf_counter() - start, host.cpu_s
 
 
 def _characters(program: Sequence[str], home: Path) -> dict[str, dict[str, int]]:
@@ -148,27 +108,15 @@ def _characters(program: Sequence[str], home: Path) -> dict[str, dict[str, int]]
         client.call("link_many", links=links)
     found = {}
     for profile in ("lean", "core"):
-        with _connected(program, home, profile) as host:
+        with connected(program, home, profile) as host:
             found[profile] = {
                 "definitions": len(to_json(host.request("tools/list")["tools"])),
-                "ten_hits": host.characters("recall", context="pump", namespace="home/short"),
+                "ten_hits": len(host.call("recall", context="pump", namespace="home/short")),
                 "largest": max(
-                    host.characters("recall", context="pump manual", limit=1_000),
-                    host.characters("list", limit=1_000),
-                    host.characters("kg_query", entity="pump", limit=1_000),
-                    host.characters("get", id=first),
+                    len(host.call("recall", context="pump manual", limit=1_000)),
+                    len(host.call("list", limit=1_000)),
+                    len(host.call("kg_query", entity="pump", limit=1_000)),
+                    len(host.call("get", id=first)),
                 ),
             }
     return found
-
-
-@contextmanager
-def _connected(program: Sequence[str], home: Path, profile: str) -> Iterator[_Host]:
-    command = [*program, "mcp", "--home", str(home), "--profile", profile]
-    with subprocess.Popen(
-        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment()
-    ) as server:
-        host, about = _Host(server), {"name": "bench", "version": "1"}
-        host.request("initialize", protocolVersion="2025-11-25", capabilities={}, clientInfo=about)
-        host.send(method="notifications/initialized")
-        yield host

@@ -1,0 +1,224 @@
+"""The headline speed figures in one table, beside a baseline program and the installed peers.
+
+Each program serves the same memories from a node of its own, with default settings. The programs
+take turns, so that a change in the machine's speed affects them alike.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import asdict, dataclass
+from itertools import islice
+from pathlib import Path
+from statistics import median
+from typing import Final, Literal
+
+from ..federation import replication
+from ..fixtures.mcp_host import handshake_s
+from ..fixtures.program import programs, run
+from ..fixtures.serving import Sample, ServingNode
+from ..search.latency import BATCH_COUNT, chromadb_process, numbered_item
+from ..search.recall import memories
+from . import mcp, startup
+
+TURN_COUNT: Final = 25
+"""Calls that one program answers before the next has its turn."""
+HTTP_CALLS_PER_CLIENT: Final = 10
+"""In each round."""
+MCP_RECALL_GOAL: Final = 0.75
+HTTP_CPU_GOAL: Final = 0.75
+HTTP_CALLS_GOAL: Final = 300
+CHROMADB_GOAL: Final = 1.5
+MCP_WRITE_GOAL: Final = 0.5
+
+Figures = Mapping[str, float]
+"""By program or peer."""
+Call = Callable[[ServingNode, str], object]
+CALLS: Final[dict[str, Call]] = {
+    "client recall": lambda node, text: node.client.recall(text),
+    "MCP recall": lambda node, text: node.host.call("recall", context=text),
+    "MCP write": lambda node, text: node.host.call("store", content=text),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """One figure. The goal bounds its ratio to the system `against`, or else the figure itself."""
+
+    name: str
+    figures: Figures
+    against: str | None
+    bound: Literal["<=", ">="]
+    goal: float
+    is_required: bool = False
+    """Otherwise the goal is a target, which does not affect the exit code."""
+
+    @property
+    def result(self) -> float | None:
+        """What the goal applies to; None if the other system was not measured."""
+        if self.against is None:
+            return self.figures["hive"]
+        other = self.figures.get(self.against)
+        return None if other is None else self.figures["hive"] / other
+
+    @property
+    def is_met(self) -> bool | None:
+        """None if it could not be checked."""
+        if self.result is None:
+            return None
+        return self.result <= self.goal if self.bound == "<=" else self.result >= self.goal
+
+    def text(self) -> str:
+        """One line of the table."""
+        peer = next((name for name in self.figures if name not in ("hive", "baseline")), "")
+        values = [*map(self.figures.get, ("hive", "baseline", peer)), self.against and self.result]
+        cells = "".join(
+            f"{each:10.2f}" if isinstance(each, float) else f"{'-':>10}" for each in values
+        )
+        goal = f"{self.bound} {self.goal:g}" + (f" of {self.against}" if self.against else "")
+        verdict = {True: "met", False: "missed", None: "not checked"}[self.is_met]
+        kind = "required" if self.is_required else "target"
+        return f"{self.name:42}{cells}  {kind} {goal}: {verdict}"
+
+
+@dataclass(frozen=True, slots=True)
+class CompareReport:
+    """The result of `hive bench compare`."""
+
+    rows: Sequence[Row]
+
+    @property
+    def goal_met(self) -> bool:
+        """Whether no required goal was missed."""
+        return not any(row.is_required and row.is_met is False for row in self.rows)
+
+    def as_dict(self) -> dict[str, object]:
+        """Plain values for `--json`."""
+        rows = [{**asdict(row), "result": row.result, "is_met": row.is_met} for row in self.rows]
+        return {"rows": rows, "goal_met": self.goal_met}
+
+    def text(self) -> str:
+        """The table."""
+        header = "".join(f"{name:>10}" for name in ("hive", "baseline", "peer", "ratio"))
+        return "\n".join([f"{'':42}{header}  goal", *(row.text() for row in self.rows)])
+
+
+def measure(
+    memories_count: int = 6_000,
+    call_count: int = 300,
+    client_count: int = 32,
+    round_count: int = 3,
+    *,
+    baseline: Path | None = None,
+    hypercore: Path | None = None,
+) -> CompareReport:
+    """`call_count` is per interface. chromadb takes part as in `hive bench latency`."""
+    costs = replication.measure(
+        call_count, max(1, call_count // 20), 2, None, baseline=baseline, hypercore=hypercore
+    ).costs
+    rows = _node_rows(programs(baseline), memories_count, call_count, client_count, round_count)
+    for phase, by_system in costs.items():
+        rates = {name: 1e6 / sum(cost) for name, cost in by_system.items()}
+        name = f"{phase} writes replicated per CPU s"
+        rows.append(Row(name, rates, "hypercore", ">=", replication.GOALS[phase]))
+    cpu_s = startup.measure(round_count, baseline=baseline).cpu_s
+    rows.append(Row("`hive recall` without a node, CPU s", cpu_s, "baseline", "<=", startup.GOAL))
+    return CompareReport(rows)
+
+
+def _node_rows(
+    compared: Mapping[str, Sequence[str]],
+    memories_count: int,
+    call_count: int,
+    client_count: int,
+    round_count: int,
+) -> list[Row]:
+    http_count = client_count * HTTP_CALLS_PER_CLIENT
+    extra_count = 2 * call_count + (1 + round_count) * http_count
+    texts, asked = memories(memories_count + extra_count, extra_count)
+    unwritten, queries = iter(texts[memories_count:]), iter(asked)
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
+        chromadb = stack.enter_context(chromadb_process(str(folder / "chroma")))
+        nodes = {}
+        for name, program in compared.items():
+            run(program, folder / name, "init", "--listen", "127.0.0.1:0")
+            nodes[name] = ServingNode(stack, program, folder / name)
+        for first in range(0, memories_count, BATCH_COUNT):
+            batch = texts[first : min(first + BATCH_COUNT, memories_count)]
+            chromadb("add", batch)
+            for node in nodes.values():
+                node.client.remember_many([numbered_item(*x) for x in enumerate(batch, first)])
+        for node in nodes.values():
+            node.host.call("recall", context=texts[0])  # waits for the indexes
+
+        client, recall, write = (
+            median_samples(
+                nodes,
+                CALLS[name],
+                list(islice(source, call_count)),
+                chromadb if name == "client recall" else None,
+            )
+            for name, source in zip(CALLS, (queries, queries, unwritten), strict=True)
+        )
+        http_ms = http_cpu_ms(nodes, client_count, round_count, queries, unwritten)
+        rounds = [
+            {name: handshake_s(program, folder / name)[0] for name, program in compared.items()}
+            for _ in range(round_count)
+        ]
+    handshake = {name: median(each[name] for each in rounds) for name in compared}
+    http_rates = {name: 1_000 / used for name, used in http_ms.items()}
+    return [
+        Row("recall through MCP, p50 ms", _wall(recall), "baseline", "<=", MCP_RECALL_GOAL, True),
+        Row("write through MCP, p50 ms", _wall(write), "baseline", "<=", 1, True),
+        Row("HTTP call, CPU ms", http_ms, "baseline", "<=", HTTP_CPU_GOAL, True),
+        Row("`hive mcp` handshake, s", handshake, "baseline", "<=", mcp.HANDSHAKE_GOAL, True),
+        Row("recall through the client, p50 ms", _wall(client), "chromadb", "<=", CHROMADB_GOAL),
+        Row("HTTP calls per CPU s", http_rates, None, ">=", HTTP_CALLS_GOAL),
+        Row("write through MCP, p50 ms", _wall(write), "baseline", "<=", MCP_WRITE_GOAL),
+    ]
+
+
+def median_samples(
+    nodes: Mapping[str, ServingNode],
+    call: Call,
+    texts: Sequence[str],
+    chromadb: Callable[[str, Sequence[str]], list[float]] | None = None,
+) -> dict[str, Sample]:
+    """Makes one call for each text to each node, and returns the medians."""
+    samples = defaultdict[str, list[Sample]](list)
+    for first in range(0, len(texts), TURN_COUNT):
+        turn = texts[first : first + TURN_COUNT]
+        for name, node in nodes.items():
+            samples[name] += [node.timed(call, text) for text in turn]
+            node.client.recall(turn[0])  # no indexing is left to disturb the next turn
+        for taken_ms in chromadb("query", turn) if chromadb else ():
+            samples["chromadb"].append(Sample(taken_ms, 0))
+    return {name: Sample(*map(median, zip(*each, strict=True))) for name, each in samples.items()}
+
+
+def http_cpu_ms(
+    nodes: Mapping[str, ServingNode],
+    client_count: int,
+    round_count: int,
+    queries: Iterator[str],
+    texts: Iterator[str],
+) -> dict[str, float]:
+    """Each node's median CPU time per call. Each client is an agent; a first round warms up."""
+    count, used_ms = client_count * HTTP_CALLS_PER_CLIENT, defaultdict[str, list[float]](list)
+    tokens = {
+        name: [node.new_token(f"client-{n}") for n in range(client_count)]
+        for name, node in nodes.items()
+    }
+    for _ in range(1 + round_count):
+        calls = list(islice(queries, count)), list(islice(texts, count))
+        for name, node in nodes.items():
+            used_ms[name].append(1_000 * node.http_cpu_s(tokens[name], *calls) / count)
+    return {name: median(each[1:]) for name, each in used_ms.items()}
+
+
+def _wall(samples: Mapping[str, Sample]) -> Figures:
+    return {name: each.wall_ms for name, each in samples.items()}
