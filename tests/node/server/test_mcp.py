@@ -199,6 +199,36 @@ def test_stdio_answers_bad_lines_and_finishes_after_end_of_input(served):
     assert served.rows == before + 1
 
 
+def test_stdio_calls_get_the_same_response_without_the_sdk_and_can_be_cancelled(served):
+    id = served.operator.remember('A "quoted"\nline: é \U0001f41d')["id"]
+    command, pipe = [*HIVE, "mcp", "--home", served.home, "--profile", "full"], subprocess.PIPE
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe) as server:
+
+        def send(method, params, **id):
+            message = {"jsonrpc": "2.0", **id, "method": method, "params": params}
+            server.stdin.write(json.dumps(message).encode() + b"\n")
+            server.stdin.flush()
+
+        def ask(method, **params):
+            send(method, params, id="é")
+            return json.loads(server.stdout.readline())
+
+        about = {"name": "", "version": ""}
+        ask("initialize", protocolVersion="2025-11-25", capabilities={}, clientInfo=about)
+        send("notifications/initialized", {})
+        send("tools/call", {"name": "memory_changes", "arguments": {"wait_s": 60}}, id=7)
+        for arguments, is_error in (({"id": id}, False), ({"id": "abcdef"}, True)):
+            call = {"name": "memory_get", "arguments": arguments}
+            direct = ask("tools/call", **call, _meta={"progressToken": 1})
+            assert direct["result"]["isError"] is is_error
+            assert direct == ask("tools/call", **call, unknown="only the SDK takes this")
+        send("notifications/cancelled", {"requestId": 7})
+        assert ask("ping")["result"] == {}
+        served.operator.remember("would end the poll")
+        server.stdin.close()
+        assert server.stdout.read() == b""
+
+
 @pytest.mark.slow
 def test_two_clients_create_one_home_and_restart_its_node(tmp_path):
     home = ["--home", str(tmp_path / "new" / "home")]

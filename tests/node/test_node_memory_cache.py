@@ -1,0 +1,56 @@
+"""The cache of recalled memories never outlives an erasure, and never hides what is new."""
+
+import pytest
+from node_world import living, run
+
+from hive import initialise
+from hive.node.home import Home
+from hive.node.memory_cache import MemoryCache
+
+
+@pytest.fixture
+def home(tmp_path):
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
+    return Home(tmp_path / "home")
+
+
+def test_a_cached_hit_shows_new_evidence_and_is_dropped_when_it_is_forgotten(home):
+    async def main():
+        async with living(home, is_online=False) as node:
+
+            async def hits():
+                return (await node.call("recall", text="pump"))["hits"]
+
+            memory = {"text": "The pump leaks", "tags": ["a"], "metadata": {"bay": [1]}}
+            id = (await node.call("remember", **memory))["id"]
+            (first,), cache = await hits(), node.node.indexer.memories
+            assert cache.get(bytes.fromhex(id))
+            first["tags"].clear()
+            first["metadata"]["bay"].clear()
+            (second,), stored = await hits(), await node.call("get", id=id)
+            assert {name: second[name] for name in stored} == stored
+
+            await node.call("remember", text="Unrelated")
+            assert not (await hits())[0]["disputed_by"]
+            await node.call("dispute", id=id, reason="It is dry")
+            assert [each["reason"] for each in (await hits())[0]["disputed_by"]] == ["It is dry"]
+
+            await node.call("forget", ids=[id])
+            assert cache.get(bytes.fromhex(id)) is None
+            assert id not in [each["id"] for each in await hits()]
+
+    run(main)
+
+
+def test_the_least_recently_used_memory_is_evicted(home):
+    async def main():
+        async with living(home, is_online=False) as node:
+            written = await node.call("remember_many", items=[{"text": x} for x in "abc"])
+            ids = list(map(bytes.fromhex, written["ids"]))
+            a, b, c = (MemoryCache().decoded(node.node.store.delta(id)) for id in ids)
+            cache = MemoryCache(2 * a.size_bytes)
+            for each in (a, b, a, c):
+                cache.put(each)
+            assert list(map(cache.get, ids)) == [a, None, c]
+
+    run(main)
