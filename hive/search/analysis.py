@@ -14,7 +14,7 @@ import unicodedata
 import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import filterfalse, pairwise
 from typing import Final
 
 import numpy as np
@@ -112,6 +112,12 @@ def word_terms(text: str) -> list[tuple[str, int]]:
     return [(word, term) for word in words for term in stem_terms(word)[:1]]
 
 
+def without_plain_words(text: str) -> str:
+    """The parts of a text that could be identifiers, so that slow patterns scan only those."""
+    others = filterfalse(str.isalpha, text.split())
+    return " ".join([word for word in others if not word.strip(".,;:!?()'\"").isalpha()])
+
+
 def _query_terms(text: str, count_max: int) -> QueryTerms:
     spaced, runs = _split_scripts(text)
     stems = _stemmer.analyze(spaced)
@@ -147,7 +153,8 @@ def _fold(chunk: re.Match[str]) -> str:
 
 def _identifiers(text: str) -> Iterator[str]:
     """Adjacent parts are paired, so that `YARD-4721` is also found inside a URL."""
-    text = " ".join([word for word in text.split() if not word.isalpha()])
+    if not (text := without_plain_words(text)):
+        return
     for left, joint, right in _JOINED_PAIR.findall(text):
         is_prose = (left + right).isalpha() and (joint in "-/" or len(left) == len(right) == 1)
         if not is_prose:

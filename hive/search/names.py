@@ -11,7 +11,7 @@ import re
 import zlib
 from typing import Final
 
-from hive.search.analysis import STOP_WORDS
+from hive.search.analysis import STOP_WORDS, without_plain_words
 
 NAME_COUNT_MAX: Final = 64
 SUBJECT_WORDS_MAX: Final = 8
@@ -38,7 +38,7 @@ def name_terms(text: str) -> list[int]:
     subjects = [each for each in (title and title[1], opening and opening[0]) if each]
     phrases = _NAME.findall(text)
     phrases += [part for each in phrases if " " in each for part in _LINKS.split(each)]
-    codes = _IDENTIFIER.findall(" ".join([word for word in text.split() if not word.isalpha()]))
+    codes = _IDENTIFIER.findall(without_plain_words(text))
     found = [term | 1 for term in map(_term, subjects) if term]
     found += map(_term, dict.fromkeys([*subjects, *phrases, *codes]))
     return list(dict.fromkeys(filter(None, found)))[:NAME_COUNT_MAX]

@@ -125,11 +125,8 @@ class Vocabulary:
 
     def pieces(self, text: str) -> list[int]:
         """The piece ids of every word of `text`, in order."""
-        pieces: list[int] = []
-        for word in _words(text):
-            found = self._cached.get(word)
-            pieces.extend(self._cut(word) if found is None else found)
-        return pieces
+        cached, cut = self._cached.get, self._cut
+        return list(itertools.chain(*[cached(word) or cut(word) for word in _words(text)]))
 
     def _cut(self, word: str) -> tuple[int, ...]:
         pieces: list[int] = []
@@ -172,11 +169,15 @@ def _words(text: str) -> list[str]:
     return _WORD.findall(text)
 
 
-def _weighted_sum(table: NDArray[np.int8], counts: Counter[int]) -> NDArray[np.float64]:
-    """Exact, because every term and sum is an integer far below 2^53. Floats get to use BLAS."""
-    rows = table.take(np.fromiter(counts, np.intp), axis=0)
-    weights = np.floor(256 * np.sqrt(np.fromiter(counts.values(), np.float64)))
-    total: NDArray[np.float64] = weights @ rows.astype(np.float64)
+def _weighted_sum(table: NDArray[np.int8], counts: Counter[int]) -> NDArray[np.floating]:
+    """Exact, because every term and sum is an integer that the float type can hold.
+
+    Floats get to use BLAS. Single precision is enough for a text of a few hundred words.
+    """
+    weights = [math.isqrt(count << 16) for count in counts.values()]
+    kind = np.float32 if sum(weights) * COMPONENT_MAX < 2**24 else np.float64
+    rows = table.take(np.fromiter(counts, np.intp, len(counts)), axis=0)
+    total: NDArray[np.floating] = np.array(weights, kind).dot(rows.astype(kind))
     return total
 
 
