@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import chain
-from typing import TYPE_CHECKING, Final, TypeVar, cast
+from typing import Final, TypeVar, cast
 
 from hive.api.call import Call
 from hive.api.graph.stances import find_anywhere
@@ -25,7 +25,7 @@ from hive.graph.evidence import (
     reference_ms,
 )
 from hive.graph.evidence_lookups import WORDS
-from hive.graph.index import needs_origin
+from hive.graph.index import GraphIndex, needs_origin
 from hive.graph.marks import Mark
 from hive.graph.model import Link, Scope, format_time
 from hive.graph.relevance import relevant_links
@@ -40,9 +40,6 @@ from hive.trust.capability import covers_namespace
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import ROTATED
 from hive.wire.ids import RecordId
-
-if TYPE_CHECKING:
-    from hive.graph.index import GraphIndex
 
 T = TypeVar("T")
 
