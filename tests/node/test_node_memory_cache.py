@@ -32,7 +32,7 @@ def test_a_cached_hit_shows_new_evidence_and_is_dropped_when_it_is_forgotten(hom
 
             await node.call("remember", text="Unrelated")
             assert not (await hits())[0]["disputed_by"]
-            await node.call("dispute", id=id, reason="It is dry")
+            await node.call("dispute", id=id, because="It is dry")
             assert [each["reason"] for each in (await hits())[0]["disputed_by"]] == ["It is dry"]
 
             await node.call("forget", ids=[id])
