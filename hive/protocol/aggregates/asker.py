@@ -1,7 +1,7 @@
 """Signs one voucher for a query, and offers it to one holder after another.
 
 A holder that declines is replaced at once, and a silent one after a quarter of the time. The log
-accepts the voucher once, so that costs nothing extra. The node's interest does not change.
+accepts the voucher only once, so retries cost no budget. The node subscribes to nothing new.
 """
 
 from __future__ import annotations

@@ -229,7 +229,8 @@ class AggregateHolder(Component):
             return refusal
         if not self._permits(job, agent, query.namespace, now):
             return "not_permitted"
-        # Asked of the grant's namespace: interests below it would reveal what was written.
+        # Checked on the grant's namespace, because subscriptions below it would reveal which
+        # namespaces were written to.
         return "" if self.keeps(voucher.namespace) else "not_held"
 
     def _permits(self, job: _Job, agent: Chain, namespace: str, now: Now) -> bool:

@@ -83,7 +83,7 @@ class Voucher(Record):
     leaf: Id
     asker: Annotated[bytes, Octets(PEER_ID_BYTES, PEER_ID_BYTES)]
     namespace: Namespace
-    """That of the grant, which is public. The query may name one below it."""
+    """The grant's namespace, which is public. The query may name one below it."""
     epoch: Number
     rho: Annotated[int, Integer(COST_RHO_MIN, RHO_MAX * RHO_UNITS)]
     delta: Number
@@ -160,4 +160,4 @@ REASONS: Final = {
     "failed": "failed",
     "timeout": "did not answer in time",
 }
-"""Why a holder gave no figures. Before the charge, none of its checks matches the query."""
+"""Why a holder gave no figures. No check before the charge runs the query on the data."""

@@ -1,8 +1,9 @@
-"""Reports new heads of author logs, and as leader moves the frontier.
+"""Anchors new heads of author logs in the governance log and, as leader, moves the frontier.
 
-A writer anchors its own logs. Any other owner of the namespace anchors what stays unanchored, which
-covers writers that are gone or run an older release. An idle log adds no entries: its frontier
-moves when a query asks for it.
+The *frontier* is the time up to which as-of answers are final (see `finality`). A writer anchors
+its own logs. Any other owner of the namespace anchors what stays unanchored, which covers writers
+that are gone or run an older release. An idle log adds no entries: its frontier moves when a query
+asks for it.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ class _State(Record):
 
 
 class Anchoring(Application):
-    """The frontier, and this node's part in moving it."""
+    """The replicated frontier, and this node's proposals that anchor logs and move it."""
 
     name = "anchors"
     kinds = (ANCHOR, CLOSE)
@@ -115,17 +116,17 @@ class Anchoring(Application):
     # This node's part.
 
     def is_closable(self, at_ms: int, now: Now) -> bool:
-        """Whether a time is open but old enough to be closed."""
+        """Whether `at_ms` is after the frontier but old enough for the frontier to pass it."""
         return self.frontier_ms < at_ms <= (now.wall_us - self._config.grace_us) // MILLISECOND_US
 
     def request_close(self, at_ms: int, now: Now) -> None:
-        """Asks the leader to close a time."""
+        """Asks the leader to move the frontier past `at_ms`."""
         self.close_wanted(at_ms, now)
         for peer in self._log.ledger.voters.configuration.electorate:
             self._log.storage.send(peer, WantClose(at_ms))
 
     def close_wanted(self, at_ms: int, now: Now) -> None:
-        """Notes that a query waits for a time to be closed."""
+        """Records that a query waits for the frontier to pass `at_ms`."""
         if self.is_closable(at_ms, now):
             soon_us = now.monotonic_us + self._config.heartbeat_us // 4
             self.deadline = self._due_us = min(self._due_us, soon_us)

@@ -197,7 +197,7 @@ class AnchorIndex:
         if slot is None or slot.position >= group.count:
             return None
         listing = self._listing(group, slot.position)
-        return listing if listing.log.chain == chain else None  # else left from before a rebuild
+        return listing if listing.log.chain == chain else None  # else it predates a rebuild
 
     def _listing(self, group: Listing, position: int) -> Listing:
         return self._load(f"{INDEX}/{group.number << GROUP_BITS | position}", Listing)
@@ -251,7 +251,9 @@ class AnchorIndex:
         return len(anchors)
 
     def _may_concern(self, payload: bytes) -> bool:
-        """Saves decoding most commands: a covered log's path starts with a known tag."""
+        """A quick filter that avoids decoding most commands: a covered path starts with a known
+        tag.
+        """
         tops = dict.fromkeys(each.partition("/")[0] for each in self._prefixes)
         return "" in tops or any(tag_of(self._federation, top) in payload for top in tops)
 

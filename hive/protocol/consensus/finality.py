@@ -40,7 +40,7 @@ PAGE_COUNT: Final = 256
 
 @dataclass(frozen=True, slots=True)
 class Past:
-    """How to answer as of one time. `final`: nothing will ever be added to that answer."""
+    """How to answer as of one time. `final` means that nothing will be added to that answer."""
 
     final: bool = False
     hidden: frozenset[DeltaId] = frozenset()
@@ -56,7 +56,9 @@ class Finality:
         """Trust records whose absence kept an answer from being final."""
 
     def past(self, prefix: str, at_ms: int, may_read: Callable[[str], bool]) -> Past:
-        """The past of the readable namespaces under a prefix that this node may hold."""
+        """The `Past` at `at_ms` for the readable namespaces under a prefix that this
+        node may hold.
+        """
         if not 0 < at_ms <= self._index.cursor.frontier_ms:
             return Past()
         core = self._core
@@ -150,7 +152,7 @@ class Finality:
         return (author, writer) if namespace is None or blinded(chain) == log.chain else None
 
     def _is_void(self, row: Row, namespace: str | None, log: AuthorLog) -> bool:
-        """Whether a compromised node reported another node's log. Its own logs have a seal."""
+        """Whether a compromised node anchored another node's log. A seal covers its own logs."""
         trust = self._core.trust
         reporter = self._chain(row.reporter_record) if trust.revocation_index else None
         ended = trust.ended_by(reporter) if reporter else None

@@ -26,7 +26,7 @@ from hive.wire.version import EXTENSIONS, OWN
 COMMAND_LIFE_ENTRIES: Final = 128
 STATE_BYTES_MAX: Final = 256 * 1024 * 1024
 CHARTER_KIND: Final = "charter"
-"""The first entry of a generation reaches the applications as a command of this kind."""
+"""Applications receive the first entry of a generation as a command of this kind."""
 _NO_VOTERS: Final = VoterSet(Configuration(), ())
 
 
@@ -54,7 +54,7 @@ class Snapshot(Record):
 
     @property
     def digest(self) -> bytes:
-        """What a checkpoint entry holds."""
+        """The digest that a checkpoint entry holds."""
         return self.id_of(self.to_body())
 
 
@@ -98,7 +98,7 @@ class Ledger:
         self.protocol = EXTENSIONS
         """The oldest wire protocol that understands every entry; see `upgrades`."""
         self.version = 0
-        """Grows with every change."""
+        """Increases with every change."""
 
     @property
     def index(self) -> int:
@@ -128,7 +128,7 @@ class Ledger:
 
     @property
     def voters(self) -> VoterSet:
-        """Who certifies the next entry."""
+        """The voter set that certifies the next entry."""
         return self.governing.voters[0] if self.governing else _NO_VOTERS
 
     def entry(self, index: int) -> Certified | None:

@@ -142,7 +142,11 @@ class Members(Application):
         }
 
     def is_listed_issuer(self, at_ms: int) -> bool:
-        """Whether first policies wait for this node for as long as a record signed now lasts."""
+        """Whether the roster lists this node as an issuer for the whole life of a record signed
+        now.
+
+        A namespace's first policy waits for every such node.
+        """
         own = self.nodes.get(self._core.own.inception)
         return own is not None and own.may_issue and at_ms + DAY_MS <= own.fenced_after_ms
 

@@ -43,7 +43,9 @@ class Slot(Part):
 @record("gov-request-vote", 1, bytes_max=128)
 @dataclass(frozen=True, slots=True)
 class RequestVote(Record):
-    """A campaign. `is_transfer`: the leader asked for it, so followers do not defend the leader."""
+    """A campaign. `is_transfer` means that the leader asked for it, so followers do
+    not ignore it.
+    """
 
     generation: Number
     term: Number

@@ -135,7 +135,7 @@ class Raft:
         return self.slots[offset - 1].entry if offset else self.base
 
     def match(self, peer: PeerId) -> int:
-        """How far a member has announced, in this term, to hold this node's log."""
+        """The highest index of this node's log that a member has confirmed in this term."""
         index, entry_hash = self._accepted.get(peer, (0, b""))
         return index if index < self.base.index or self._holds(index, entry_hash) else 0
 

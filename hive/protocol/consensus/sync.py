@@ -27,14 +27,14 @@ PAGE_BYTES_MAX: Final = 1024 * 1024
 
 
 class Sync:
-    """Keeps this node's ledger level with those of its peers."""
+    """Keeps this node's ledger up to date with those of its peers."""
 
     def __init__(
         self, core: Core, config: GovernanceConfig, storage: Storage, ledger: Ledger
     ) -> None:
         self._core, self._config, self._storage, self._ledger = core, config, storage, ledger
         self.sources: dict[PeerId, tuple[int, int]] = {}
-        """Peers that claim something this node lacks. Each claim earns one fetch."""
+        """Peers that claim entries which this node lacks. Each claim triggers one fetch."""
         self._fetch_at_us = self._announce_at_us = 0
         self._published = (0, 0)
         self._contradicting: dict[PeerId, None] = {}
@@ -67,7 +67,7 @@ class Sync:
             self.sources[peer] = generation, index
 
     def publish(self, now: Now, *, is_leader: bool) -> None:
-        """Spreads the news that the ledger has grown."""
+        """Tells peers that the ledger has grown."""
         ledger, before = self._ledger, self._published
         self._published = self._position
         if before == self._position:

@@ -1,8 +1,8 @@
-"""Tracks the author logs that may lack an anchor, at a cost that follows the writes.
+"""Tracks the author logs that may lack an anchor, at a cost proportional to the writes.
 
-A node's own logs are urgent, because the frontier waits for them only so long. Other writers' logs
-are watched in turns, and become due if they stay unanchored for an interval. After a start, the
-stored logs of other writers join the watched ones a page at a time, newest first.
+A node's own logs are urgent, because the frontier waits for them only for the grace period. Other
+writers' logs are checked in rotation, and become due if they stay unanchored for an interval. After
+a start, the stored logs of other writers are added a page at a time, newest first.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class UnanchoredLogs:
             is_open = head is not None and sequence < head.sequence
             if is_open and len(due) == ANCHOR_COUNT_MAX:
                 return due, False
-            # What stays open moves to the end of its queue, so that busy logs starve none.
+            # A log that is still unanchored moves to the back, so busy logs starve none.
             self._urgent.pop(chain, None)
             self._watched.pop(chain, None)
             if head is None or not is_open:

@@ -97,7 +97,7 @@ class VoterRole:
 
     @property
     def deadline(self) -> int | None:
-        """Raft's timer, and the next look at unfinished work."""
+        """Raft's timer, or the next check of unfinished work."""
         is_busy = len(self._pool) or self.raft.slots
         return earliest(self.raft.deadline, self._review_at_us if is_busy else None)
 
@@ -235,7 +235,7 @@ class VoterRole:
             self._storage.send(peer, rejected)
 
     def _second_refusal(self, sender: PeerId, command_id: bytes) -> None:
-        """Drops what the leader refused. If it may lie, only after reaching the same verdict."""
+        """Drops a proposal that the leader refused. If voters may lie, validates it first."""
         pooled = self._pool.get(command_id)
         if pooled is None or sender != self.raft.leader:
             return

@@ -35,7 +35,9 @@ def lag_bound_s(core: Core, namespace: str) -> int:
 
 
 class Placement:
-    """A node that is down stays a holder until it is revoked: an outage weakens no promise."""
+    """The holders of each namespace. A node that is down stays a holder until it is revoked, so an
+    outage never weakens a durability class.
+    """
 
     def __init__(self, core: Core, handshakes: Handshakes, members: Members) -> None:
         self._core, self._handshakes, self._members = core, handshakes, members
@@ -47,7 +49,7 @@ class Placement:
         self._cached_until_us = 0
 
     def invalidate(self) -> None:
-        """Makes the next question reread the node records."""
+        """Makes the next call reread the node records."""
         self._cached_until_us = 0
 
     def note_declined(self, peer: PeerId, namespace: str, now: Now) -> None:
@@ -55,7 +57,7 @@ class Placement:
         self._declined.put((peer, namespace), now.monotonic_us + DECLINED_US)
 
     def has_declined(self, peer: PeerId, namespace: str, now: Now) -> bool:
-        """Whether it said so recently."""
+        """Whether the node recently said that it does not store the namespace."""
         return now.monotonic_us < (self._declined.get((peer, namespace)) or 0)
 
     def zone_of(self, record: RecordId) -> str:

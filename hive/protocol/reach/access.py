@@ -1,8 +1,8 @@
 """Decides which part of a question this node may answer, for its own agents and for others'.
 
-An asker does not know which namespaces exist, so everything is said of prefixes. The namespace tree
-is cut at each prefix where ownership, policy, residency, the agent's rights or this node's interest
-change. A prefix then stands for the namespaces below it, down to the next cut.
+An asker does not know which namespaces exist, so questions and answers refer to prefixes. The
+namespace tree is *cut* at each prefix where ownership, policy, residency, the agent's rights or
+this node's interest change. A prefix then stands for the namespaces below it, down to the next cut.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class ReadAccess:
         ]
 
     def _may_name(self, reader: Reader, prefix: str) -> bool:
-        """Unlike the other cuts, interests are private: they include the namespaces written to."""
+        """Whether a cut may be revealed. Interests are private: they show what was written to."""
         is_bound_by_rule = self.core.access.rules.regions(
             prefix
         ) == self.core.access.rules.declared_regions(prefix)
@@ -101,7 +101,9 @@ class ReadAccess:
         return "no_lease" if is_remote and not core.access.gate.has_lease(prefix, now) else ""
 
     def _permitted(self, reader: Reader, prefix: str, stored: list[str]) -> tuple[str, list[str]]:
-        """A Cedar rule can tell the namespaces under one prefix apart."""
+        """Filters by namespace, because a Cedar rule can treat those under one prefix
+        differently.
+        """
         permitted = [name for name in stored if self.permits(reader, name)]
         if not permitted and not self.permits(reader, prefix):
             return "policy", []

@@ -48,7 +48,7 @@ class Coverage:
         for prefix, reason in reasons.items():
             if reason == "not_held":
                 self.branches[prefix] = Branch("no_holder", is_open=True)
-            elif reason != "not_permitted":  # which must look the same as an absent namespace
+            elif reason != "not_permitted":  # a refusal must look like an absent namespace
                 self.branches[prefix] = Branch(reason, own)
 
     def open(self) -> dict[str, Branch]:

@@ -25,7 +25,7 @@ _CONDITION: Final = Fields(
 
 
 def pack_time(ms: int | None) -> tuple[int, ...]:
-    """The codec has no null."""
+    """Encodes an optional time as a tuple, because the codec has no null."""
     return () if ms is None else (ms,)
 
 
@@ -105,7 +105,9 @@ class WhereQuestion(RecallQuestion):
     def of(
         cls, text: str, count: int, filter: RecallFilter, *, is_exact: bool, is_keyword: bool
     ) -> RecallQuestion:
-        """The older kind of question if that suffices."""
+        """Builds a plain `RecallQuestion` if the filter allows it, so that older nodes
+        can answer.
+        """
         plain = RecallQuestion.of(text, count, filter, is_exact=is_exact, is_keyword=is_keyword)
         if not (filter.where or filter.key_prefix):
             return plain

@@ -43,7 +43,7 @@ STATUS_OF: Final = {
     "unverified": "invalid",
     "timeout": "timed_out",
 }
-"""The status of each reason code. Only codes travel, so a report holds no text of a holder."""
+"""The status of each reason code. Only codes are sent, so a holder cannot put text in a report."""
 
 _PREFIX: Final = Text(NAMESPACE_BYTES_MAX)
 

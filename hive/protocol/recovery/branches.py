@@ -198,7 +198,9 @@ class BranchFetcher(Component):
         return self.send(sender, self._page(sender, (message.hlc, message.id)))
 
     def _page(self, asker: PeerId, after: Position) -> Branches:
-        """The position is that of a delta that is sent, or a bare stamp: no other id leaves."""
+        """The next page. Its position is a sent delta's or a bare timestamp, so no
+        other id leaks.
+        """
         core, contact = self.core, self.core.contacts.get(asker)
         page = core.reader.cut_offs(PAGE_COUNT, after)
         envelopes, size = list[bytes](), 0

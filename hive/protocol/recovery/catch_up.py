@@ -23,12 +23,12 @@ LOG_COUNT_MAX: Final = 4_096
 
 
 class CatchUp:
-    """Answers from the reconciler's state; it sends nothing."""
+    """Decides from the reconciler's state whether a write should wait. It sends nothing."""
 
     def __init__(self, core: Core, reconciler: Reconciler) -> None:
         self._core, self._reconciler = core, reconciler
         self._progress: BoundedMap[Digest, tuple[int, int]] = BoundedMap(LOG_COUNT_MAX)
-        """Of each log that was behind: its length, and until when the next delta is awaited."""
+        """For each log that was behind: its length, and until when the next delta is awaited."""
 
     def is_comparing(self, now: Now) -> bool:
         """Whether the first comparisons after the start are still awaited."""

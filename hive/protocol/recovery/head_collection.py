@@ -300,7 +300,7 @@ class HeadCollection(Component):
         return self.ticked(now)
 
     def _holders(self, command: CollectHeads) -> list[Member]:
-        """Any node may hold one of the logs. The subject itself is not believed."""
+        """The nodes to ask: any node may hold one of the logs, but the subject is not trusted."""
         core = self.core
         found = [
             each

@@ -134,7 +134,7 @@ class Healing(Component):
         return effects
 
     def _follow_clock(self, now: Now) -> None:
-        """A virtual machine that is reverted with its memory sees only its wall clock jump."""
+        """Watches for a jump of the wall clock, the only sign of a revert that includes memory."""
         last, self._now = self._now or now, now
         jump_us = (now.wall_us - last.wall_us) - (now.monotonic_us - last.monotonic_us)
         if abs(jump_us) > CLOCK_JUMP_US:
@@ -162,7 +162,7 @@ class Healing(Component):
             self._dispatcher.replication.pins.keep(self, ())
 
     def _found(self, delta: Delta, now: Now) -> bool:
-        """A peer has returned a delta with this node's receipt. Returns whether to keep it."""
+        """Decides whether to keep a delta with this node's receipt that a peer returned."""
         self._follow_clock(now)
         assert self._awake is not None
         fork = self._forks.get(delta.header.chain)
@@ -198,7 +198,7 @@ class Healing(Component):
         return effects
 
     def _seek_holders(self, namespaces: list[str], now: Now) -> None:
-        """The node that kept the other branch need not be a neighbour. Tries a few at a time."""
+        """Connects to a few more holders, because the other branch may not be at a neighbour."""
         ranked = self._holders(namespaces[self._pin_count % len(namespaces)], now)
         start = self._pin_count // len(namespaces) * PIN_COUNT % max(1, len(ranked))
         self._pin_count += 1
@@ -222,7 +222,7 @@ class Healing(Component):
         signed = SignedWithdrawal(withdrawal.to_body(), signature)
         return self.withdrawals.apply(Withdrawn.of_untrusted(signed), now)
 
-    # From the withdrawal to the whole log.
+    # Replaying the log after the withdrawal.
 
     def _withdrawn(self, withdrawn: Withdrawn, now: Now) -> Effects:
         chain, replication = withdrawn.proof.chain, self._dispatcher.replication

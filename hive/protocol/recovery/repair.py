@@ -125,7 +125,9 @@ class Repairs(Component):
         return (peers[start:] + peers[:start])[:PEERS_PER_ROUND]
 
     def _round_of_records(self, peers: list[PeerId]) -> Effects:
-        """The trust state holds only verified records, so its copy replaces the stored one."""
+        """Repairs records from the trust state, which holds only verified ones, or
+        requests them.
+        """
         core, writes, wanted = self.core, list[PutRecord](), list[RecordId]()
         for id in list(islice(self._records, ASKED_COUNT_MAX)):
             del self._records[id]

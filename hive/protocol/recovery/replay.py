@@ -36,7 +36,7 @@ Step: TypeAlias = Callable[[Now], Effects]
 
 
 class Replay:
-    """`must_wait` says whether more of an own log may still arrive, or its fork stands."""
+    """Runs the passes. `must_wait` is true while more of a local log may arrive or it is forked."""
 
     def __init__(
         self, core: Core, dispatcher: Dispatcher, must_wait: Callable[[Header], bool]
@@ -73,7 +73,9 @@ class Replay:
             after = page[-1].position
 
     def _is_of_healed_fork(self, delta: Delta) -> bool:
-        """What a revocation cut off stays cut off."""
+        """Whether a healed fork cut the delta off. One that a revocation cut off is
+        not replayed.
+        """
         trust, header = self._core.trust, delta.header
         first = self._core.quarantine.withdrawn.first_sequence(header.chain)
         if first is None or header.sequence < first:
@@ -126,7 +128,9 @@ class Replay:
         return lambda now: self._dispatcher.authoring.reissue(command, now)
 
     def _draft(self, delta: Delta) -> Draft:
-        """A forget also covers the versions that the revert had hidden from its author."""
+        """The draft that re-issues a delta. A forget also covers versions that the revert had
+        hidden.
+        """
         draft = reissue_draft(delta, partial(self._current_id, like=delta.header))
         if not isinstance(draft.body, ForgetBody):
             return draft
@@ -189,7 +193,7 @@ def _lineage(delta: Delta) -> list[DeltaId]:
 
 
 def _references(delta: Delta) -> list[DeltaId] | None:
-    """None if the body does not parse; such a delta says nothing, and stays cut off."""
+    """The ids that a delta refers to, or None if its body does not parse; it then stays cut off."""
     try:
         return list(references(delta))
     except MalformedFrame:

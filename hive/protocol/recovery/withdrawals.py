@@ -100,7 +100,7 @@ class Withdrawals(Component):
             if withdrawn is not None and self._add(withdrawn):
                 self._write_queue.owe(self._cut(withdrawn))  # a restored backup may hold the branch
 
-    # Taking one.
+    # Receiving.
 
     def apply(self, withdrawn: Withdrawn, now: Now) -> Effects:
         """Puts a verified withdrawal into effect."""

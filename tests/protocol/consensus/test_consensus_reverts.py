@@ -27,7 +27,7 @@ def is_level(hive):
     return len({hive.log(node).ledger.head for node in hive.nodes}) == 1
 
 
-def test_it_takes_its_own_entries_back_from_a_peer_and_the_past_becomes_final_again():
+def test_a_reverted_voter_refetches_its_entries_and_the_past_is_final_again():
     hive, voter, other = reverted_while_cut_off()
     hive.write(voter, "after", "acme/notes")
     hive.run(10)
@@ -41,7 +41,7 @@ def test_it_takes_its_own_entries_back_from_a_peer_and_the_past_becomes_final_ag
     hive.until(lambda: all(hive.past(node, at_ms).final for node in hive.nodes))
 
 
-def test_the_anchor_of_a_withdrawn_branch_does_not_keep_the_past_open():
+def test_the_anchor_of_a_withdrawn_branch_does_not_prevent_finality():
     hive = Governed(nodes=3, voters=1, orgs=["acme"])
     voter, writer, witness = hive.nodes
     snapshot = list(writer.disk.history)

@@ -1,4 +1,4 @@
-"""The quorum and membership-change cases of etcd-io/raft, read from ../shared/vectors."""
+"""The quorum and membership-change test vectors of etcd-io/raft."""
 
 import re
 from pathlib import Path
