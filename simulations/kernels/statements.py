@@ -226,7 +226,7 @@ def delay_timers(c: Cell, i: Any, by_us: Any) -> None:
 
 @compiled
 def hold_timers(c: Cell, i: Any, until_us: Any) -> None:
-    """`Suspicions.hold`."""
+    """`Suspicions.extend_until`."""
     for k in range(c.m[i, t.TIMER_COUNT]):
         timer = c.pair[i, c.lists[i, t.TIMERS, k]]
         timer[t.T_DEADLINE] = max(np.int64(timer[t.T_DEADLINE]), until_us)

@@ -185,8 +185,8 @@ class Discovery:
                 key = _checked_key(command.key)
                 return self._queries.begin(QuerySpec(key, command.token, is_read=True), now)
             case PeerSought():
-                wish = QuerySpec(command.peer, command.token, is_read=True, told_by=command.told_by)
-                return self._queries.seek(wish, command.told_by, now)
+                spec = QuerySpec(command.peer, command.token, is_read=True, told_by=command.told_by)
+                return self._queries.seek(spec, command.told_by, now)
             case SearchCancelled():
                 return self._queries.cancel_reads(command.peer, now)
             case PublishRequested():
@@ -301,7 +301,7 @@ class Discovery:
         self.counts.located += self._queries.is_introducing(contact.peer)
         fresh = contact.heard(now.monotonic_us)
         silent = self.table.add_contact(fresh)
-        self._publications.met(now, len(self.table))
+        self._publications.contacts_changed(now, len(self.table))
         effects = self._queries.contact_verified(fresh, now)
         return effects + (self._probe(silent.peer, now) if silent is not None else [])
 

@@ -102,7 +102,7 @@ class Path:
         return False
 
     @property
-    def doubt_at(self) -> int | None:
+    def overdue_at(self) -> int | None:
         """When the next open query becomes slow or doubtful. `open` is ordered by start time."""
         patience_at: int | None = None
         for candidate in self.open.values():
@@ -113,7 +113,7 @@ class Path:
                 patience_at = candidate.queried_at + self._config.patience_us
         return patience_at
 
-    def doubt(self, now_us: int) -> None:
+    def mark_overdue(self, now_us: int) -> None:
         """Marks overdue queries as slow or doubtful. Their replies still count."""
         for candidate in self.open.values():
             age_us = now_us - candidate.queried_at
@@ -215,15 +215,15 @@ class Lookup:
         return all(path.is_done for path in self._paths)
 
     @property
-    def doubt_at(self) -> int | None:
+    def overdue_at(self) -> int | None:
         """When the next open query on any path becomes slow or doubtful."""
-        times = [at for path in self._paths if (at := path.doubt_at) is not None]
+        times = [at for path in self._paths if (at := path.overdue_at) is not None]
         return min(times, default=None)
 
-    def doubt(self, now_us: int) -> None:
+    def mark_overdue(self, now_us: int) -> None:
         """Marks the overdue queries on every path."""
         for path in self._paths:
-            path.doubt(now_us)
+            path.mark_overdue(now_us)
 
     def next_queries(self, now_us: int) -> list[Candidate]:
         """The candidates to contact now, on all paths."""
@@ -286,7 +286,7 @@ class Lookup:
             if distance is None:
                 named = PeerId(pointer[:PEER_ID_BYTES])
                 distance = int.from_bytes(named, "big") ^ position
-                is_news = not shortlist.has_met(named) and named not in (self._own, peer)
+                is_news = not shortlist.has_seen(named) and named not in (self._own, peer)
                 if is_news and is_heeded and self._is_plausible(distance):
                     news.append(Candidate(named, pointer[PEER_ID_BYTES:], peer))
             if distance <= farthest:

@@ -71,7 +71,7 @@ class Publications:
     def _jitter_us(self) -> int:
         return self._stream.below(self._config.republish_jitter_us + 1)
 
-    def met(self, now: Now, known_count: int) -> None:
+    def contacts_changed(self, now: Now, known_count: int) -> None:
         """Brings forward the records that were published with far fewer than `known_count`
         contacts.
         """

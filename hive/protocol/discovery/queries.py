@@ -65,7 +65,7 @@ SEARCHES_PER_SOURCE_MAX: Final = 2
 class Querying:
     """Purpose of a `Find` or `Read`: its query, its page, and the total of pointers wanted."""
 
-    errand: int
+    query_id: int
     pointers_wanted: int
     skip_records: int = 0
     skip_pointers: int = 0
@@ -90,14 +90,14 @@ class Querying:
             skip_records = min(SKIP_MAX, self.skip_records + len(answer.records))
         if not is_more or skip_pointers > SKIP_MAX:
             return None
-        return Querying(self.errand, self.pointers_wanted, skip_records, skip_pointers)
+        return Querying(self.query_id, self.pointers_wanted, skip_records, skip_pointers)
 
 
 @dataclass(frozen=True, slots=True)
 class Storing:
     """Purpose of a `Store` that is part of a publication."""
 
-    errand: int
+    query_id: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,7 +156,7 @@ class QuerySpec:
 class Query:
     """A lookup, read or publication in progress."""
 
-    wish: QuerySpec
+    spec: QuerySpec
     lookup: Lookup
     ends_at: int
     reading: Reading | None
@@ -165,9 +165,9 @@ class Query:
     storing: dict[PeerId, None] = field(default_factory=dict)
 
     @property
-    def doubt_at(self) -> int | None:
+    def overdue_at(self) -> int | None:
         """When the lookup's next open query becomes slow or doubtful."""
-        return None if self.has_found else self.lookup.doubt_at
+        return None if self.has_found else self.lookup.overdue_at
 
 
 class Queries:
@@ -210,7 +210,7 @@ class Queries:
     @property
     def is_joining(self) -> bool:
         """Whether the lookup of our own id is running."""
-        return bool(self._queries) and any(each.wish.is_join for each in self._queries.values())
+        return bool(self._queries) and any(each.spec.is_join for each in self._queries.values())
 
     def is_introducing(self, peer: PeerId) -> bool:
         """Whether a query is waiting for a handshake with the peer."""
@@ -222,72 +222,72 @@ class Queries:
         times = [running.ends_at for running in self._queries.values()]
         times += list(self._handshakes.values())[:1]
         for running in self._queries.values():
-            times += [] if running.doubt_at is None else [running.doubt_at]
+            times += [] if running.overdue_at is None else [running.overdue_at]
         return min(times, default=None)
 
-    def begin(self, wish: QuerySpec, now: Now) -> list[DiscoveryEffect]:
+    def begin(self, spec: QuerySpec, now: Now) -> list[DiscoveryEffect]:
         """Starts a query, or queues it if it may not start yet."""
-        if not self._may_start(wish):
+        if not self._may_start(spec):
             if len(self._waiting) >= self._config.lookups_waiting_max:
-                return wish.empty_result()
-            self._waiting.append(wish)
+                return spec.empty_result()
+            self._waiting.append(spec)
             return []
-        if wish.is_read and not len(self._table) and not self._service.live(wish.target, now):
+        if spec.is_read and not len(self._table) and not self._service.live(spec.target, now):
             self.finished_count += 1  # no contacts and no local record
-            return wish.empty_result()
-        if wish.opened is not None:
-            self.publishing(wish.opened, now, len(self._table))
-        paths = self._config.record_paths if wish.is_for_record else self._config.refresh_paths
-        start = self._table.nearest(to_integer(wish.target), self._config.k * paths)
+            return spec.empty_result()
+        if spec.opened is not None:
+            self.publishing(spec.opened, now, len(self._table))
+        paths = self._config.record_paths if spec.is_for_record else self._config.refresh_paths
+        start = self._table.nearest(to_integer(spec.target), self._config.k * paths)
         lookup = Lookup(
-            wish.target,
+            spec.target,
             self._own,
             start,
             paths,
             self._table.network_bits(),
             self._config,
-            self._thoroughness(wish),
-            is_background=wish.token is None or wish.opened is not None,
+            self._thoroughness(spec),
+            is_background=spec.token is None or spec.opened is not None,
         )
         self._table.touch(lookup.target, now.monotonic_us)
-        reading = Reading(wish.target, self._key_book, self._config) if wish.is_read else None
+        reading = Reading(spec.target, self._key_book, self._config) if spec.is_read else None
         if reading is not None:
-            reading.take_verified([kept.opened for kept in self._service.live(wish.target, now)])
+            reading.take_verified([kept.opened for kept in self._service.live(spec.target, now)])
         self._number += 1
         ends_at = now.monotonic_us + self._config.lookup_timeout_us
-        self._queries[self._number] = Query(wish, lookup, ends_at, reading)
+        self._queries[self._number] = Query(spec, lookup, ends_at, reading)
         return self._advance(self._number, now)
 
-    def _may_start(self, wish: QuerySpec) -> bool:
+    def _may_start(self, spec: QuerySpec) -> bool:
         if len(self._queries) >= self._config.lookups_max:
             return False
-        if wish.told_by in self._busy_sources():
+        if spec.told_by in self._busy_sources():
             return False
-        return not (wish.is_for_record and self.is_joining)
+        return not (spec.is_for_record and self.is_joining)
 
     def _busy_sources(self) -> list[PeerId]:
         """The contacts for whose names no further read may start."""
-        counts = Counter(running.wish.told_by for running in self._queries.values())
+        counts = Counter(running.spec.told_by for running in self._queries.values())
         return [peer for peer, count in counts.items() if peer and count >= SEARCHES_PER_SOURCE_MAX]
 
     def _next_waiting(self) -> QuerySpec | None:
         """Takes the oldest queued request whose source is not busy, if it may start."""
         busy = self._busy_sources()
-        for index, wish in enumerate(self._waiting):
-            if wish.told_by not in busy:
-                return self._waiting.pop(index) if self._may_start(wish) else None
+        for index, spec in enumerate(self._waiting):
+            if spec.told_by not in busy:
+                return self._waiting.pop(index) if self._may_start(spec) else None
         return None
 
-    def seek(self, wish: QuerySpec, told_by: PeerId, now: Now) -> list[DiscoveryEffect]:
+    def seek(self, spec: QuerySpec, told_by: PeerId, now: Now) -> list[DiscoveryEffect]:
         """Locates a peer, starting with a `Find` to the contact that named it."""
-        peer = PeerId(wish.target)
+        peer = PeerId(spec.target)
         if peer in self._searches:
-            return wish.empty_result()
+            return spec.empty_result()
         make = partial(Find, target=peer, skip=0)
         send = self._rpc.ask(told_by, make, Asking(peer), now.monotonic_us)
         if send is None:
-            return self.begin(wish, now)
-        self._searches[peer] = wish
+            return self.begin(spec, now)
+        self._searches[peer] = spec
         return [send]
 
     def _follow_referral(
@@ -305,28 +305,28 @@ class Queries:
 
     def is_reading(self, key: bytes) -> bool:
         """Whether a read of the key is running or waiting."""
-        started = (running.wish for running in self._queries.values())
-        return any(wish.reads(key) for wish in (*started, *self._waiting))
+        started = (running.spec for running in self._queries.values())
+        return any(spec.reads(key) for spec in (*started, *self._waiting))
 
     def cancel_reads(self, key: bytes, now: Now) -> list[DiscoveryEffect]:
         """Ends every read of the key without a result."""
         effects: list[DiscoveryEffect] = []
-        for wish in [wish for wish in self._waiting if wish.reads(key)]:
-            self._waiting.remove(wish)
-            effects += self._finish_empty(wish)
+        for spec in [spec for spec in self._waiting if spec.reads(key)]:
+            self._waiting.remove(spec)
+            effects += self._finish_empty(spec)
         for number, running in list(self._queries.items()):
-            if running.wish.reads(key):
-                effects += [*running.wish.empty_result(), *self._end(number, now)]
+            if running.spec.reads(key):
+                effects += [*running.spec.empty_result(), *self._end(number, now)]
         return effects
 
-    def _thoroughness(self, wish: QuerySpec) -> Thoroughness | None:
-        if not wish.is_for_record:
+    def _thoroughness(self, spec: QuerySpec) -> Thoroughness | None:
+        if not spec.is_for_record:
             return None
         config = self._config
         possible = config.contacts_per_org_max * self._table.org_count()
         region = self._table.region_of(config.region_peers)
         # The paths to our own id start among the siblings, so they share the k nearest.
-        width = -(-config.k // config.record_paths) if wish.target == self._own else None
+        width = -(-config.k // config.record_paths) if spec.target == self._own else None
         return Thoroughness(region, min(config.diverse_min, config.k, possible), width)
 
     def contact_verified(self, contact: Contact, now: Now) -> list[DiscoveryEffect]:
@@ -351,9 +351,9 @@ class Queries:
         sought = self._searches.pop(peer, None)
         return effects if sought is None else [*effects, *self.begin(sought, now)]
 
-    def _finish_empty(self, wish: QuerySpec) -> list[DiscoveryEffect]:
+    def _finish_empty(self, spec: QuerySpec) -> list[DiscoveryEffect]:
         self.finished_count += 1
-        return wish.empty_result()
+        return spec.empty_result()
 
     def answered(
         self, exchange: Exchange[Purpose], answer: Answer, now: Now
@@ -365,7 +365,7 @@ class Queries:
                 return self._on_query_reply(exchange.peer, purpose, answer, now)
             case Storing():
                 is_kept = isinstance(answer, Stored) and answer.verdict == StoreVerdict.STORED
-                return self._stored(purpose.errand, exchange.peer, is_kept=is_kept, now=now)
+                return self._stored(purpose.query_id, exchange.peer, is_kept=is_kept, now=now)
             case Asking():
                 return self._follow_referral(purpose.peer, answer, now)
             case _:
@@ -375,11 +375,11 @@ class Queries:
         """Handles an exchange that got no valid reply."""
         purpose = exchange.purpose
         match purpose:
-            case Querying(errand=number) if number in self._queries:
+            case Querying(query_id=number) if number in self._queries:
                 self._queries[number].lookup.failed(exchange.peer)
                 return self._advance(number, now)
             case Storing():
-                return self._stored(purpose.errand, exchange.peer, is_kept=False, now=now)
+                return self._stored(purpose.query_id, exchange.peer, is_kept=False, now=now)
             case Asking():
                 return self._follow_referral(purpose.peer, None, now)
             case _:
@@ -389,11 +389,11 @@ class Queries:
         self, attesting: PendingRead, verdicts: Sequence[bool], now: Now
     ) -> list[DiscoveryEffect]:
         """Handles the verification results for records that a read found."""
-        running = self._queries.get(attesting.errand)
+        running = self._queries.get(attesting.query_id)
         if running is None or running.reading is None:
             return []
         running.reading.take_verdicts(attesting.digests, verdicts)
-        return self._advance(attesting.errand, now)
+        return self._advance(attesting.query_id, now)
 
     def expire(self, now: Now) -> list[DiscoveryEffect]:
         """Times out overdue handshakes and queries."""
@@ -402,8 +402,8 @@ class Queries:
         for peer in late:
             effects += self.unreachable(peer, now)
         for number, running in list(self._queries.items()):
-            if running.doubt_at is not None and running.doubt_at <= now.monotonic_us:
-                running.lookup.doubt(now.monotonic_us)
+            if running.overdue_at is not None and running.overdue_at <= now.monotonic_us:
+                running.lookup.mark_overdue(now.monotonic_us)
                 effects += self._advance(number, now)
         over = [n for n, running in self._queries.items() if running.ends_at <= now.monotonic_us]
         for number in over:
@@ -471,7 +471,7 @@ class Queries:
         now: Now,
         effects: list[DiscoveryEffect],
     ) -> None:
-        make = query.request(running.wish.target, is_read=running.wish.is_read)
+        make = query.request(running.spec.target, is_read=running.spec.is_read)
         send = self._rpc.ask(peer, make, query, now.monotonic_us)
         if send is not None:
             effects.append(send)
@@ -479,7 +479,7 @@ class Queries:
     def _on_query_reply(
         self, peer: PeerId, query: Querying, answer: Answer, now: Now
     ) -> list[DiscoveryEffect]:
-        running = self._queries.get(query.errand)
+        running = self._queries.get(query.query_id)
         candidate = running.lookup.candidate(peer) if running is not None else None
         if running is None or candidate is None:
             return []
@@ -487,13 +487,13 @@ class Queries:
         has_news = True
         if isinstance(answer, Records) and running.reading is not None:
             seen_count = running.reading.seen_count
-            effects += self._verify_records(query.errand, running.reading, peer, answer, now)
+            effects += self._verify_records(query.query_id, running.reading, peer, answer, now)
             has_news = running.reading.seen_count > seen_count
         if isinstance(answer, (Found, Records)):
             self._on_page(running, candidate, query, answer, has_news, now, effects)
         else:
             running.lookup.failed(peer)
-        return effects + self._advance(query.errand, now)
+        return effects + self._advance(query.query_id, now)
 
     def _verify_records(
         self, number: int, reading: Reading, peer: PeerId, answer: Records, now: Now
@@ -530,17 +530,17 @@ class Queries:
                 return []
             effects = self._repair(running, now)
             records = running.reading.newest()
-            if running.wish.token is not None:
-                effects.append(RecordFound(running.wish.token, records))
+            if running.spec.token is not None:
+                effects.append(RecordFound(running.spec.token, records))
             return effects + self._end(number, now)
-        if running.wish.opened is not None:
+        if running.spec.opened is not None:
             if not running.has_found:
-                return self._begin_storing(number, running, running.wish.opened, now)
+                return self._begin_storing(number, running, running.spec.opened, now)
             return self._end_storing(number, running, now)
         effects = []
-        if running.wish.token is not None:
-            effects.append(LookupFinished(running.wish.token, running.lookup.closest()))
-        self.has_joined = self.has_joined or running.wish.is_join
+        if running.spec.token is not None:
+            effects.append(LookupFinished(running.spec.token, running.lookup.closest()))
+        self.has_joined = self.has_joined or running.spec.is_join
         return effects + self._end(number, now)
 
     def _begin_storing(
@@ -573,8 +573,8 @@ class Queries:
 
     def _end_storing(self, number: int, running: Query, now: Now) -> list[DiscoveryEffect]:
         effects: list[DiscoveryEffect] = []
-        if running.wish.token is not None:
-            effects.append(Published(running.wish.token, running.stored_count))
+        if running.spec.token is not None:
+            effects.append(Published(running.spec.token, running.stored_count))
         return effects + self._end(number, now)
 
     def _repair(self, running: Query, now: Now) -> list[DiscoveryEffect]:
@@ -593,6 +593,6 @@ class Queries:
         del self._queries[number]
         self.finished_count += 1
         effects: list[DiscoveryEffect] = []
-        while self._waiting and (wish := self._next_waiting()) is not None:
-            effects += self.begin(wish, now)
+        while self._waiting and (spec := self._next_waiting()) is not None:
+            effects += self.begin(spec, now)
         return effects

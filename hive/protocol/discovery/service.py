@@ -59,7 +59,7 @@ class PendingStore:
 class PendingRead:
     """A read's records awaiting signature verification."""
 
-    errand: int
+    query_id: int
     digests: tuple[Digest, ...]
 
 

@@ -77,7 +77,7 @@ class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
     def push(self, nodes: Candidate | list[Candidate]) -> None:
         """Adds candidates not seen before, and drops the farthest beyond the limit."""
         for node in nodes if isinstance(nodes, list) else [nodes]:
-            if self.has_met(node.id):
+            if self.has_seen(node.id):
                 continue
             distance = self.distance_of(node)
             self._held[node.id] = node
@@ -107,7 +107,7 @@ class Shortlist(NodeHeap):  # type: ignore[misc]  # kademlia carries no types
     def get_node(self, node_id: PeerId) -> Candidate | None:
         return self._held.get(node_id)
 
-    def has_met(self, peer: PeerId) -> bool:
+    def has_seen(self, peer: PeerId) -> bool:
         """Whether the peer is a candidate or was removed."""
         return peer in self._held or peer in self._removed
 

@@ -219,7 +219,7 @@ class Disseminator:
             case AccessChanged():
                 effects += self._send_interest_to_all()
             case InterestHeard():
-                self.tree.interested(event.peer, event.prefixes)
+                self.tree.set_interest(event.peer, event.prefixes)
                 effects += self._update_interest()
             case InterestWidened():
                 self.interest = summed((*self.interest, *event.prefixes))
@@ -273,9 +273,9 @@ class Disseminator:
             case IHave():
                 self.tree.announced(event.sender, message, now)
             case Graft():
-                self.tree.grafted(event.sender, message, now)
+                self.tree.on_graft(event.sender, message, now)
             case Prune():
-                self.tree.pruned(event.sender, message)
+                self.tree.on_prune(event.sender, message)
             case None:
                 self.malformed_count += 1
                 return [Blamed(event.sender, "malformed")]

@@ -133,7 +133,7 @@ class PlumTree:
         self.trees.forget(peer)
         self.missing.forget(peer)
 
-    def interested(self, peer: PeerId, prefixes: tuple[str, ...]) -> None:
+    def set_interest(self, peer: PeerId, prefixes: tuple[str, ...]) -> None:
         """Sets the prefixes that a neighbour wants."""
         link = self.links.get(peer)
         if link is not None:
@@ -479,7 +479,7 @@ class PlumTree:
         if link.unanswered == self._config.failure_max:
             self.failed.append(peer)
 
-    def grafted(self, sender: PeerId, graft: Graft, now: Now) -> None:
+    def on_graft(self, sender: PeerId, graft: Graft, now: Now) -> None:
         """Handles a graft: makes the edge eager and sends the requested payloads."""
         link = self.links.get(sender)
         if link is None or not self._may_hold_here(sender, graft.namespace):
@@ -507,7 +507,7 @@ class PlumTree:
             bodies = parcels(payloads, False, self._config)
             self._send_payloads(link, bodies, payloads, now.monotonic_us)
 
-    def pruned(self, sender: PeerId, prune: Prune) -> None:
+    def on_prune(self, sender: PeerId, prune: Prune) -> None:
         """Handles a prune by making the edge lazy."""
         if sender in self.links and self._may_hold_here(sender, prune.namespace):
             self.trees.make_lazy(prune.namespace, self.links[sender])

@@ -62,7 +62,7 @@ class IngressBatch:
 
     bytes_count: int = 0
     is_verified: bool = False
-    parties: list[Submission] = field(default_factory=list)
+    submissions: list[Submission] = field(default_factory=list)
     """The submissions in a batch of local runs. Empty for runs from peers."""
 
     receipt: Receipt | None = None
@@ -110,15 +110,15 @@ class IngressBatch:
 
     # One receipt for a batch of local runs.
 
-    def take_in(self, party: Submission) -> None:
+    def take_in(self, submission: Submission) -> None:
         """Adds a submission, whose signatures are then verified with the others."""
-        self.parties.append(party)
-        self.judgements += party.judgements
+        self.submissions.append(submission)
+        self.judgements += submission.judgements
 
     @property
     def passed(self) -> list[Judgement]:
         """The judgements of all submissions that have passed so far."""
-        return [judgement for party in self.parties for judgement in party.passed]
+        return [judgement for submission in self.submissions for judgement in submission.passed]
 
     def receipt_under(self, writer_record: RecordId, freshness_index: int) -> Receipt:
         """The unsigned receipt that covers the runs that passed."""

@@ -126,22 +126,22 @@ class LocalBatches:
         batch = IngressBatch(self._next_token(), [])
         outputs: list[Output] = []
         for token, runs in self._queue.next():
-            party = Submission(token)
-            outputs += self._begin(party, runs, now)
-            batch.take_in(party)
+            submission = Submission(token)
+            outputs += self._begin(submission, runs, now)
+            batch.take_in(submission)
         return batch, outputs
 
-    def _begin(self, party: Submission, runs: Sequence[Run], now: Now) -> list[Output]:
+    def _begin(self, submission: Submission, runs: Sequence[Run], now: Now) -> list[Output]:
         outputs: list[Output] = []
         waiting = deque(Arrival(run.envelope, None) for run in runs)
         while waiting:
             judgement, verdict = self._ingress.begin(waiting.popleft(), now)
             if isinstance(verdict, Passed | Voided):
-                party.judgements.append(judgement)
+                submission.judgements.append(judgement)
             elif isinstance(verdict, Parted):
                 waiting.extendleft(reversed(apart(judgement)))
             else:
-                outputs += _refuse(party, judgement, verdict)
+                outputs += _refuse(submission, judgement, verdict)
         return outputs
 
     def signed(self, token: Token, signature: bytes) -> None:
@@ -158,7 +158,11 @@ class LocalBatches:
     # Steps 10–12, and 13 for the first time.
 
     def _conclude(self, batch: IngressBatch, now: Now) -> list[Output]:
-        outputs = [each for party in batch.parties for each in self._conclude_party(party, now)]
+        outputs = [
+            each
+            for submission in batch.submissions
+            for each in self._conclude_submission(submission, now)
+        ]
         if not batch.passed:
             return [*outputs, *_concluded(batch, {})]
         view = self._ingress.view
@@ -167,9 +171,11 @@ class LocalBatches:
         subject = Receipt.id_of(batch.receipt.to_body())
         return [*outputs, SignReceipt(batch.token, Receipt.LABEL, subject)]
 
-    def _conclude_party(self, party: Submission, now: Now) -> list[Output]:
+    def _conclude_submission(self, submission: Submission, now: Now) -> list[Output]:
         outputs: list[Output] = []
-        waiting: deque[tuple[Judgement, Verdict]] = deque((j, PASSED) for j in party.judgements)
+        waiting: deque[tuple[Judgement, Verdict]] = deque(
+            (j, PASSED) for j in submission.judgements
+        )
         while waiting:
             judgement, verdict = waiting.popleft()
             if isinstance(verdict, Passed | Voided):
@@ -177,11 +183,11 @@ class LocalBatches:
             if isinstance(verdict, Passed):
                 self._committer.charge(judgement)
                 self._ingress.view.store.admit(judgement.run, State.LIVE)
-                party.passed.append(judgement)
+                submission.passed.append(judgement)
             elif isinstance(verdict, Parted):
                 waiting.extendleft(reversed(self._begin_separately(judgement, now)))
             else:
-                outputs += _refuse(party, judgement, verdict)
+                outputs += _refuse(submission, judgement, verdict)
         return outputs
 
     def _begin_separately(self, judgement: Judgement, now: Now) -> list[tuple[Judgement, Verdict]]:
@@ -199,21 +205,21 @@ class LocalBatches:
         writes: list[Write] = []
         outputs: list[Output] = []
         admitted: dict[Token, tuple[Run, ...]] = {}
-        for party in batch.parties:
+        for submission in batch.submissions:
             if not batch.signature:
                 refusal = Refusal(refusals.RECEIPT_MISSING, "signing with the node's key failed")
-                party.refused.append(refusal)
-            proofs = list(islice(receipts, len(party.passed)))
-            outputs += self._admit_party(party, proofs, writes, admitted, now)
+                submission.refused.append(refusal)
+            proofs = list(islice(receipts, len(submission.passed)))
+            outputs += self._admit_submission(submission, proofs, writes, admitted, now)
         runs = tuple([run for some in admitted.values() for run in some])
         outputs += self._committer.store(batch.token, writes, runs)
         if runs:
             outputs.append(DeltasAdmitted(runs, None))
         return [*outputs, *_concluded(batch, admitted)]
 
-    def _admit_party(
+    def _admit_submission(
         self,
-        party: Submission,
+        submission: Submission,
         proofs: Sequence[ReceiptProof],
         writes: list[Write],
         admitted: dict[Token, tuple[Run, ...]],
@@ -221,17 +227,17 @@ class LocalBatches:
     ) -> list[Output]:
         outputs: list[Output] = []
         runs: list[Run] = []
-        for judgement, proof in zip(party.passed, proofs, strict=True):
+        for judgement, proof in zip(submission.passed, proofs, strict=True):
             judgement.is_receipt_signed, judgement.now = True, now
-            verdict = _ABANDONED if party.refused else self._acknowledge(judgement)
+            verdict = _ABANDONED if submission.refused else self._acknowledge(judgement)
             if isinstance(verdict, Passed):
                 run = judgement.run.received(proof)
                 writes += self._committer.admit(judgement, State.LIVE, run)
                 runs.append(run)
             else:
-                outputs += _refuse(party, judgement, verdict)
-        self._withdraw(party.passed[len(runs) :])
-        admitted[party.token] = tuple(runs)
+                outputs += _refuse(submission, judgement, verdict)
+        self._withdraw(submission.passed[len(runs) :])
+        admitted[submission.token] = tuple(runs)
         return outputs
 
     def _acknowledge(self, judgement: Judgement) -> Verdict:
@@ -247,15 +253,20 @@ class LocalBatches:
             self._committer.charge(judgement, is_back=True)
 
 
-def _refuse(party: Submission, judgement: Judgement, verdict: Verdict) -> list[Output]:
+def _refuse(submission: Submission, judgement: Judgement, verdict: Verdict) -> list[Output]:
     refusal = refusal_of(verdict)
-    party.refused.append(refusal)
+    submission.refused.append(refusal)
     return [DeltaRefused(refusal, None, judgement.lone_id)]
 
 
 def _concluded(batch: IngressBatch, admitted: Mapping[Token, tuple[Run, ...]]) -> list[Output]:
     """The result for each submission."""
     return [
-        OwnConcluded(party.token, batch.token, admitted.get(party.token, ()), tuple(party.refused))
-        for party in batch.parties
+        OwnConcluded(
+            submission.token,
+            batch.token,
+            admitted.get(submission.token, ()),
+            tuple(submission.refused),
+        )
+        for submission in batch.submissions
     ]

@@ -177,7 +177,7 @@ class IngressPipeline:
 
     def _verify(self, batch: IngressBatch) -> list[Output]:
         checks = batch.claim(self._view.proven)
-        (self._own.batches if batch.parties else self._batches).append(batch)
+        (self._own.batches if batch.submissions else self._batches).append(batch)
         self._verifying_bytes += batch.bytes_count
         if not checks:
             batch.is_verified = True
@@ -205,7 +205,7 @@ class IngressPipeline:
 
     def _commit(self, batches: list[IngressBatch], now: Now) -> list[Output]:
         batch = batches[0]
-        outputs = (self._own.advance if batch.parties else self._conclude)(batch, now)
+        outputs = (self._own.advance if batch.submissions else self._conclude)(batch, now)
         if batch.is_signing:
             return outputs
         batches.pop(0)

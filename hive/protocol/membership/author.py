@@ -106,7 +106,7 @@ class Author:
         token = cell.next_token()
         self._signing[token] = batch
         root = merkle.root([signing.statement.to_body() for signing in batch])
-        cell.tell(Sign(token, SIGNED_LABEL, root))
+        cell.emit(Sign(token, SIGNED_LABEL, root))
 
     def signed(self, token: Token, signature: bytes) -> list[Signed]:
         """Completes a batch: sends its nacks and returns the other statements for publishing."""
@@ -136,7 +136,7 @@ class Author:
         own = cell.own.peer
         if member is None or member.proof is None or not member.is_live or cell.is_leaving:
             return None
-        if any(said.author == own for said in member.accusations):
+        if any(held.author == own for held in member.accusations):
             return None
         if not budget.take(payer, cell.now_us):
             cell.tally.over_budget += 1

@@ -85,7 +85,7 @@ class Cell:
         self.wall_us = WallUs(0)
         self.heard_at = MonotonicUs(0)
         """When the last message from any member arrived."""
-        self.renewed: list[PeerId] = []
+        self.revived: list[PeerId] = []
         """Members that became alive during this event and must be handed to the prober."""
         self._outbox: list[Effect] = []
         self._counter = 0
@@ -93,7 +93,7 @@ class Cell:
     def send(self, receiver: PeerId, message: Message) -> None:
         self._outbox.append(Send(receiver, message.to_body()))
 
-    def tell(self, effect: Effect) -> None:
+    def emit(self, effect: Effect) -> None:
         """Appends an effect or notification to the outbox."""
         self._outbox.append(effect)
 
@@ -150,7 +150,7 @@ class Cell:
     def emit_change(self, news: MemberAlive | MemberSuspected | MemberDied | MemberLeft) -> None:
         """Emits a member's state change, unless flap damping suppresses it."""
         if not self.damping.is_suppressed(news.peer):
-            self.tell(news)
+            self.emit(news)
 
 
 def scope_of(name: str) -> Digest:

@@ -232,11 +232,13 @@ class Hierarchy:
         peer = introduction.peer
         if peer == self._own:
             return self._finish_event(self._rings.rotate_key(introduction, now), now)
-        self._rings.settling.met(now.monotonic_us, is_of_group=introduction.place == self.place)
+        self._rings.settling.note_contact(
+            now.monotonic_us, is_of_group=introduction.place == self.place
+        )
         found = self._rings.renew(introduction, now)
         if introduction.place == self.place:
             self._contacts.pop(peer)
-            found += self._rings.tell(Level.CELL, Joined(introduction), now)
+            found += self._rings.handle(Level.CELL, Joined(introduction), now)
             return self._finish_event(found, now)
         self._contacts.put(peer, introduction)
         self._contacted_at.pop(peer)
@@ -252,7 +254,7 @@ class Hierarchy:
         """Handles a SWIM datagram, which may be for a ring that this node is not in."""
         received = Received(sender, untrusted_payload)
         if level == Level.CELL or not self._rings.is_gone(level):
-            return self._finish_event(self._rings.tell(level, received, now), now)
+            return self._finish_event(self._rings.handle(level, received, now), now)
         if sender in self._fellow_speakers(level):
             self._invited[level] = None
             if found := self._elect(level, now):
@@ -289,7 +291,7 @@ class Hierarchy:
                 self.outlines.forget(peer)
                 found = self._rings.retire(peer, now)
             case LeaveRequested():
-                found = self._rings.tell(Level.CELL, event, now)
+                found = self._rings.handle(Level.CELL, event, now)
                 for level in filter(self._rings.is_running, RINGS):
                     found += self._rings.leave(level, now)
             case Joined(introduction):
@@ -386,7 +388,7 @@ class Hierarchy:
             if not self._rings.is_running(level):
                 continue
             for peer in self._rings.silent(level, now.monotonic_us - self._config.silent_after_us):
-                found += self._rings.tell(level, Retired(peer), now)
+                found += self._rings.handle(level, Retired(peer), now)
             for peer in self._fellow_speakers(level):
                 found += self._enter(level, peer, now)
             present = [member.introduction.place for member in self._rings.members(level)]
@@ -466,16 +468,16 @@ class Hierarchy:
 
     def _send_outline(self, level: Level, outline: Outline, now: Now) -> Effects:
         """Sends the summary to all members if that is due, and repeatedly to new ones."""
-        config, said = self._config, self._sent_outlines.get(level)
+        config, sent = self._config, self._sent_outlines.get(level)
         members = [member for member in self._rings.members(level) if member.peer != self._own]
         others = [m.peer for m in members if m.introduction.place != self.place]
         waits_us = config.outline_interval_us, config.outline_repeat_us
-        if said is None or said.is_old(outline, now.monotonic_us, *waits_us):
-            heard = dict.fromkeys(said.peers if said else (), SENDS_TO_NEW_MEMBER - 1)
-            said = self._sent_outlines[level] = SentOutline(outline, now.monotonic_us, heard)
-        told = {peer: said.peers.get(peer, 0) for peer in others}
-        said.peers = {peer: count + 1 for peer, count in told.items()}
-        return [self._send(peer, said.outline) for peer in told if told[peer] < SENDS_TO_NEW_MEMBER]
+        if sent is None or sent.is_due(outline, now.monotonic_us, *waits_us):
+            heard = dict.fromkeys(sent.peers if sent else (), SENDS_TO_NEW_MEMBER - 1)
+            sent = self._sent_outlines[level] = SentOutline(outline, now.monotonic_us, heard)
+        told = {peer: sent.peers.get(peer, 0) for peer in others}
+        sent.peers = {peer: count + 1 for peer, count in told.items()}
+        return [self._send(peer, sent.outline) for peer in told if told[peer] < SENDS_TO_NEW_MEMBER]
 
     def wants(self, wants_all: bool, tokens: tuple[bytes, ...]) -> None:
         """Sets the namespaces whose deltas this node wants pushed: `tokens`, or all of them."""

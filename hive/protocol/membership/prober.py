@@ -100,7 +100,7 @@ class Prober:
             probe.is_acked = True
             self._cell.health.improve()
             if is_helper:
-                self._cell.tell(MemberAstray(probe.subject, sender))
+                self._cell.emit(MemberAstray(probe.subject, sender))
 
     def nacked(self, sender: PeerId, nack: Nack) -> None:
         """Records a helper's nack. Its statements are applied only if the probe fails."""

@@ -180,12 +180,12 @@ class Rings:
             incarnation=self._incarnation,
             scope=scope,
         )
-        return self.tell(level, Ticked(), now)
+        return self.handle(level, Ticked(), now)
 
     def rotate_key(self, own: Introduction, now: Now) -> Effects:
         """Switches to this node's new signing key in every group."""
         self._own = own
-        return [pair for level in list(self.swims) for pair in self.tell(level, Joined(own), now)]
+        return [pair for level in list(self.swims) for pair in self.handle(level, Joined(own), now)]
 
     def renew(self, introduction: Introduction, now: Now) -> Effects:
         """Applies a member's new record in every group that contains the member.
@@ -201,37 +201,37 @@ class Rings:
             self.is_dirty = True
             has_moved = member.introduction.place != introduction.place
             event = Retired(introduction.peer) if has_moved else Joined(introduction)
-            found += self.tell(level, event, now)
+            found += self.handle(level, event, now)
         return found
 
     def leave(self, level: Level, now: Now) -> Effects:
         """Starts leaving a ring. Its machine is removed once `left` has been gossiped."""
         self._leaving[level] = None
-        return self.tell(level, LeaveRequested(), now)
+        return self.handle(level, LeaveRequested(), now)
 
     def join(self, level: Level, introduction: Introduction, now: Now) -> Effects:
         """Adds a peer to a ring. The caller has checked that its record places it there."""
         if not self.is_running(level) or introduction.peer in self.swims[level].view:
             return []
-        self.settling.met(now.monotonic_us, is_of_group=level == Level.CLUSTER)
-        return self.tell(level, Joined(introduction), now)
+        self.settling.note_contact(now.monotonic_us, is_of_group=level == Level.CLUSTER)
+        return self.handle(level, Joined(introduction), now)
 
     def ticked(self, now: Now) -> Effects:
         """Ticks every group whose deadline has passed."""
         due = [level for level, swim in self.swims.items() if is_due(swim.deadline, now)]
-        return [pair for level in due for pair in self.tell(level, Ticked(), now)]
+        return [pair for level in due for pair in self.handle(level, Ticked(), now)]
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
         """Routes verification results to the group encoded in the token."""
         inner, level = divmod(token, LEVELS)
-        return self.tell(Level(level), Verified(Token(inner), verdicts), now)
+        return self.handle(Level(level), Verified(Token(inner), verdicts), now)
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         """Routes a signature to the group encoded in the token."""
         inner, level = divmod(token, LEVELS)
-        return self.tell(Level(level), SignatureMade(Token(inner), signature), now)
+        return self.handle(Level(level), SignatureMade(Token(inner), signature), now)
 
-    def tell(self, level: Level, event: Event, now: Now) -> Effects:
+    def handle(self, level: Level, event: Event, now: Now) -> Effects:
         """Passes an event to one group and returns its effects.
 
         Tokens are tagged with the level, and a ring's notifications are filtered.
@@ -279,7 +279,9 @@ class Rings:
 
     def retire(self, peer: PeerId, now: Now) -> Effects:
         """Removes a peer from every group, because its record expired or was revoked."""
-        return [pair for level in list(self.swims) for pair in self.tell(level, Retired(peer), now)]
+        return [
+            pair for level in list(self.swims) for pair in self.handle(level, Retired(peer), now)
+        ]
 
     def silent(self, level: Level, before_us: int) -> list[PeerId]:
         """The peers added to the ring before `before_us` that have sent no statement in it."""

@@ -29,7 +29,7 @@ class Settling:
         self.ends_at = now_us + self._wait_us
         self._latest_at = now_us + WAITS_MAX * self._wait_us
 
-    def met(self, now_us: int, *, is_of_group: bool) -> None:
+    def note_contact(self, now_us: int, *, is_of_group: bool) -> None:
         """The first contact starts the wait. A new member of the node's own group extends it."""
         if self.ends_at is None:
             self.begin(now_us)

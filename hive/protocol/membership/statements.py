@@ -108,7 +108,7 @@ class StatementHandler:
             dead = replace(member, standing=Standing.DEAD, changed_at=cell.now_us)
             cell.view.put(dead)
             cell.emit_change(MemberDied(peer, member.incarnation))
-            if not any(said.standing == Standing.DEAD for said in member.accusations):
+            if not any(held.standing == Standing.DEAD for held in member.accusations):
                 self._author.declare_dead(dead)
 
     def release(self) -> None:
@@ -121,7 +121,7 @@ class StatementHandler:
             member = cell.view.get(peer)
             if member is not None:
                 news = _GONE.get(member.standing, MemberAlive)
-                cell.tell(news(peer, member.incarnation))
+                cell.emit(news(peer, member.incarnation))
 
     def reap(self) -> None:
         """Removes members that have not been live for `reap_after_us`."""
@@ -140,7 +140,7 @@ class StatementHandler:
         cell.suspicions.cancel(peer)
         cell.damping.forget(peer)
         cell.queue.invalidate(peer)
-        cell.tell(MemberReaped(peer))
+        cell.emit(MemberReaped(peer))
 
     # Rules.
 
@@ -180,7 +180,7 @@ class StatementHandler:
             signed.incarnation == member.incarnation
             and member.is_live
             and len(member.accusations) < ACCUSATIONS_KEPT
-            and all(signed.author != said.author for said in member.accusations)
+            and all(signed.author != held.author for held in member.accusations)
         )
 
     def _needs_refutation(self, signed: Signed, published: int) -> bool:
@@ -235,7 +235,7 @@ class StatementHandler:
         cell.queue.invalidate(signed.subject)
         cell.queue.push(signed)
         if standing == Standing.ALIVE:
-            cell.renewed.append(signed.subject)
+            cell.revived.append(signed.subject)
             cell.emit_change(MemberAlive(signed.subject, signed.incarnation))
         else:
             cell.emit_change(MemberLeft(signed.subject, signed.incarnation))
@@ -244,7 +244,7 @@ class StatementHandler:
         cell, member = self._cell, self._cell.view.get(signed.subject)
         assert member is not None
         is_first_dead = signed.standing == Standing.DEAD and not any(
-            said.standing == Standing.DEAD for said in member.accusations
+            held.standing == Standing.DEAD for held in member.accusations
         )
         accused = replace(member, accusations=(*member.accusations, signed))
         confirmed = self._accuser_count(accused) - 1
@@ -272,8 +272,8 @@ class StatementHandler:
     def _accuser_count(self, member: Member) -> int:
         """The number of accusers that count, after the cap per organisation."""
         per_org: dict[Inception, int] = {}
-        for said in member.accusations:
-            if (accuser := self._cell.view.get(said.author)) is not None:
+        for held in member.accusations:
+            if (accuser := self._cell.view.get(held.author)) is not None:
                 org = accuser.introduction.org
                 per_org[org] = per_org.get(org, 0) + 1
         config = self._cell.config
@@ -290,7 +290,7 @@ class StatementHandler:
         if signed.is_accusation:
             cell.health.worsen()
         self._author.announce_alive()
-        cell.tell(SelfRefuted(cell.incarnation))
+        cell.emit(SelfRefuted(cell.incarnation))
 
     def _publish_self(self, own: Signed) -> None:
         cell = self._cell

@@ -39,7 +39,7 @@ class SentOutline:
     at_us: int
     peers: dict[PeerId, int]
 
-    def is_old(self, newest: Outline, now_us: int, interval_us: int, repeat_us: int) -> bool:
+    def is_due(self, newest: Outline, now_us: int, interval_us: int, repeat_us: int) -> bool:
         """Whether to send to all again: after `interval_us` if changed, else after `repeat_us`."""
         return now_us - self.at_us >= (repeat_us if newest == self.outline else interval_us)
 

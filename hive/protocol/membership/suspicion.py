@@ -134,7 +134,7 @@ class Suspicions:
         self._update_deadline()
         return due
 
-    def hold(self, until_us: int) -> None:
+    def extend_until(self, until_us: int) -> None:
         """Extends every timer to at least `until_us`."""
         for timer in self._timers.values():
             timer.deadline = max(timer.deadline, until_us)

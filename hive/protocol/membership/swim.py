@@ -205,7 +205,7 @@ class Swim:
         late = 0 if due is None else cell.now_us - due
         if late < cell.config.gossip_interval_us // 2:
             return
-        cell.suspicions.hold(cell.now_us + 2 * cell.config.gossip_interval_us)
+        cell.suspicions.extend_until(cell.now_us + 2 * cell.config.gossip_interval_us)
         if late < cell.config.probe_interval_us:
             return
         cell.tally.stalls += 1
@@ -233,9 +233,9 @@ class Swim:
 
     def _probe_revived(self) -> None:
         """Hands members that became alive during this event to the prober."""
-        for peer in self._cell.renewed:
+        for peer in self._cell.revived:
             self._prober.insert(peer)
-        self._cell.renewed.clear()
+        self._cell.revived.clear()
 
     # Timers.
 
@@ -267,7 +267,7 @@ class Swim:
         is_signed = own.standing == Standing.LEFT
         if is_signed and (not cell.queue.holds(own.proof) or cell.view.live_count == 0):
             self._has_left = True
-            cell.tell(MemberLeft(own.peer, own.incarnation))
+            cell.emit(MemberLeft(own.peer, own.incarnation))
 
     def _arm_gossip(self) -> None:
         if self._gossip_at is None and (len(self._cell.queue) > 0 or self._is_leave_pending):

@@ -43,7 +43,7 @@ class UnknownPeers:
             self._peers[peer] = _UnknownPeer(None, cell.now_us)
         else:
             known.reported_at = cell.now_us
-        cell.tell(PeerUnknown(peer, told_by))
+        cell.emit(PeerUnknown(peer, told_by))
 
     def take(self, peer: PeerId) -> Signed | None:
         """Removes a peer that has now been introduced, and returns its buffered statement."""

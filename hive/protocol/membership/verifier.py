@@ -51,7 +51,7 @@ class Verifier:
         self._batches[token] = _Batch(found, tuple(asked))
         self._waiting.update((signed, None) for signed, _ in found)
         checks = (self._check(signed, proven) for proven, signed in asked.items())
-        cell.tell(Verify(token, tuple(checks)))
+        cell.emit(Verify(token, tuple(checks)))
         return ()
 
     def verified(self, token: Token, verdicts: tuple[bool, ...]) -> tuple[Signed, ...]:

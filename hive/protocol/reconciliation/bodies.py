@@ -46,7 +46,7 @@ class Bodies:
     def want(self, peer: PeerId, now_us: MonotonicUs) -> WantDeltas | None:
         """A request for missing bodies that this peer was not asked for recently, or None."""
         found = in_turn(self._scan(peer), lambda delta: self.owner_of(delta.header))
-        fresh = (one.id for one in found if self._fetcher.is_first_time(peer + one.id, now_us))
+        fresh = (one.id for one in found if self._fetcher.try_once(peer + one.id, now_us))
         ids = tuple(islice(fresh, self._config.missing_bodies_max))
         return WantDeltas(ids) if ids else None
 

@@ -23,7 +23,7 @@ from hive.protocol.reconciliation.digests import (
     short,
     span_of,
 )
-from hive.protocol.reconciliation.elements import Toll, numbers_of_untrusted, steps_of
+from hive.protocol.reconciliation.elements import ChargeWork, numbers_of_untrusted, steps_of
 from hive.protocol.reconciliation.messages import BUCKET_COUNT_MAX, BUCKET_DIGEST_BYTES
 from hive.protocol.reconciliation.messages import Buckets as BucketsMessage
 from hive.protocol.reconciliation.replica import Replica, cut
@@ -44,11 +44,11 @@ class BucketsStep:
         return self._message(session, namespace, TOP, (), tree.level(TOP))
 
     def answer(
-        self, session: Session, message: BucketsMessage, toll: Toll
+        self, session: Session, message: BucketsMessage, charge_work: ChargeWork
     ) -> Work[BucketsMessage | None]:
         """The responder's reply: child buckets or the differing ones. None if over budget."""
         parents = numbers_of_untrusted(message.parents, max(0, message.level - 1))
-        own = yield from self._own(message.namespace, message.level, parents, toll)
+        own = yield from self._own(message.namespace, message.level, parents, charge_work)
         if own is None:
             return None
         dirty = self._differing(session, own, message, own)
@@ -56,20 +56,22 @@ class BucketsStep:
         if below is None:
             shown = {each.number: own.get(each.number, NOTHING) for each in dirty}
             return self._message(session, message.namespace, message.level, (), shown)
-        return (yield from self.open(session, message.namespace, message.level + 1, below, toll))
+        return (
+            yield from self.open(session, message.namespace, message.level + 1, below, charge_work)
+        )
 
     def compare(
-        self, session: Session, message: BucketsMessage, toll: Toll
+        self, session: Session, message: BucketsMessage, charge_work: ChargeWork
     ) -> Work[BucketsMessage | list[Dirty]]:
         """The initiator's next message, or the differing buckets that remain for step three."""
         parents = numbers_of_untrusted(message.parents, max(0, message.level - 1))
         numbers = numbers_of_untrusted(message.numbers, message.level)
         if message.parents:
-            own = yield from self._own(message.namespace, message.level, parents, toll)
+            own = yield from self._own(message.namespace, message.level, parents, charge_work)
             scope: Iterable[int] = own or ()
         else:
             above = {number >> 5: None for number in numbers} if message.level == FINE else {}
-            own = yield from self._own(message.namespace, message.level, tuple(above), toll)
+            own = yield from self._own(message.namespace, message.level, tuple(above), charge_work)
             scope = ()
         if own is None:
             return []
@@ -77,20 +79,27 @@ class BucketsStep:
         below = self._worth_opening(message.level, dirty) if message.parents else None
         if below is None:
             return dirty
-        opened = yield from self.open(session, message.namespace, message.level + 1, below, toll)
+        opened = yield from self.open(
+            session, message.namespace, message.level + 1, below, charge_work
+        )
         return opened if opened is not None else []
 
     def open(
-        self, session: Session, namespace: str, level: int, parents: Sequence[int], toll: Toll
+        self,
+        session: Session,
+        namespace: str,
+        level: int,
+        parents: Sequence[int],
+        charge_work: ChargeWork,
     ) -> Work[BucketsMessage | None]:
         """A message with the children of `parents`, or None if over budget."""
-        own = yield from self._own(namespace, level, parents, toll)
+        own = yield from self._own(namespace, level, parents, charge_work)
         if own is None:
             return None
         return self._message(session, namespace, level, parents, own)
 
     def _own(
-        self, namespace: str, level: int, parents: Sequence[int], toll: Toll
+        self, namespace: str, level: int, parents: Sequence[int], charge_work: ChargeWork
     ) -> Work[Buckets | None]:
         tree = yield from self._replica.digests.refresh(namespace)
         if level == TOP:
@@ -104,7 +113,7 @@ class BucketsStep:
             if level < FINE:
                 own |= tree.inside(level, parent)
             elif (leaf := tree.level(LEAF).get(parent)) is not None:
-                if not toll(leaf.count):
+                if not charge_work(leaf.count):
                     return None
                 reader, slice = self._replica.reader, self._replica.digests.slice
                 own |= yield from scan(reader, namespace, *span_of(parent, LEAF), FINE, slice)

@@ -15,7 +15,7 @@ from typing import assert_never
 from hive.protocol.messages import Forks, WantDeltas
 from hive.protocol.reconciliation.buckets import BucketsStep
 from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.elements import Toll
+from hive.protocol.reconciliation.elements import ChargeWork
 from hive.protocol.reconciliation.fetcher import Fetcher
 from hive.protocol.reconciliation.heads import HeadsStep
 from hive.protocol.reconciliation.messages import (
@@ -45,7 +45,7 @@ from hive.protocol.reconciliation.windows import WindowsStep
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 
-Said = SessionMessage | Probe | WantDeltas | Forks
+Outgoing = SessionMessage | Probe | WantDeltas | Forks
 
 
 class Dialogue:
@@ -56,14 +56,14 @@ class Dialogue:
         config: ReconciliationConfig,
         replica: Replica,
         fetcher: Fetcher,
-        shelves: Offers,
+        offers: Offers,
         org_of: Callable[[PeerId], bytes],
     ) -> None:
         self._config = config
         self._replica = replica
         self._heads = HeadsStep(config, replica, fetcher)
         self._buckets = BucketsStep(config, replica)
-        self.windows = WindowsStep(config, replica, fetcher, shelves, org_of)
+        self.windows = WindowsStep(config, replica, fetcher, offers, org_of)
         self._turns: dict[PeerId, Turn] = {}
 
     def forget(self, peer: PeerId) -> None:
@@ -71,17 +71,21 @@ class Dialogue:
         self._turns.pop(peer, None)
 
     def answer(
-        self, session: Session, message: SessionMessage, toll: Toll, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+        self,
+        session: Session,
+        message: SessionMessage,
+        charge_work: ChargeWork,
+        now_us: MonotonicUs,
+    ) -> Work[list[Outgoing]]:
         """Returns the replies. A message that does not fit the role or the state gets none."""
         if not session.is_own:
-            return (yield from self._answer_as_responder(session, message, toll, now_us))
+            return (yield from self._answer_as_responder(session, message, charge_work, now_us))
         if session.awaiting == 0:
             return []
-        said = yield from self._answer_as_initiator(session, message, toll, now_us)
+        replies = yield from self._answer_as_initiator(session, message, charge_work, now_us)
         if session.awaiting == 0:
-            said.append(Done(session.id))
-        return said
+            replies.append(Done(session.id))
+        return replies
 
     def roots(self, session: Session, after: str) -> Roots:
         """The responder's page of namespaces that sort after `after`."""
@@ -89,8 +93,12 @@ class Dialogue:
         return Roots(session.id, session.salt, after, is_last, page)
 
     def _answer_as_responder(
-        self, session: Session, message: SessionMessage, toll: Toll, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+        self,
+        session: Session,
+        message: SessionMessage,
+        charge_work: ChargeWork,
+        now_us: MonotonicUs,
+    ) -> Work[list[Outgoing]]:
         match message:
             case WantRoots():
                 yield from self._replica.refresh_page(session.peer, message.after)
@@ -103,62 +111,66 @@ class Dialogue:
                     return []
         match message:
             case Slots() | Heads():
-                return self._answer_heads(session, message, state, toll, now_us)
+                return self._answer_heads(session, message, state, charge_work, now_us)
             case Buckets():
-                answer = yield from self._buckets.answer(session, message, toll)
+                answer = yield from self._buckets.answer(session, message, charge_work)
                 return [answer if answer is not None else Done(session.id)]
             case _:
-                return (yield from self._on_ids_message(session, message, toll, now_us))
+                return (yield from self._on_ids_message(session, message, charge_work, now_us))
 
     def _answer_heads(
         self,
         session: Session,
         message: Slots | Heads,
         state: Comparison,
-        toll: Toll,
+        charge_work: ChargeWork,
         now_us: MonotonicUs,
-    ) -> list[Said]:
+    ) -> list[Outgoing]:
         if isinstance(message, Heads):
-            return [*self._heads.answer_heads(session, message, state, toll, now_us)]
+            return [*self._heads.answer_heads(session, message, state, charge_work, now_us)]
         if state.has_heads:
             return []
         state.has_heads = True
-        return [*self._heads.answer_slots(session, message, toll)]
+        return [*self._heads.answer_slots(session, message, charge_work)]
 
     def _on_ids_message(
         self,
         session: Session,
         message: Ids | WantIds | CodedSymbols | WantSymbols | Found | LaidOut,
-        toll: Toll,
+        charge_work: ChargeWork,
         now_us: MonotonicUs,
-    ) -> Work[list[Said]]:
+    ) -> Work[list[Outgoing]]:
         """Routes a message of step three to `WindowsStep`, if it fits this side's role."""
         windows = self.windows
         match message:
             case Ids():
-                return [*(yield from windows.on_ids(session, message, toll, now_us))]
+                return [*(yield from windows.on_ids(session, message, charge_work, now_us))]
             case Found():
-                return [*(yield from windows.on_found(session, message, toll, now_us))]
+                return [*(yield from windows.on_found(session, message, charge_work, now_us))]
             case LaidOut():
-                return [*(yield from windows.on_laid_out(session, message, toll, now_us))]
+                return [*(yield from windows.on_laid_out(session, message, charge_work, now_us))]
             case WantSymbols():
                 if not session.is_own:
                     return []
-                return [*(yield from windows.on_want_symbols(session, message, toll))]
+                return [*(yield from windows.on_want_symbols(session, message, charge_work))]
             case WantIds():
                 if session.is_own:
                     return []
-                return [*(yield from windows.on_want_ids(session, message, toll))]
+                return [*(yield from windows.on_want_ids(session, message, charge_work))]
             case CodedSymbols():
                 if session.is_own:
                     return []
-                return [*(yield from windows.on_symbols(session, message, toll, now_us))]
+                return [*(yield from windows.on_symbols(session, message, charge_work, now_us))]
             case _:
                 assert_never(message)
 
     def _answer_as_initiator(
-        self, session: Session, message: SessionMessage, toll: Toll, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+        self,
+        session: Session,
+        message: SessionMessage,
+        charge_work: ChargeWork,
+        now_us: MonotonicUs,
+    ) -> Work[list[Outgoing]]:
         match message:
             case Roots():
                 return (yield from self._compare_roots(session, message, now_us))
@@ -170,52 +182,58 @@ class Dialogue:
                     return []
         match message:
             case Heads():
-                return (yield from self._compare_heads(session, message, state, toll, now_us))
+                return (
+                    yield from self._compare_heads(session, message, state, charge_work, now_us)
+                )
             case Buckets():
-                return (yield from self._compare_buckets(session, message, toll))
+                return (yield from self._compare_buckets(session, message, charge_work))
             case _:
-                return (yield from self._on_ids_message(session, message, toll, now_us))
+                return (yield from self._on_ids_message(session, message, charge_work, now_us))
 
     def _compare_heads(
         self,
         session: Session,
         message: Heads,
         state: Comparison,
-        toll: Toll,
+        charge_work: ChargeWork,
         now_us: MonotonicUs,
-    ) -> Work[list[Said]]:
-        said: list[Said] = [*self._heads.answer_heads(session, message, state, toll, now_us)]
+    ) -> Work[list[Outgoing]]:
+        replies: list[Outgoing] = [
+            *self._heads.answer_heads(session, message, state, charge_work, now_us)
+        ]
         if not message.is_last:
-            return said
+            return replies
         session.awaiting -= 1
         if state.states_differ and (message.is_declined or not state.moved):
-            said += yield from self._open_buckets(session, message.namespace, state, now_us)
-        return said
+            replies += yield from self._open_buckets(session, message.namespace, state, now_us)
+        return replies
 
-    def _compare_buckets(self, session: Session, message: Buckets, toll: Toll) -> Work[list[Said]]:
-        next = yield from self._buckets.compare(session, message, toll)
+    def _compare_buckets(
+        self, session: Session, message: Buckets, charge_work: ChargeWork
+    ) -> Work[list[Outgoing]]:
+        next = yield from self._buckets.compare(session, message, charge_work)
         if isinstance(next, Buckets):
             return [next]
         session.awaiting -= 1
         if next:
             session.dirty.append((message.namespace, message.level, deque(next)))
             if session.window is None:
-                return [*(yield from self.windows.start(session, toll))]
+                return [*(yield from self.windows.start(session, charge_work))]
         return []
 
     def _compare_roots(
         self, session: Session, message: Roots, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+    ) -> Work[list[Outgoing]]:
         if not session.key:
             session.salt = message.salt
             session.key = session_key(session.id, message.salt)
         session.awaiting -= 1
-        said: list[Said] = []
+        replies: list[Outgoing] = []
         theirs = {root.namespace: root for root in message.roots}
         until = None if message.is_last or not theirs else message.roots[-1].namespace
         turn = self._turns.pop(session.peer, Turn())
         for name in self._names(session, *turn.span(message.after, until), theirs):
-            said += yield from self._compare_root(session, name, theirs.get(name), now_us)
+            replies += yield from self._compare_root(session, name, theirs.get(name), now_us)
         if len(session.namespaces) >= self._config.session_namespaces_max:
             last = next(reversed(session.namespaces))
             self._turns[session.peer] = turn.left_off(message.after, last)
@@ -224,8 +242,8 @@ class Dialogue:
         elif (after := turn.next_page(message.after, until)) is not None:
             self._turns[session.peer] = turn
             session.awaiting += 1
-            said.append(WantRoots(session.id, after))
-        return said
+            replies.append(WantRoots(session.id, after))
+        return replies
 
     def _names(
         self, session: Session, after: str, until: str | None, theirs: dict[str, Root]
@@ -243,7 +261,7 @@ class Dialogue:
 
     def _compare_root(
         self, session: Session, name: str, theirs: Root | None, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+    ) -> Work[list[Outgoing]]:
         if self._replica.shared_counts.get(session.peer, 0) > FEW_NAMESPACES:
             yield from self._replica.digests.refresh_root(name)
         ours = self._replica.session_root(session.key, name)
@@ -263,12 +281,12 @@ class Dialogue:
 
     def _open_buckets(
         self, session: Session, namespace: str, state: Comparison, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+    ) -> Work[list[Outgoing]]:
         state.states_differ = False
         session.awaiting += 1
-        said: list[Said] = [*self._heads.all_proofs(session.peer, now_us)]
-        said.append((yield from self._buckets.opening(session, namespace)))
-        return said
+        replies: list[Outgoing] = [*self._heads.all_proofs(session.peer, now_us)]
+        replies.append((yield from self._buckets.opening(session, namespace)))
+        return replies
 
     def _begin(self, session: Session, namespace: str) -> Comparison | None:
         """The namespace's comparison state, or None if it is not allowed or the session is full."""

@@ -23,7 +23,7 @@ from hive.protocol.reconciliation.slices import Slice, Work
 from hive.wire.clock import Hlc
 from hive.wire.ids import DIGEST_BYTES
 
-Toll = Callable[[int], bool]
+ChargeWork = Callable[[int], bool]
 """Charges lines of work to the peer that caused them. Returns False if its budget is used up."""
 
 WALK_ITEMS: Final = 16_384
@@ -89,14 +89,19 @@ def numbers_of_untrusted(untrusted_steps: Sequence[int], level: int) -> tuple[in
 
 
 def read(
-    reader: StoreReader, window: Window, key: bytes, slice: Slice, toll: Toll, count_max: int
+    reader: StoreReader,
+    window: Window,
+    key: bytes,
+    slice: Slice,
+    charge_work: ChargeWork,
+    count_max: int,
 ) -> Work[Elements | None]:
     """Reads a window's deltas. Returns None above `count_max` or if the peer's budget ends."""
     shorts, ids, count = [_NO_NUMBERS], list[bytes](), 0
     for lines in _batches(reader, window):
         rows = rows_of(lines)
         count += len(rows)
-        if count > count_max or not toll(_HASHED_COST * len(rows)):
+        if count > count_max or not charge_work(_HASHED_COST * len(rows)):
             return None
         shorts.append(session_ids(key, rows))
         ids.append(rows[:, STAMP_BYTES:-1].tobytes())
@@ -129,7 +134,7 @@ def _spans(numbers: Sequence[int], level: int) -> Iterator[tuple[Hlc, Hlc]]:
             start = place + 1
 
 
-def code(window: Window, count: int, slice: Slice, toll: Toll) -> Work[bool]:
+def code(window: Window, count: int, slice: Slice, charge_work: ChargeWork) -> Work[bool]:
     """Extends the window's own symbols to `count`. Returns False if the peer's budget ends."""
     assert window.elements is not None
     shorts = window.elements.shorts
@@ -140,7 +145,7 @@ def code(window: Window, count: int, slice: Slice, toll: Toll) -> Work[bool]:
         ]
     window.symbols.extend(Symbols.empty(count - len(window.symbols)))
     for walk in window.walks:
-        if not toll(len(walk.items)):
+        if not charge_work(len(walk.items)):
             return False
         walk.fold(window.symbols)
         slice.spend(len(walk.items))

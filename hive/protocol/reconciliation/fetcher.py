@@ -282,7 +282,7 @@ class Fetcher:
                 result.finished.append(peer)
         return result
 
-    def is_first_time(self, key: bytes, now_us: MonotonicUs) -> bool:
+    def try_once(self, key: bytes, now_us: MonotonicUs) -> bool:
         """Returns True and starts a backoff for `key`, or False if it is still backed off."""
         if self._is_fruitless(key, b"", now_us):
             return False

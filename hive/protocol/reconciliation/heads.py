@@ -15,7 +15,7 @@ from hive.memory.log import Head
 from hive.protocol.messages import Forks
 from hive.protocol.ports import KeptFork
 from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.elements import Toll
+from hive.protocol.reconciliation.elements import ChargeWork
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
 from hive.protocol.reconciliation.messages import SLOT_BYTES, HeadEntry, Heads, Slots
 from hive.protocol.reconciliation.replica import (
@@ -60,11 +60,13 @@ class HeadsStep:
             return Heads(session.id, namespace, ALL_SLOTS, False, True, False, False, entries)
         return Slots(session.id, namespace, self._replica.slots(session.key, heads))
 
-    def answer_slots(self, session: Session, message: Slots, toll: Toll) -> HeadsAnswer:
+    def answer_slots(
+        self, session: Session, message: Slots, charge_work: ChargeWork
+    ) -> HeadsAnswer:
         """Replies with the heads in the differing slots. Declines if too many or over budget."""
         namespace = message.namespace
         heads = self._replica.few_heads(namespace)
-        if heads is None or not toll(HEAD_COST * len(heads)):
+        if heads is None or not charge_work(HEAD_COST * len(heads)):
             return [self._declined(session, namespace)]
         own = cut(self._replica.slots(session.key, heads), SLOT_BYTES)
         pairs = zip(own, cut(message.digests, SLOT_BYTES), strict=True)
@@ -80,17 +82,17 @@ class HeadsStep:
         session: Session,
         message: Heads,
         state: Comparison,
-        toll: Toll,
+        charge_work: ChargeWork,
         now_us: MonotonicUs,
     ) -> HeadsAnswer:
         """Queues the gaps that the peer's heads show, and answers a request with what it lacks."""
         heads = () if message.is_reply else self._replica.few_heads(message.namespace)
-        if heads is None or not toll(HEAD_COST * (len(heads) + len(message.heads))):
+        if heads is None or not charge_work(HEAD_COST * (len(heads) + len(message.heads))):
             return [] if session.is_own else [self._declined(session, message.namespace)]
         found = self._note_gaps(session.peer, message.namespace, message.heads, now_us)
         session.found += found
         state.moved = state.moved or found > 0 or message.is_fetching
-        answer: HeadsAnswer = list(self.proofs(session.peer, message.heads, toll, now_us))
+        answer: HeadsAnswer = list(self.proofs(session.peer, message.heads, charge_work, now_us))
         if not message.is_reply:
             lacking = self._lacking(message, heads)
             state.moved = state.moved or bool(lacking)
@@ -144,11 +146,15 @@ class HeadsStep:
         return theirs is None or head.sequence > theirs.sequence or self._replica.diverges(theirs)
 
     def proofs(
-        self, peer: PeerId, entries: Sequence[HeadEntry], toll: Toll, now_us: MonotonicUs
+        self,
+        peer: PeerId,
+        entries: Sequence[HeadEntry],
+        charge_work: ChargeWork,
+        now_us: MonotonicUs,
     ) -> Iterator[Forks]:
         """The known fork proofs for logs that the peer holds at or beyond the fork."""
         forks = self._replica.reader.forks() if entries else ()
-        if not forks or not toll(HEAD_COST * len(forks)):
+        if not forks or not charge_work(HEAD_COST * len(forks)):
             return
         reach = {entry.chain: entry.sequence for entry in entries}
         of_use = (fork for fork in forks if reach.get(fork.chain, 0) >= fork.sequence)
@@ -164,7 +170,7 @@ class HeadsStep:
         fresh = (
             fork.proof
             for fork in forks
-            if self._may_know(peer, fork) and self._fetcher.is_first_time(peer + fork.id, now_us)
+            if self._may_know(peer, fork) and self._fetcher.try_once(peer + fork.id, now_us)
         )
         proofs = tuple(islice(fresh, FORK_COUNT_MAX))
         if proofs:

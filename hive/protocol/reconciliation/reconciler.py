@@ -37,9 +37,9 @@ from hive.protocol.messages import Deltas, WantDeltas
 from hive.protocol.ports import StoreReader
 from hive.protocol.reconciliation.bodies import Bodies
 from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.dialogue import Dialogue, Said
+from hive.protocol.reconciliation.dialogue import Dialogue, Outgoing
 from hive.protocol.reconciliation.digests import Digests
-from hive.protocol.reconciliation.elements import Toll
+from hive.protocol.reconciliation.elements import ChargeWork
 from hive.protocol.reconciliation.events import (
     Agreed,
     Changed,
@@ -425,10 +425,10 @@ class Reconciler:
         while session.inbox and not session.is_over:
             message = session.inbox.popleft()
             answer = self._dialogue.answer(session, message, self._charger(session), self._now_us)
-            said = yield from answer
+            replies = yield from answer
             if session.is_over:
                 return
-            for each in said:
+            for each in replies:
                 self._send(session.peer, each)
                 if isinstance(each, Done):
                     self._end(session)
@@ -450,7 +450,7 @@ class Reconciler:
             if message.is_equal:
                 self._agree(session.peer)
 
-    def _charger(self, session: Session) -> Toll:
+    def _charger(self, session: Session) -> ChargeWork:
         """A function that charges lines of work to the session's peer, in whole
         signature checks.
         """
@@ -525,5 +525,5 @@ class Reconciler:
             if peer in self._peers:
                 self._due[peer] = MonotonicUs(now_us + self._config.follow_up_us)
 
-    def _send(self, peer: PeerId, message: Said | WantChains | Pull | Deltas | Served) -> None:
+    def _send(self, peer: PeerId, message: Outgoing | WantChains | Pull | Deltas | Served) -> None:
         self._out.append(Send(peer, message.to_body()))

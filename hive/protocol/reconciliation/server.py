@@ -83,21 +83,21 @@ class Server:
             bytes_max -= len(each.delta.header_bytes) + len(each.delta.body)
         return held
 
-    def answer_pull(self, peer: PeerId, want: Pull, shelves: Offers, now_us: MonotonicUs) -> Answer:
+    def answer_pull(self, peer: PeerId, want: Pull, offers: Offers, now_us: MonotonicUs) -> Answer:
         """Serves a range of the peer's offer, followed by `Served`."""
         parcel, reached, given = Parcel(self._config, self._allowance(peer, now_us)), want.first, 0
         count = min(want.count, self._config.ask_deltas_max)
-        for id in shelves.page(peer, want.session, want.namespace, want.first, count):
+        for id in offers.page(peer, want.session, want.namespace, want.first, count):
             each = [held for held in self._with_forgets(id) if self._may_see(peer, held)]
             chain = each[-1].delta.header.chain if each else None
-            if chain and shelves.is_refused(peer, want.session, want.namespace, chain):
+            if chain and offers.is_refused(peer, want.session, want.namespace, chain):
                 each, chain = [], None
             if not all(parcel.add(held) for held in each):
                 self.throttled_count += 1
                 break
             reached, given = reached + 1, given + bool(each)
             if chain:
-                shelves.note_sent(peer, id, chain, now_us)
+                offers.note_sent(peer, id, chain, now_us)
         answer = self._close(peer, parcel)
         answer.messages.append(Served(want.ask, reached, given))
         return answer

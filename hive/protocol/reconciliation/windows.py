@@ -17,8 +17,8 @@ import numpy as np
 
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.elements import (
+    ChargeWork,
     Elements,
-    Toll,
     Window,
     code,
     numbers_of_untrusted,
@@ -49,7 +49,7 @@ from hive.protocol.reconciliation.slices import Work
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 
-Said = Ids | WantIds | CodedSymbols | WantSymbols | Found | LaidOut | Done
+Outgoing = Ids | WantIds | CodedSymbols | WantSymbols | Found | LaidOut | Done
 
 SYMBOLS_FIRST: Final = 16
 """The fewest coded symbols in the first message. Enough for 8 differences."""
@@ -68,35 +68,35 @@ class WindowsStep:
         config: ReconciliationConfig,
         replica: Replica,
         fetcher: Fetcher,
-        shelves: Offers,
+        offers: Offers,
         org_of: Callable[[PeerId], bytes],
     ) -> None:
         self._config = config
         self._replica = replica
         self._fetcher = fetcher
-        self._offers = shelves
+        self._offers = offers
         self._org_of = org_of
         self._open: list[Session] = []
         self.refused_count = 0
 
     # The initiator.
 
-    def start(self, session: Session, toll: Toll) -> Work[list[Said]]:
+    def start(self, session: Session, charge_work: ChargeWork) -> Work[list[Outgoing]]:
         """Starts the next window. Returns no message if none is left or there is no room."""
         session.window = None
         while session.dirty and self._has_room(session):
             window = self._next_window(session)
-            said = yield from self._begin(session, window, toll)
-            if said:
+            replies = yield from self._begin(session, window, charge_work)
+            if replies:
                 session.window = window
                 session.awaiting += 1
-                return said
+                return replies
         session.dirty.clear()
         return []
 
     def on_want_symbols(
-        self, session: Session, message: WantSymbols, toll: Toll
-    ) -> Work[list[Said]]:
+        self, session: Session, message: WantSymbols, charge_work: ChargeWork
+    ) -> Work[list[Outgoing]]:
         """Sends more symbols, or switches to a list once that is cheaper."""
         window = self._window(session, message.namespace)
         if window is None or not len(window.symbols) or message.first != len(window.symbols):
@@ -106,13 +106,13 @@ class WindowsStep:
         more = sent + (sent if is_small else sent // self._config.symbols_growth)
         if more * SYMBOL_BYTES > self._list_bytes(window) or more > self._config.symbols_max:
             return self._switch_to_list(session, window)
-        if not (yield from code(window, more, self._replica.digests.slice, toll)):
+        if not (yield from code(window, more, self._replica.digests.slice, charge_work)):
             return []
         return [self._coded(session, window, sent)]
 
     def on_found(
-        self, session: Session, message: Found, toll: Toll, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+        self, session: Session, message: Found, charge_work: ChargeWork, now_us: MonotonicUs
+    ) -> Work[list[Outgoing]]:
         """Offers what the peer lacks, queues its offer for pulling, and starts the next window."""
         window = self._window(session, message.namespace)
         if window is None or window.elements is None:
@@ -122,25 +122,25 @@ class WindowsStep:
         if not session.is_own:
             session.window = None
             return [LaidOut(session.id, message.namespace, count)]
-        said: list[Said] = [LaidOut(session.id, message.namespace, count)] if count else []
+        replies: list[Outgoing] = [LaidOut(session.id, message.namespace, count)] if count else []
         session.awaiting -= 1
-        return said + (yield from self.start(session, toll))
+        return replies + (yield from self.start(session, charge_work))
 
     def on_laid_out(
-        self, session: Session, message: LaidOut, toll: Toll, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+        self, session: Session, message: LaidOut, charge_work: ChargeWork, now_us: MonotonicUs
+    ) -> Work[list[Outgoing]]:
         """Queues the peer's offer for pulling. For the initiator, this ends the window."""
         self._queue_pull(session, message.namespace, message.count, now_us)
         if not session.is_own or self._window(session, message.namespace) is None:
             return []
         session.awaiting -= 1
-        return (yield from self.start(session, toll))
+        return (yield from self.start(session, charge_work))
 
     # Both roles.
 
     def on_ids(
-        self, session: Session, message: Ids, toll: Toll, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+        self, session: Session, message: Ids, charge_work: ChargeWork, now_us: MonotonicUs
+    ) -> Work[list[Outgoing]]:
         """Collects a page of the peer's list, and replies with `Found` after the last."""
         is_new = bool(message.numbers) and not session.is_own
         window = (
@@ -155,23 +155,25 @@ class WindowsStep:
             return [Done(session.id)]
         if not message.is_last:
             return []
-        own = yield from self._read(session, window, toll)
+        own = yield from self._read(session, window, charge_work)
         if own is None:
             return [Done(session.id)]
         return [self._found(session, window, own, window.listed, now_us, is_listed=True)]
 
     # The responder.
 
-    def on_want_ids(self, session: Session, message: WantIds, toll: Toll) -> Work[list[Said]]:
+    def on_want_ids(
+        self, session: Session, message: WantIds, charge_work: ChargeWork
+    ) -> Work[list[Outgoing]]:
         """Replies with the session ids of this node's deltas in the buckets."""
         window = self._open_window(session, message)
-        if window is None or (yield from self._read(session, window, toll)) is None:
+        if window is None or (yield from self._read(session, window, charge_work)) is None:
             return [Done(session.id)]
         return list(self._pages(session, window))
 
     def on_symbols(
-        self, session: Session, message: CodedSymbols, toll: Toll, now_us: MonotonicUs
-    ) -> Work[list[Said]]:
+        self, session: Session, message: CodedSymbols, charge_work: ChargeWork, now_us: MonotonicUs
+    ) -> Work[list[Outgoing]]:
         """Decodes the symbols received so far, and replies with `Found` or asks for more."""
         window = session.window
         if message.first == 0:
@@ -182,13 +184,13 @@ class WindowsStep:
             return []
         window.heard.extend(unpack_symbols_untrusted(message.symbols))
         count = len(window.heard)
-        if count > self._config.symbols_max or not toll(count):
+        if count > self._config.symbols_max or not charge_work(count):
             return [Done(session.id)]
-        own = yield from self._read(session, window, toll)
+        own = yield from self._read(session, window, charge_work)
         if own is None:
             return [Done(session.id)]
         slice = self._replica.digests.slice
-        if not (yield from code(window, count, slice, toll)):
+        if not (yield from code(window, count, slice, charge_work)):
             return [Done(session.id)]
         shown, is_whole = peel(window.symbols.without(window.heard))
         slice.spend(count)
@@ -240,20 +242,22 @@ class WindowsStep:
             sum(max(1, abs(each.own_count - each.their_count)) for each in taken),
         )
 
-    def _begin(self, session: Session, window: Window, toll: Toll) -> Work[list[Said]]:
-        if (yield from self._read(session, window, toll)) is None:
+    def _begin(
+        self, session: Session, window: Window, charge_work: ChargeWork
+    ) -> Work[list[Outgoing]]:
+        if (yield from self._read(session, window, charge_work)) is None:
             return []
         first = max(SYMBOLS_FIRST, window.differences_min * 3 // 2)
         if 2 * first * SYMBOL_BYTES >= self._list_bytes(window) or first > self._config.symbols_max:
             return self._switch_to_list(session, window)
-        if not (yield from code(window, first, self._replica.digests.slice, toll)):
+        if not (yield from code(window, first, self._replica.digests.slice, charge_work)):
             return []
         return [self._coded(session, window, 0)]
 
     def _list_bytes(self, window: Window) -> int:
         return SHORT_BYTES * min(window.own_count, window.their_count)
 
-    def _switch_to_list(self, session: Session, window: Window) -> list[Said]:
+    def _switch_to_list(self, session: Session, window: Window) -> list[Outgoing]:
         """Switches to a list of ids, which the side with fewer deltas sends."""
         if window.own_count <= window.their_count:
             return list(self._pages(session, window))
@@ -296,14 +300,16 @@ class WindowsStep:
             session.window = Window(message.namespace, message.level, numbers)
         return session.window
 
-    def _read(self, session: Session, window: Window, toll: Toll) -> Work[Elements | None]:
+    def _read(
+        self, session: Session, window: Window, charge_work: ChargeWork
+    ) -> Work[Elements | None]:
         if window.elements is None:
             window.elements = yield from read(
                 self._replica.reader,
                 window,
                 session.key,
                 self._replica.digests.slice,
-                toll,
+                charge_work,
                 self._config.elements_max,
             )
         return window.elements

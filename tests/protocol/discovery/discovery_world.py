@@ -214,11 +214,11 @@ class World(QueueHarness[Resident]):
         assert began == 0
         self._token += 1
         self.tell(resident, LookupRequested(Token(self._token), target))
-        (errand,) = resident.machine._queries._queries.values()
+        (query,) = resident.machine._queries._queries.values()
         while self._token not in self.finished:
             self._step()
         del self.finished[self._token]
-        return [contact.peer for contact in errand.lookup._responders()]
+        return [contact.peer for contact in query.lookup._responders()]
 
     def read(self, resident: Resident, key: bytes) -> tuple[RecordFound, int]:
         effect, took_us = self._command(resident, lambda t: RecordRequested(t, key))

@@ -145,7 +145,7 @@ def test_sybils_around_a_key_block_under_one_percent_of_reads(size: int, org_cou
 def test_without_region_and_diversity_rules_sybils_block_most_reads(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(Queries, "_thoroughness", lambda self, wish: None)
+    monkeypatch.setattr(Queries, "_thoroughness", lambda self, spec: None)
     world = World(62)
     assert share_read(world, world.settle(300), 150, 75) <= 0.1
 

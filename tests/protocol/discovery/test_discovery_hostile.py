@@ -309,12 +309,12 @@ def test_a_hostile_page_cannot_push_the_skip_fields_out_of_range() -> None:
     """A request for pointers only sets `skip_records` to its maximum; a liar still
     adds a record.
     """
-    asked = Querying(errand=1, pointers_wanted=40, skip_records=SKIP_MAX, skip_pointers=20)
+    asked = Querying(query_id=1, pointers_wanted=40, skip_records=SKIP_MAX, skip_pointers=20)
     record = SignedRecord(b"body", b"signature")
     lie = Records(7, (record,), (bytes(21),), has_more_records=True, has_more_pointers=True)
     page = asked.next_page(lie, has_news=True)
     assert page is not None
     request = page.request(bytes(20), is_read=True)(8)
     assert decode_message_untrusted(encode_message(request)) == request
-    farthest = Querying(errand=1, pointers_wanted=300, skip_pointers=SKIP_MAX)
+    farthest = Querying(query_id=1, pointers_wanted=300, skip_pointers=SKIP_MAX)
     assert farthest.next_page(lie, has_news=True) is None

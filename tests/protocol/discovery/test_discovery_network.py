@@ -220,7 +220,7 @@ def test_the_first_nodes_record_is_republished_as_the_network_grows(
     is_mutant: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_mutant:
-        monkeypatch.setattr(Publications, "met", lambda *arguments: None)
+        monkeypatch.setattr(Publications, "contacts_changed", lambda *arguments: None)
     world = World(12)
     first, second = (world.add(index) for index in range(2))
     world.acquaint(first, second)

@@ -124,7 +124,7 @@ def test_reads_for_peers_named_by_one_contact_run_two_at_a_time_and_delay_no_oth
     queries, running = newcomer.machine._queries, []
 
     def watch(resident, event):
-        running.append([errand.wish.told_by for errand in queries._queries.values()])
+        running.append([query.spec.told_by for query in queries._queries.values()])
 
     world.liar = watch
     tokens = [Token(1_000 + number) for number in range(8)]
