@@ -81,7 +81,7 @@ async def _forget_key(
 ) -> Forgotten:
     """A key without a memory is no error, so that a retry succeeds."""
     async with call.shared.editing:
-        await call.node.driver.settled()
+        await call.node.driver.wait_for_writes()
         (ids,) = await versions_by_key(call, namespace, [key])
         current = current_of(call, ids)
         if if_version is not None:

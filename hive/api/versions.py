@@ -137,7 +137,7 @@ async def update(
         raise ConfigError("update: nothing to change", hint=f"give new content or one of {fields}")
     named = call.find(id)
     async with call.shared.editing:
-        await call.node.driver.settled()
+        await call.node.driver.wait_for_writes()
         held, memory = await _current(call, named)
         require_authority(call.node, call.chain.leaf, held, "update")
         if if_current and held.delta.id != named.delta.id:

@@ -1,4 +1,4 @@
-"""Both clocks, read together; secret randomness. Nothing below this floor reads either."""
+"""The only source of time and secret randomness. Lower layers get both as arguments."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hive.wire.clock import SECOND_US, MonotonicUs, Now, WallUs
 _SUSPEND_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 JUMP_US: Final = 30 * SECOND_US
-"""More than a busy machine delays a look of every few seconds."""
+"""Longer than a busy machine delays a check that is due every few seconds."""
 
 
 def read() -> Now:
@@ -21,14 +21,13 @@ def read() -> Now:
 
 
 class Watch:
-    """Notices that the machine slept or that its clock was set, where it is asked every few
-    seconds."""
+    """Detects a suspend or a change of the wall clock. Call `has_jumped` every few seconds."""
 
     def __init__(self) -> None:
         self._seen_us = read().wall_us
 
     def has_jumped(self) -> bool:
-        """Whether it is now far from when this was asked last."""
+        """True if the wall clock moved by more than `JUMP_US` since the last call."""
         before_us, self._seen_us = self._seen_us, read().wall_us
         return abs(self._seen_us - before_us) > JUMP_US
 

@@ -1,7 +1,7 @@
-"""What an operator sets. Order: default < `config.toml` in the home < environment < flag.
+"""The node's settings. Precedence: default < `config.toml` < environment < flag.
 
-An environment variable is named `HIVE_` and the field in capitals, e.g. `HIVE_UDP_PORT`. No
-setting removes a check: they are bounds, places and names.
+A setting's environment variable is `HIVE_` plus its name in capitals, such as `HIVE_UDP_PORT`. No
+setting turns off a check.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ from hive.trust.capability import NAME_BYTES_MAX
 PRESETS: Final = ("lan", "internet")
 LEVELS: Final = ("debug", "info", "warning", "error")
 ADDRESSES_MAX: Final = 4
-"""As many as a peer record says."""
+"""The most addresses in a peer record."""
 DAYS_DIGITS_MAX: Final = 5
 DAY_MS: Final = 86_400_000
 CUT_OFF_KEEP_S_MAX: Final = 3_650 * 86_400
 ERASE_WITHIN_S_MAX: Final = 365 * 86_400
 MIB: Final = 1 << 20
 MAP_MIB_MAX: Final = 1 << 24
-"""16 TiB: some machines give a process no more addresses than eight such maps take."""
+"""16 TiB. On some machines, a process's address space holds only eight maps of this size."""
 QUOTAS: Final = (
     "quota_namespace_mib_max",
     "quota_namespace_logs_max",
@@ -224,27 +224,27 @@ class NodeConfig:
 
     @property
     def lives_ms(self) -> dict[str, int]:
-        """How long memories under a prefix live, by prefix."""
-        return _each_once(map(_life_of, self.retention))
+        """The retention period for each prefix."""
+        return _by_prefix(map(_parse_retention, self.retention))
 
     @property
     def residencies(self) -> dict[str, tuple[str, ...]]:
-        """The regions that may hold what lies under a prefix, by prefix."""
-        return _each_once(map(_regions_of, self.residency))
+        """The allowed regions for each prefix."""
+        return _by_prefix(map(_parse_residency, self.residency))
 
     def rules(self) -> CapabilityRules:
-        """The law as this node is given it; raises `ConfigError` where its rules exclude each
+        """The residency and retention settings. Raises `ConfigError` if they contradict each
         other."""
         return CapabilityRules(self.residencies, self.lives_ms)
 
     @property
     def map_bytes_max(self) -> int:
-        """The cap in bytes."""
+        """`map_mib_max` in bytes."""
         return self.map_mib_max * MIB
 
 
-def _each_once(rules: Iterable[tuple[str, T]]) -> dict[str, T]:
-    """The rules by prefix; raises `ConfigError` where two are about one."""
+def _by_prefix(rules: Iterable[tuple[str, T]]) -> dict[str, T]:
+    """The rules by prefix. Raises `ConfigError` if a prefix occurs twice."""
     found: dict[str, T] = {}
     for prefix, rule in rules:
         if prefix in found:
@@ -255,7 +255,7 @@ def _each_once(rules: Iterable[tuple[str, T]]) -> dict[str, T]:
     return found
 
 
-def _life_of(rule: str) -> tuple[str, int]:
+def _parse_retention(rule: str) -> tuple[str, int]:
     prefix, _, days = rule.partition("=")
     is_count = days.isascii() and days.isdigit() and len(days) <= DAYS_DIGITS_MAX
     if not is_namespace(prefix) or not is_count or int(days) < 1:
@@ -265,7 +265,7 @@ def _life_of(rule: str) -> tuple[str, int]:
     return prefix, int(days) * DAY_MS
 
 
-def _regions_of(rule: str) -> tuple[str, tuple[str, ...]]:
+def _parse_residency(rule: str) -> tuple[str, tuple[str, ...]]:
     prefix, _, names = rule.partition("=")
     regions = tuple(sorted(set(names.split("+"))))
     if not is_namespace(prefix) or not all(is_namespace(n) and "/" not in n for n in regions):
@@ -291,12 +291,12 @@ def load(
 
 
 def ssh_agent() -> Path:
-    """Where the ssh-agent of this process's environment listens; raises `CustodyUnavailable`."""
+    """The ssh-agent's socket, from the environment. Raises `CustodyUnavailable`."""
     return outside.from_environment(os.environ)
 
 
 def cache_folder() -> Path:
-    """Where this process's user keeps what can be made again."""
+    """The user's cache directory for hive."""
     return cache_directory(os.environ)
 
 
@@ -309,7 +309,7 @@ def _from_file(path: Path) -> dict[str, Any]:
         raise ConfigError(
             f"{path} cannot be read: {error}", hint="fix the file or restore it from a backup"
         ) from None
-    return {name: _fitting(name, value, str(path)) for name, value in plain.items()}
+    return {name: _typed(name, value, str(path)) for name, value in plain.items()}
 
 
 def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
@@ -318,7 +318,7 @@ def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
         variable = PREFIX + field.name.upper()
         text = environment.get(variable)
         if text is not None:
-            found[field.name] = _fitting(field.name, _parsed(field.name, text), variable)
+            found[field.name] = _typed(field.name, _parsed(field.name, text), variable)
     return found
 
 
@@ -336,7 +336,7 @@ def _parsed(name: str, text: str) -> object:
     return text
 
 
-def _fitting(name: str, value: object, source: str) -> object:
+def _typed(name: str, value: object, source: str) -> object:
     """The value in the field's type, or a `ConfigError` that names field and source."""
     expected = _TYPES.get(name)
     if expected is None:

@@ -39,7 +39,7 @@ from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 
 
 def open_founder(founder: Path, passphrase: Passphrase | None) -> FileKeyring:
-    """The founder's keyring; without a passphrase its unlock file serves."""
+    """The founder's keyring. Without a passphrase, it is opened with its unlock file."""
     found = passphrase or from_unlock_file(founder)
     if found is None:
         raise MissingPassphrase(

@@ -1,8 +1,8 @@
-"""A node's folder: `config.toml`, `keys/`, `store/`, `recall/`, the control socket.
+"""A node's home folder: `config.toml`, `keys/`, `store/`, `recall/` and the control socket.
 
-`initialise` makes one person's federation: a 1-of-1 root, an org, an issuer, a node and an agent,
-all keys in one keyring, so that one laptop needs nobody else. `place` tells whether the store
-still lies where it was written: a copy must not go on with the original's logs.
+`initialise` creates a federation for one machine: a 1-of-1 root, an organisation, an issuer, a node
+and an agent, with all keys in one keyring. `Home.place` detects a copied store, which must not
+append to the original's logs.
 """
 
 from __future__ import annotations
@@ -47,13 +47,12 @@ PLACE_META: Final = "place"
 
 @dataclass(frozen=True, slots=True)
 class Home:
-    """Where things lie in a node's folder."""
+    """The paths in a node's home."""
 
     path: Path
 
     @property
     def config_file(self) -> Path:
-        """Settings."""
         return self.path / CONFIG_FILE
 
     @property
@@ -68,13 +67,13 @@ class Home:
 
     @property
     def replaced_stores(self) -> list[Path]:
-        """What restores moved aside or did not finish: no forget and no end reaches into it."""
+        """Stores left by restores, replaced or unfinished. Forgets and expiry do not reach them."""
         found = (self.path.glob(f"store.{each}*") for each in ("before-", "restored"))
         return sorted(path for paths in found for path in paths)
 
     @property
     def recall(self) -> Path:
-        """Projections; may be deleted, are rebuilt."""
+        """The search index, which is rebuilt if it is deleted."""
         return self.path / "recall"
 
     @property
@@ -84,12 +83,12 @@ class Home:
 
     @property
     def peers(self) -> Path:
-        """Peers of the last run, one address a line; may be deleted or copied elsewhere."""
+        """The addresses of the last run's peers, one per line. It may be deleted or copied."""
         return self.path / "peers"
 
     @property
     def leaf(self) -> Path:
-        """The TLS leaf that the issuer made for the node's record."""
+        """The node's TLS certificate, signed by its issuer."""
         return self.path / "leaf.der"
 
     @property
@@ -99,7 +98,7 @@ class Home:
 
     @property
     def exists(self) -> bool:
-        """Whether a node was made here."""
+        """True if the folder has a settings file."""
         return system.exists(self.config_file)
 
     def settings(self, **flags: object) -> NodeConfig:
@@ -107,7 +106,7 @@ class Home:
         return config.load(self.config_file, flags=flags)
 
     def open_keyring(self, passphrase: Passphrase | None) -> FileKeyring:
-        """The keyring; without a passphrase the unlock file beside the keys serves."""
+        """Opens the keyring with the passphrase, or else with the unlock file beside the keys."""
         require_keyring(self.keys)
         found = passphrase or from_unlock_file(self.keys)
         if found is None:
@@ -120,16 +119,16 @@ class Home:
         return FileKeyring(self.keys, found, clocks.entropy)
 
     def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
-        """The store, held by this process alone; if allowed, one that cannot be written."""
+        """Opens and locks the store. `may_be_read_only` also accepts one that cannot be written."""
         bounds = LmdbStoreConfig(map_bytes_max=settings.map_bytes_max)
         if may_be_read_only and is_read_only(self.store):
             return ReadOnlyStore(self.store, bounds)
         return LmdbStore(self.store, bounds)
 
     def place(self, data: Path | None = None) -> bytes:
-        """What tells this place from a copy: the machine, the file system and the file.
+        """A digest of the machine id and the store file's device and inode, which a copy changes.
 
-        `data` is a file that will be the store's; it keeps its place under another name.
+        `data` is a file that will be renamed to become the store's, which keeps its inode.
         """
         status = (data or self.store / DATA_FILE).stat()
         try:
@@ -142,7 +141,7 @@ class Home:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Made:
-    """What a new home is, for the person who made it."""
+    """A summary of a new home, to show to the user."""
 
     path: Path
     federation: str
@@ -155,7 +154,7 @@ class Made:
 
 
 def require_vacant(path: Path) -> None:
-    """Raises `StateError` where a node lives already, or where only its keys lie."""
+    """Raises `StateError` if the folder is already a home or has a keyring."""
     home = Home(path)
     if home.exists:
         raise StateError(
@@ -171,7 +170,7 @@ def require_vacant(path: Path) -> None:
 
 
 def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
-    """A new private folder with an empty keyring; refuses where one lies already."""
+    """Creates a private folder with an empty keyring. Raises `StateError` if it has one."""
     home = Home(path)
     require_vacant(path)
     try:
@@ -236,7 +235,7 @@ def require_record_name(name: str) -> None:
 
 
 def require_agent_name(name: str) -> None:
-    """The same for an agent, whose name is also that of a key."""
+    """Raises `ConfigError` unless an agent, and so its key, can have this name."""
     require_names(name)
     try:
         check_name(AGENT_PREFIX + name)
@@ -267,7 +266,7 @@ def make_pair(keyring: FileKeyring, name: str, custody: str = "") -> Pair:
 
 
 def require_names(name: str, *namespaces: str) -> None:
-    """Raises `ConfigError` where a name cannot be used."""
+    """Raises `ConfigError` unless each name is a valid namespace."""
     for namespace in (name, *namespaces):
         if not is_namespace(namespace):
             raise ConfigError(f"{namespace!r} is not a valid name", hint=GRAMMAR_HINT)
@@ -334,7 +333,7 @@ def initialise(
 
 
 def make_datagram_key(keyring: FileKeyring) -> bytes:
-    """Makes the X25519 key `datagram` unless it exists; gives the public half."""
+    """Creates the X25519 key `datagram` unless it exists. Returns the public key."""
     if DATAGRAM not in keyring.names():
         keyring.create(DATAGRAM, clocks.entropy(SEED_BYTES), clocks.entropy(SEED_BYTES))
     return datagram_key(keyring.signer(DATAGRAM)).public
@@ -346,14 +345,14 @@ def datagram_key(held: StoredKey) -> DatagramKey:
 
 
 def software_key(held: StoredKey) -> Ed25519Key:
-    """A key whose secret is at hand: TLS and datagrams need it; raises `StateError`."""
+    """The secret key, which TLS and datagrams need. Raises `StateError` if it is in a device."""
     if not isinstance(held.key, Ed25519Key):
         raise StateError("this key is not a software Ed25519 key", hint="generate a new node key")
     return held.key
 
 
 def settle(home: Home, settings: NodeConfig, records: tuple[bytes, ...]) -> None:
-    """Puts the first records into a new store, then writes the settings: the home is made."""
+    """Completes a home: stores its first records, then writes the settings file."""
     with home.open_store(settings) as store:
         store.apply([PutRecord(parse_untrusted(each).id, each) for each in records])
         store.apply([PutMeta(PLACE_META, home.place())])

@@ -1,4 +1,4 @@
-"""Structured log lines on stderr: one JSON object a line, nothing secret in it."""
+"""The node's log: one JSON object per line on stderr, without secrets."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ UPGRADE_HINT: Final = (
     "upgrade the older of the two nodes; upgrade a federation one node at a time, oldest first"
 )
 APART_COUNT_MAX: Final = 1_024
-"""Addresses remembered whose versions do not meet ours."""
+"""The most addresses with an incompatible protocol version that are remembered."""
 _LEVELS = {"debug": 10, "info": 20, "warning": 30, "error": 40}
-_TOLD_APART = ("reason", "peer", "state")
-"""Lines of one event that differ in none of these are repeats."""
+_REPEAT_FIELDS = ("reason", "peer", "state")
+"""Lines with the same event and the same values for these fields count as repeats."""
 
 
 class Log:
-    """Writes what an operator wants to read; repeats within a second are counted, not written."""
+    """Writes log lines. A repeat within the same second is only counted."""
 
     def __init__(self, stream: TextIO | None = None, level: str = "info") -> None:
         self.node = ""
@@ -35,38 +35,41 @@ class Log:
         self._stream = stream or sys.stderr
         self._level = _LEVELS[level]
         self._second = 0
-        self._told: dict[str, None] = {}
+        self._written: dict[str, None] = {}
         self._repeated = 0
-        self._apart_in: BoundedMap[tuple[Address, bool], int] = BoundedMap(APART_COUNT_MAX)
+        self._mismatch_hours: BoundedMap[tuple[Address, bool], int] = BoundedMap(APART_COUNT_MAX)
 
     def write(self, level: str, event: str, **fields: object) -> None:
-        """One line."""
+        """Writes one line, unless it is below the level or a repeat."""
         if _LEVELS[level] < self._level:
             return
         second, microsecond = divmod(clocks.read().wall_us, 1_000_000)
-        key = ":".join([event, *(str(fields.get(name, "")) for name in _TOLD_APART)])
+        key = ":".join([event, *(str(fields.get(name, "")) for name in _REPEAT_FIELDS)])
         if second != self._second:
-            self._second, self._told = second, {}
-        if key in self._told:
+            self._second, self._written = second, {}
+        if key in self._written:
             self._repeated += 1
             return
-        self._told[key] = None
+        self._written[key] = None
         time = f"{datetime.fromtimestamp(second, UTC):%Y-%m-%dT%H:%M:%S}.{microsecond // 1_000:03}Z"
         line = {"time": time, "node": self.node, "level": level, "event": event, **fields}
         line.setdefault("at", second)
         if self._repeated:
             line["repeated_before"] = self._repeated
         self._repeated = 0
-        with contextlib.suppress(OSError):  # a full disk must not end the node that logs to it
+        with contextlib.suppress(OSError):  # a full disk must not stop the node
             print(json.dumps(line, default=str), file=self._stream, flush=True)
 
     def apart(self, apart: VersionsApart) -> None:
-        """A node whose versions do not meet ours: one line an hour, as it may take weeks until all
-        are upgraded; and of strangers' calls, whatever their addresses, one a second."""
+        """Logs a node with no protocol version in common with this one.
+
+        An upgrade may take weeks, so each address is logged once an hour. Incoming calls from any
+        number of addresses give at most one line a second.
+        """
         who, hour = (apart.address, apart.is_our_call), clocks.read().wall_us // HOUR_US
-        if self._apart_in.get(who) == hour:
+        if self._mismatch_hours.get(who) == hour:
             return
-        self._apart_in.put(who, hour)
+        self._mismatch_hours.put(who, hour)
         self.write(
             "warning",
             "versions_apart",
@@ -77,7 +80,7 @@ class Log:
         )
 
     def note(self, news: events.News) -> None:
-        """The line that a piece of news deserves, if any."""
+        """Logs a report of the peer, if it is of a kind that operators need."""
         match news:
             case events.RefusedNews(refusal, sender, delta):
                 level = "info" if refusal.reason.fault.value != "nobody" else "debug"
@@ -107,7 +110,7 @@ class Log:
 
 
 def described(apart: VersionsApart) -> str:
-    """Who speaks which protocol versions."""
+    """The protocol versions of both sides, as a sentence."""
     theirs, ours = _span(apart.theirs), _span(apart.ours)
     return f"{format_address(apart.address)} supports protocol {theirs}, this node supports {ours}"
 

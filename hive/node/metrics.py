@@ -1,4 +1,4 @@
-"""Counters: one an ingress step and reason, one a drop, one a kind of news."""
+"""Counters of refusals, by ingress step and reason, and of the peer's other reports."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ ARRIVAL_COUNT_MAX: Final = 8_192
 
 
 class Metrics:
-    """What happened since this process began."""
+    """Counts since this process started."""
 
     def __init__(self) -> None:
         self.refused: Counter[str] = Counter()
         self.counts: Counter[str] = Counter()
         self.arrivals: deque[tuple[bytes, int]] = deque(maxlen=ARRIVAL_COUNT_MAX)
-        """The newest deltas stored here, and when each was durable: wall microseconds."""
+        """The ids of the newest deltas, each with the wall time in µs at which it was durable."""
 
     def note(self, news: events.News) -> None:
-        """Counts one piece of news."""
+        """Counts one report of the peer."""
         match news:
             case events.RefusedNews():
                 self.refused[news.refusal.reason.code] += news.count
@@ -42,7 +42,7 @@ class Metrics:
                 self.counts["deltas_reconciled"] += news.received
 
     def snapshot(self) -> dict[str, object]:
-        """Every counter; each ingress step is there, also at 0."""
+        """Every counter. Ingress steps and reasons are included even when they are 0."""
         by_step = {str(step): 0 for step in range(14)}
         by_reason = {}
         for code, reason in REASONS.items():

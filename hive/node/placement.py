@@ -1,10 +1,10 @@
-"""Where a new node belongs: checked as people write it, and chosen where nobody says.
+"""Validates a new node's region, zone and cell, and chooses a cell if none is given.
 
-A cell takes 512 members, the dead of the last hours among them. Who invites puts newcomers into
-its own cell while that has room, because whoever is few is best off together; then into further
-cells of the same cluster, by rendezvous hash of the newcomer, so that inviters which know nothing
-of each other fill them alike. What it counts are the node records it knows: those of its whole
-cell, and all that it issued.
+A cell has room for 512 members, including those that died in the last hours. An inviting node puts
+new nodes into its own cell while it has room, because a small federation works best in one cell.
+Then it chooses among further cells of the cluster by rendezvous hashing, so that independent
+inviters fill them evenly. It counts the node records that it knows: those of its cell, and all that
+it issued.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ from hive.wire.ids import digest
 
 ZONE: Final = "zone-1"
 CELL: Final = "cell-1"
-"""A cluster of this name with one cell, until it is full."""
+"""The default: a cluster of this name, with one cell until that is full."""
 NEWCOMERS_MAX: Final = 384
-"""Nodes of a cell from which on nobody is put there who did not ask for it. The rest of its 512
-places is for those, and for first nodes of organisations, which nobody invites."""
+"""The size at which a cell gets no more nodes automatically. The rest of its 512 places is for
+nodes that name the cell, and for organisations' first nodes, which are not invited."""
 FURTHER_CELLS: Final = 8
-"""Cells that a cluster grows beside its first: some 4,000 nodes, the size of a planned cluster."""
+"""The cells that a cluster adds to its first one, for about 4,000 nodes in all."""
 _LETTERS: Final = f"a-z, 0-9, '.', '_' or '-', at most {NAME_BYTES_MAX} characters"
 
 
 def require_place(place: NodePlace) -> None:
-    """Raises `ConfigError` where a region, zone or cell is not written as it must be."""
+    """Raises `ConfigError` for an invalid region, zone or cell name."""
     for what, name in (("region", place.region), ("zone", place.zone)):
         if not is_namespace(name) or "/" in name or len(name) > NAME_BYTES_MAX:
             raise ConfigError(
@@ -51,7 +51,7 @@ def require_region(region: str, allowed: Sequence[str]) -> None:
 
 
 def require_cell(name: str) -> None:
-    """Raises `ConfigError` for what is neither `cluster/cell` nor the name of a cluster."""
+    """Raises `ConfigError` unless the name has the form `cluster/cell` or `cluster`."""
     if not is_namespace(name) or name.count("/") > 1 or len(name) > NAME_BYTES_MAX:
         raise ConfigError(
             f"{name!r} is not a valid cell",
@@ -62,9 +62,9 @@ def require_cell(name: str) -> None:
 def cell_for(
     newcomer: bytes, region: str, near: str, nodes: Iterable[NodeRecord], now_ms: int
 ) -> str:
-    """The cell of a newcomer, by its key's digest; `near` is the cell of who invites it.
+    """The cell for a new node, given its key's digest and the inviting node's cell `near`.
 
-    Raises `ConfigError` where the cluster has no room left that this node knows of.
+    Raises `ConfigError` if all cells of the cluster are known to be full.
     """
     members: dict[str, dict[bytes, None]] = {}
     for node in nodes:

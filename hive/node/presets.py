@@ -1,4 +1,4 @@
-"""The bounds and intervals of every machine, by the network that the operator names."""
+"""Turns the settings, mainly `network`, into the limits and intervals of each state machine."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from hive.transport.stream_config import StreamConfig
 
 
 def peer_config(settings: NodeConfig) -> PeerConfig:
-    """The peer's machines."""
     interest = settings.interest or ("",)
     expiry = ExpiryConfig(cut_off_keep_ms=settings.cut_off_keep_s * 1_000)
     if settings.network == "lan":
@@ -41,7 +40,6 @@ def peer_config(settings: NodeConfig) -> PeerConfig:
 
 
 def quota_config(settings: NodeConfig) -> QuotaConfig:
-    """How much one organisation may take of the store."""
     return QuotaConfig(
         namespace_bytes_max=settings.quota_namespace_mib_max * MIB,
         namespace_logs_max=settings.quota_namespace_logs_max,
@@ -52,16 +50,13 @@ def quota_config(settings: NodeConfig) -> QuotaConfig:
 
 
 def stream_config(settings: NodeConfig) -> StreamConfig:
-    """TLS streams."""
     return StreamConfig.for_lan() if settings.network == "lan" else StreamConfig.for_internet()
 
 
 def link_config(settings: NodeConfig) -> LinkConfig:
-    """Links, and when they rest."""
     return LinkConfig.for_lan() if settings.network == "lan" else LinkConfig.for_internet()
 
 
 def datagram_config(settings: NodeConfig) -> DatagramConfig:
-    """Sealed datagrams."""
     is_lan = settings.network == "lan"
     return DatagramConfig.for_lan() if is_lan else DatagramConfig.for_internet()

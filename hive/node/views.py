@@ -42,15 +42,15 @@ from hive.wire.schema import Record
 View = dict[str, Any]
 
 PAGE_COUNT: Final = 1_024
-"""Deltas of a log that are read at once."""
+"""Deltas read from a log at once."""
 TAIL_COUNT: Final = 16
-"""The same where only its newest may be wanted."""
+"""Deltas read at once from the end of a log."""
 LINE_TEXT_MAX: Final = 200
-"""Characters of a text in a line of a log."""
+"""Characters of a memory's text that `hive log` shows."""
 
 
 def body_of(delta: Delta) -> Body | None:
-    """The decoded body; None where it is missing, forgotten, damaged or means nothing."""
+    """The decoded body; None if it is missing, forgotten, damaged or malformed."""
     if not delta.body or is_damaged(delta):
         return None
     try:
@@ -60,13 +60,13 @@ def body_of(delta: Delta) -> Body | None:
 
 
 def is_damaged(delta: Delta) -> bool:
-    """Whether the disk gave another body than was written: not its author's word any more."""
+    """True if the stored bytes no longer match the delta's id or its body's commitment."""
     fits = not delta.body or commitment_of(delta.body) == delta.header.commitment
     return not (fits and delta.is_its_own)
 
 
 def text_of(delta: Delta) -> str:
-    """The text of a memory; "" for what has none."""
+    """The text of a memory; "" for any other delta."""
     content = content_in(delta)
     return content.text if content else ""
 
@@ -84,27 +84,24 @@ def content_digests(reader: StoreReader, author: Inception, namespace: str) -> l
 
 
 def content_digest(text: str, tags: Sequence[str]) -> str:
-    """The SHA-256, in hex, of a text and its tags; that of the text alone where it has none."""
+    """The hex SHA-256 of a text and its tags, or of the text alone if there are no tags."""
     content = "\0" + json.dumps((text, *tags)) if tags else text
     return hashlib.sha256(content.encode("utf-8")).hexdigest()
 
 
 def log_of(reader: StoreReader, head: Head) -> Iterator[Held]:
-    """All that is held of a log, page by page."""
+    """Every stored delta of a log, read in pages."""
     for first in range(1, head.sequence + 1, PAGE_COUNT):
         yield from reader.chain_slice(head.chain, first, PAGE_COUNT)
 
 
 def absent_count(reader: StoreReader, ids: Iterable[DeltaId]) -> int:
-    """How many of these are not held, not even as a void."""
+    """How many of these deltas are not stored. A void header counts as stored."""
     return sum(not reader.has(id) for id in ids)
 
 
 def authors(trust: TrustState, name: str) -> frozenset[Inception]:
-    """Every agent of this name, of whatever organisation, or the one whose inception it is in hex.
-
-    Raises `NotFound` where nobody is.
-    """
+    """The agents of any organisation with this name or hex inception. Raises `NotFound`."""
     agents = (signed.record for signed in trust.named(name, clocks.read().wall_us // 1_000))
     found = {each.inception for each in agents if isinstance(each, AgentRecord)}
     if not found:
@@ -122,7 +119,10 @@ def newest(
     count: int,
     before: Held | None = None,
 ) -> list[Held]:
-    """The newest deltas of all logs, or the newest before one; newest first. Reads few others."""
+    """The newest `count` deltas, optionally older than `before`, newest first.
+
+    It reads only the ends of the logs.
+    """
     names = [n for n in reader.namespaces() if namespace is None or covers_namespace(namespace, n)]
     return newest_in(reader, names, wanted, count, before)
 
@@ -152,15 +152,15 @@ def newest_in(
 
 
 def _moment(held: Held) -> tuple[int, DeltaId]:
-    """Where it stands among all."""
+    """The sort key of a delta."""
     return held.delta.header.hlc, held.delta.id
 
 
 def _last_before(reader: StoreReader, head: Head, before: Held) -> int:
-    """The last position of a log that is older; stamps rise along it."""
+    """The last sequence number in a log that is older than `before`, by binary search."""
 
     def is_older(sequence: int) -> bool:
-        page = reader.chain_slice(head.chain, sequence, TAIL_COUNT)  # a disk may have changed some
+        page = reader.chain_slice(head.chain, sequence, TAIL_COUNT)  # damaged ones are skipped
         return not page or _moment(page[0]) < _moment(before)
 
     positions = range(1, head.sequence + 1)
@@ -168,7 +168,7 @@ def _last_before(reader: StoreReader, head: Head, before: Held) -> int:
 
 
 def _end_of(reader: StoreReader, chain: Digest, last: int, count: int, oldest: int) -> list[Held]:
-    """The end of a log up to a position, as far as it may count."""
+    """The deltas up to sequence `last`, read backwards until `count` or the time `oldest`."""
     found: list[Held] = []
     while last > 0 and len(found) < count:
         first = max(1, last - TAIL_COUNT + 1)
@@ -187,23 +187,23 @@ class Expiries(Protocol):
 
 
 def has_ended(expiry: Expiries, header: Header) -> bool:
-    """Whether reads leave a delta out. An expiry hides it even while its removal has to wait."""
+    """True if reads must hide a delta, even if the removal of its body has to wait."""
     return expiry.has_ended(header) or has_expired(header, clocks.read().wall_us // 1_000)
 
 
 def as_of_now(expiry: Expiries, held: Held) -> Held:
-    """A delta whose life is over has no body, also where the sweep is still to come."""
+    """The delta without its body if it has expired, even before the sweep removes the body."""
     is_over = held.delta.body and has_ended(expiry, held.delta.header)
     return replace(held, delta=replace(held.delta, body=b"")) if is_over else held
 
 
 def admitted_at_ms(delta: Delta) -> int:
-    """When the admitting node says that it admitted the delta."""
+    """The time in the writer node's receipt; 0 without a receipt."""
     return parse_receipt_untrusted(delta.receipt).receipt.admitted_at_ms if delta.receipt else 0
 
 
 def provenance(core: Core, delta: Delta) -> View:
-    """Who said it, through which node, and the verified chain up to the root."""
+    """The author, the writer node and the author's verified chain up to the root."""
     leaf = core.trust.chain_of(RecordId(delta.header.leaf))
     proof = parse_receipt_untrusted(delta.receipt) if delta.receipt else None
     node_record = RecordId(proof.receipt.node_record) if proof else None
@@ -245,7 +245,7 @@ def record_view(signed: Signed[Record]) -> View:
 
 
 def held_view(core: Core, held: Held) -> View:
-    """A held delta with all that is known of it."""
+    """A stored delta with its body, state and provenance."""
     delta, header = held.delta, held.delta.header
     body = body_of(delta)
     return {
@@ -296,12 +296,12 @@ def _authorisation(core: Core, delta: Delta) -> View:
 
 
 def forgotten_by(reader: StoreReader, held: Held) -> list[str]:
-    """The deltas that took one back: each says who did, when and why."""
+    """The ids of the forgets that erased a delta."""
     return [each.forgetting.hex() for each in binding_forgets(reader, held.delta)]
 
 
 def state_of(core: Core, held: Held) -> str:
-    """The state of a delta; of a live one without a body, whether it ended or is missing."""
+    """The state to show. A live delta without a body is `expired` or `missing`."""
     if is_damaged(held.delta):
         return "damaged"
     if held.state is not State.LIVE or held.delta.body:

@@ -64,7 +64,7 @@ def test_two_organisations_agree_and_cannot_rewrite_each_other(tmp_path):
             assert not objects(await acme.call("kg_query", entity="alice", as_of=then))
             (forget,) = (await bell.call("forget", ids=[last]))["forgets"]
             await until(lambda: acme.holds(forget["id"]), "acme has bell's forget")
-            await acme.node.driver.settled()
+            await acme.node.driver.wait_for_writes()
             await acme.node.graph.scrub()
             content = b"".join(path.read_bytes() for path in acme.node.home.graph.iterdir())
             assert (b"mallory" in content, b"secret-patent" in content) == (True, False)

@@ -107,7 +107,7 @@ async def cut_off_restore(
     call.agent = find_agent(call.node, agent)
     run = Restoration(call)
     async with call.shared.editing:
-        await call.node.driver.settled()
+        await call.node.driver.wait_for_writes()
         selected, more = await _select(call, ids, prefix, author, all, with_restored=False)
         selected = with_targets(call, selected)
         try:

@@ -66,7 +66,7 @@ class Batch:
             if self._once:
                 await locks.enter_async_context(call.shared.locks.of(log))
             if has_keys or self._once:
-                await call.node.driver.settled()
+                await call.node.driver.wait_for_writes()
             if has_keys:
                 await self._apply_keys(puts)
             if self._once and (unkeyed := [put for put in puts if put.content.key is None]):

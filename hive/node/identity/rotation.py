@@ -184,7 +184,7 @@ async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> Collect
         agent = cast("Signed[AgentRecord]", new)
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)
     collected = await node.head_collector.collect(new.record, ROTATED)
-    await node.driver.settled()
+    await node.driver.wait_for_writes()
     seal = seal_of(node.store, heads_signed_by(node.store, new.record), collected)
     now_ms = clocks.read().wall_us // 1_000
     make = partial(end_of_former, new=new.record, seal=seal, now_ms=now_ms)

@@ -74,7 +74,7 @@ class Listener:
                 driver.issuers_changed = self._issuers_changed
                 await node.addresses.tell(driver.ask)
                 for carrier in carriers:
-                    nursery.start_soon(datagrams.receive, carrier, interfaces, driver.attend)
+                    nursery.start_soon(datagrams.receive, carrier, interfaces, driver.post_and_run)
                     nursery.start_soon(datagrams.flush, carrier)
                 nursery.start_soon(self._maintain, links)
                 nursery.start_soon(node.copy_watch.run)

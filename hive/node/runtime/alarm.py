@@ -8,8 +8,8 @@ from hive.wire.clock import SECOND_US
 
 
 class Alarm:
-    """Times are those of the monotonic clock. While nobody sleeps it does nothing: whoever goes to
-    sleep has looked for work a moment ago."""
+    """Times are on the monotonic clock. `ring` and `move` do nothing while no task sleeps, so a
+    task must check for work just before it sleeps."""
 
     __slots__ = ("_due_us", "_rung", "_sleep")
 
@@ -20,11 +20,11 @@ class Alarm:
 
     @property
     def has_sleeper(self) -> bool:
-        """Whether the task is within `sleep`."""
+        """True while a task is in `sleep`."""
         return self._sleep is not None
 
     async def sleep(self, due_us: int, now_us: int) -> None:
-        """Until that moment, or the one that it is moved to, or a ring."""
+        """Returns at `due_us`, at the time that `move` sets, or on `ring`."""
         self._due_us, self._sleep = due_us, trio.move_on_at(_in_trio(due_us, now_us))
         self._rung = trio.Event()
         try:
@@ -34,12 +34,12 @@ class Alarm:
             self._sleep = None
 
     def move(self, due_us: int, now_us: int) -> None:
-        """The sleep is to end at another moment."""
+        """Reschedules the end of the sleep."""
         if self._sleep is not None and due_us != self._due_us:
             self._due_us, self._sleep.deadline = due_us, _in_trio(due_us, now_us)
 
     def ring(self) -> None:
-        """The sleep ends now."""
+        """Ends the sleep now."""
         self._rung.set()
 
 

@@ -56,30 +56,31 @@ from hive.wire.ids import PeerId
 
 QUEUE_COUNT_MAX: Final = 4_096
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
-"""Frames that wait for the peer; a frame may have megabytes."""
+"""Limits of the inbox, above which streams are not read. One frame may have megabytes."""
 YIELD_EVERY: Final = 32
 YIELD_AFTER_US: Final = 2_000
-"""Events and time in a row before other tasks have their turn: whoever brings a user's command or
-the disk's word waits no longer than that and one event, however many frames of peers wait."""
+"""The events and the time after which the loop yields to other tasks. A command or a commit
+notification waits at most this long plus one event, however many frames are queued."""
 UNSTORED_DELTAS_MAX: Final = 192
-"""Deltas on their way to the disk before further frames wait: three full receipts. More gives
-throughput, and delays own writes by some 10 µs each."""
+"""Uncommitted deltas at which the loop stops taking frames: three full receipts. A higher limit
+gives more throughput, but each delta delays local writes by about 10 µs."""
 VERIFYING_CHECKS_MAX: Final = 1_024
-"""Signatures at the verifiers before further frames wait. Ingress is first in, first out, so a
+"""Unverified signatures at which the loop stops taking frames. Ingress is first in, first out, so a
 backlog must stay in the inbox, where organisations take turns."""
 WAITED_US_PER_SLICE: Final = 8_000
 SLICE_COUNT_MAX: Final = 16
-"""The peer gets one more such slice for each 8 ms that other tasks took, unless a local caller is
+"""The peer gets one more time slice for each 8 ms that other tasks took, unless a local caller is
 active. Otherwise a busy event loop starves it, and its queue outgrows every timeout."""
 YIELD_TICKS: Final = 3
-"""Turns of the others then: the disk's word is heard in one, the answer goes out in the next."""
+"""Scheduler turns in one yield. One receives the commit notification, and the next sends the
+reply."""
 
 
 class WritableStore(StoreReader, Protocol):
     """A store that takes writes from any thread."""
 
     def submit(self, writes: Sequence[Write], done: Callable[[HiveError | None], None]) -> None:
-        """Queues writes that stand or fall together; `done(None)` once they are durable."""
+        """Queues one atomic batch. Calls `done` with None once it is durable, or with the error."""
 
 
 class Driver:
@@ -111,14 +112,14 @@ class Driver:
         origin = partial(origin_of, peer.core)
         self._origin_of_sent = partial(origin, sender_org=peer.core.own.org)
         self.inbox = Inbox(clocks.read, peer.core.budgets.org_of, origin, self._is_paused)
-        self._gated_at_us = self._verifying_count = 0
-        self._precedence = Scheduler()
+        self._checked_at_us = self._verifying_count = 0
+        self._scheduler = Scheduler()
         self._alarm = Alarm()
         self._pushes = PushBatcher(self._send_frame)
-        self._is_at_work = False
-        self._defect: Exception | None = None
+        self._is_handling = False
+        self._fatal_error: Exception | None = None
         self._readers: dict[PeerId, trio.Event] = {}
-        self._requests: dict[ev.RequestId, _Waiting] = {}
+        self._requests: dict[ev.RequestId, _Request] = {}
         self._last_request = 0
         self._unstored_count = 0
         self._nursery: trio.Nursery | None = None
@@ -129,85 +130,88 @@ class Driver:
     def post(self, event: ev.Event) -> None:
         """Queues an event for the peer."""
         self.inbox.put(event)
-        if not self._is_at_work:
+        if not self._is_handling:
             self._alarm.ring()
 
-    def attend(self, bring: Callable[[], None]) -> None:
-        """Calls `bring`, which posts events. If the loop sleeps, handles them in the calling task,
+    def post_and_run(self, post_events: Callable[[], None]) -> None:
+        """Calls `post_events`. If the loop is asleep, this task then handles the events itself,
         because waking the loop costs as much as a small event."""
-        if not self._alarm.has_sleeper or self._defect:
-            bring()
+        if not self._alarm.has_sleeper or self._fatal_error:
+            post_events()
             return
-        self._is_at_work = True
+        self._is_handling = True
         try:
-            bring()
+            post_events()
             now = self._work()
-            self._let_in()
-        except Exception as defect:  # noqa: BLE001 (the loop raises it; a caller might carry on)
-            self._defect = defect
+            self._resume_readers()
+        except Exception as error:  # noqa: BLE001 (the loop raises it; a caller might carry on)
+            self._fatal_error = error
             self._alarm.ring()
             return
         finally:
-            self._is_at_work = False
+            self._is_handling = False
         if self.inbox.has_next():
             self._alarm.ring()
         else:
             self._alarm.move(self._due_us(now), now.monotonic_us)
 
     async def has_room(self, sender: PeerId) -> None:
-        """Waits while the queue is full and holds what this sender's stream brought.
+        """Waits while the inbox is full and has frames of this sender.
 
-        So a flood is not read on, and whoever sends little does not wait for it.
+        This stops reading from a peer that floods, but not from one that sends little.
         """
         while self._is_full(1) and self.inbox.has_frames_of(sender):
             await self._readers.setdefault(sender, trio.Event()).wait()
 
     def _is_full(self, part: int) -> bool:
-        """Whether more than all of the queue is taken; with `part` 2 more than half."""
+        """True if the inbox is above its limits divided by `part`."""
         count_max, bytes_max = QUEUE_COUNT_MAX // part, QUEUE_BYTES_MAX // part
         return len(self.inbox) > count_max or self.inbox.bytes_count > bytes_max
 
-    def _let_in(self) -> None:
-        """Readers go on whose own frames are done, and all once half of the queue is."""
+    def _resume_readers(self) -> None:
+        """Resumes the readers whose frames are handled, and all readers once the inbox is half
+        empty."""
         if not self._readers:
             return
-        is_short = not self._is_full(2)
-        done = [each for each in self._readers if is_short or not self.inbox.has_frames_of(each)]
+        is_half_empty = not self._is_full(2)
+        done = [
+            each for each in self._readers if is_half_empty or not self.inbox.has_frames_of(each)
+        ]
         for sender in done:
             self._readers.pop(sender).set()
 
     async def ask(self, command: Command) -> Answer:
-        """Puts a user's command to the peer and waits for the answer.
+        """Sends a command to the peer and waits for the answer.
 
-        A request is under way until the peer answers it, also where nobody waits any more.
+        Cancelling the wait does not cancel the command.
         """
         self._last_request += 1
         request = ev.RequestId(self._last_request)
         if isinstance(command, BackgroundCommand):
-            waiting = self._requests[request] = _Waiting(is_reading=True)
+            waiting = self._requests[request] = _Request(is_background=True)
             if isinstance(command, AwaitDurable):
-                self._precedence.release()
+                self._scheduler.release()
             self.post(ev.Asked(request, command))
             return await waiting.answer()
-        waiting = self._requests[request] = _Waiting(is_reading=False)
+        waiting = self._requests[request] = _Request(is_background=False)
         with self.foreground():
-            self.attend(partial(self.post, ev.Asked(request, command)))
+            self.post_and_run(partial(self.post, ev.Asked(request, command)))
             return await waiting.answer()
 
     def tell(self, command: Command) -> None:
         """Queues a command whose answer nobody needs."""
         self._last_request += 1
-        self.attend(partial(self.post, ev.Asked(ev.RequestId(self._last_request), command)))
+        self.post_and_run(partial(self.post, ev.Asked(ev.RequestId(self._last_request), command)))
 
     @contextmanager
     def foreground(self) -> Iterator[None]:
         """Marks a local request as in progress, so that replication and indexing yield to it."""
-        self._precedence.begin()
+        self._scheduler.begin()
         began_us = clocks.read().monotonic_us
         try:
             yield
         finally:
-            self._precedence.end(began_us, clocks.read().monotonic_us)
+            self._scheduler.end(began_us, clocks.read().monotonic_us)
 
     def report(self, news: ev.News) -> None:
         """Counts and logs a report, and passes it on to the node."""
@@ -218,11 +222,11 @@ class Driver:
     async def _decline(self, job: ev.Evaluate) -> None:
         await self.ask(Evaluated(job.ticket, Findings(reason="unsupported")))
 
-    async def settled(self) -> None:
-        """Waits until all writes that were asked before are answered: they are durable then."""
+    async def wait_for_writes(self) -> None:
+        """Waits until every write that was requested earlier is durable or refused."""
         for waiting in tuple(self._requests.values()):
-            if not waiting.is_reading:
-                await waiting.over()
+            if not waiting.is_background:
+                await waiting.wait()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Drives the peer until cancelled."""
@@ -233,61 +237,63 @@ class Driver:
                 nursery.start_soon(follower.follow, self._is_awaited)
             self.post(Ticked())
             task_status.started()
-            del task_status  # it would keep the starter's nursery
+            del task_status  # it would keep the calling nursery alive
             slice_count = 1
             try:
-                while self._defect is None:
+                while self._fatal_error is None:
                     slice_count = await self._turn(slice_count)
-                raise self._defect
+                raise self._fatal_error
             finally:
                 self._nursery = None
 
     async def _turn(self, slice_count: int) -> int:
-        """Works for so many slices, then yields or sleeps. Returns the next turn's count."""
+        """Works for `slice_count` time slices, then yields or sleeps. Returns the next turn's
+        count."""
         now = self._work(slice_count)
-        self._let_in()
+        self._resume_readers()
         self._tick_due(now)
         now = clocks.read()
-        if not self.inbox.has_next(with_streams=self._takes_frames(now)):
+        if not self.inbox.has_next(with_streams=self._accepts_frames(now)):
             await self._alarm.sleep(self._due_us(now), now.monotonic_us)
             return 1
         for _ in range(YIELD_TICKS):
             await trio.lowlevel.checkpoint()
         resumed_us = clocks.read().monotonic_us
-        if self._precedence.is_claimed(resumed_us):
+        if self._scheduler.is_claimed(resumed_us):
             return 1
         return min(1 + (resumed_us - now.monotonic_us) // WAITED_US_PER_SLICE, SLICE_COUNT_MAX)
 
     def _work(self, slice_count: int = 1) -> Now:
-        """Hands the peer what waits, for so many events or so long; gives the time after that."""
+        """Handles queued events for up to `slice_count` time slices. Returns the time
+        afterwards."""
         now = clocks.read()
         until_us = now.monotonic_us + slice_count * YIELD_AFTER_US
         for _ in range(slice_count * YIELD_EVERY):
-            event = self.inbox.take(with_streams=self._takes_frames(now)) if self.inbox else None
+            event = self.inbox.take(with_streams=self._accepts_frames(now)) if self.inbox else None
             if event is None:
                 break
             self._handle(event, now)
             now = clocks.read()
             if isinstance(event, ev.FrameReceived):
                 size, is_behind = len(event.untrusted_payload), self.indexer.is_behind
-                self._precedence.took_frame(
+                self._scheduler.took_frame(
                     size, now.monotonic_us, is_behind=is_behind, flow=self.inbox.last_flow
                 )
             if now.monotonic_us >= until_us:
                 break
         return now
 
-    def _takes_frames(self, now: Now) -> bool:
-        """Whether disk and verifiers keep up. Also sets the time by which pauses are judged."""
-        self._gated_at_us = now.monotonic_us
+    def _accepts_frames(self, now: Now) -> bool:
+        """False while the disk or the verifiers lag. Also records the time for `_is_paused`."""
+        self._checked_at_us = now.monotonic_us
         has_idle_disk = self._unstored_count < UNSTORED_DELTAS_MAX
         return has_idle_disk and self._verifying_count < VERIFYING_CHECKS_MAX
 
     def _is_paused(self, flow: Flow) -> bool:
-        return self._precedence.resumes_at_us(flow) > self._gated_at_us
+        return self._scheduler.resumes_at_us(flow) > self._checked_at_us
 
     def _is_awaited(self) -> bool:
-        return self._precedence.is_claimed(clocks.read().monotonic_us)
+        return self._scheduler.is_claimed(clocks.read().monotonic_us)
 
     def _tick_due(self, now: Now) -> None:
         now_us = now.monotonic_us
@@ -302,37 +308,43 @@ class Driver:
                 self.datagrams.tick()
 
     def _due_us(self, now: Now) -> int:
-        """When there is something to do even if nothing comes, on the monotonic clock."""
+        """The earliest timer, on the monotonic clock."""
         now_us = now.monotonic_us
         paused = filter(self._is_paused, self.inbox.flows()) if self.inbox else ()
         due_us = earliest(
             self.peer.deadline,
             self._pushes.deadline,
             self.datagrams.deadline if self.datagrams is not None else None,
-            *map(self._precedence.resumes_at_us, paused),
+            *map(self._scheduler.resumes_at_us, paused),
         )
         return now_us + SECOND_US if due_us is None else due_us
 
     def _handle(self, event: ev.Event, now: Now) -> None:
         try:
             effects = self.peer.handle(event, now)
-        except Exception as defect:
-            if not self._outlives(event, defect):
+        except Exception as error:
+            if not self._survives(event, error):
                 raise
             return
         self._perform(effects)
 
-    def _outlives(self, event: ev.Event, defect: Exception) -> bool:
-        """Whether the node goes on: without the word of a peer (P13), or a user's command. Without
-        what it waits for itself, of disk, keys and clock, nothing would be right any more."""
+    def _survives(self, event: ev.Event, error: Exception) -> bool:
+        """Logs an unexpected exception, and returns True if the node can continue without the
+        event.
+
+        It can drop a peer's message (P13) or a command. It cannot drop a result from its disk, keys
+        or clock, because the state machines wait for those.
+        """
         if isinstance(event, ev.Asked):
             waiting = self._requests.pop(event.request, None)
             if waiting is not None:
-                said = f"internal error: {type(defect).__name__}"
-                waiting.fail(HiveError(said, hint="see the node's log, and report this as a bug"))
+                message = f"internal error: {type(error).__name__}"
+                waiting.fail(
+                    HiveError(message, hint="see the node's log, and report this as a bug")
+                )
         elif not isinstance(event, ev.FrameReceived | ev.DatagramOpened | ev.Greeted):
             return False
-        reason = f"{type(defect).__name__}: {defect}"[:200]
+        reason = f"{type(error).__name__}: {error}"[:200]
         self.log.write("error", "event_failed", kind=type(event).__name__, reason=reason)
         self.metrics.counts["events_failed"] += 1
         return True
@@ -347,7 +359,7 @@ class Driver:
             self._perform_one(effect)
 
     def _store(self, effect: ev.Store, rest: Sequence[ev.Effect]) -> None:
-        """Hands writes to the writer thread; what stands behind them waits for the disk."""
+        """Hands writes to the writer thread. The effects in `rest` run after the commit."""
         erased = self._rows_to_erase(effect.writes)
         self._unstored_count += delta_count(effect.writes)
 
@@ -355,7 +367,7 @@ class Driver:
             assert self._token is not None
             stored = partial(self._stored, effect, rest, erased, error)
             try:
-                self._token.run_sync_soon(self.attend, stored)
+                self._token.run_sync_soon(self.post_and_run, stored)
             except trio.RunFinishedError:
                 return
 
@@ -369,7 +381,7 @@ class Driver:
         error: HiveError | None,
     ) -> None:
         self._unstored_count -= delta_count(effect.writes)
-        if self._nursery is None:  # the node has stopped, perhaps its store too
+        if self._nursery is None:  # the node has stopped, and its store may be closed
             return
         if error is not None:
             self.log.write("error", "store_failed", reason=str(error), hint=error.hint)
@@ -382,7 +394,7 @@ class Driver:
         self.post(ev.Stored(effect.token))
 
     def _rows_to_erase(self, writes: Sequence[Write]) -> _Erased | None:
-        """Rows that these writes take out of recall, looked up before they are gone."""
+        """The rows that these writes erase. They are looked up first, while they still exist."""
         if not any(
             isinstance(write, PutForget | DropBody | DropCutOff | Truncate)
             or (isinstance(write, PutDelta) and write.is_repair)
@@ -411,7 +423,7 @@ class Driver:
 
     def _perform_one(self, effect: ev.Effect) -> None:
         match effect:
-            case ev.SendDatagram() | ev.SendFrame():  # nearly all: before every other question
+            case ev.SendDatagram() | ev.SendFrame():  # the most frequent, so tested first
                 self._perform_on_network(effect)
             case Verify():
                 self._verify(effect)
@@ -502,22 +514,22 @@ class Driver:
 
 
 class _Erased(NamedTuple):
-    """Rows that writes erase: those found beforehand, and whatever of theirs lies behind `last`.
+    """The rows that a batch erases: `rows`, and any erased row after `last`.
 
-    What they erase may itself be on its way to the disk, and has no row yet.
+    A batch may erase a delta that is itself not committed yet, and so has no row beforehand.
     """
 
     rows: list[int]
     last: Row
 
 
-class _Waiting:
+class _Request:
     """A request whose answer is awaited."""
 
-    __slots__ = ("_answer", "_event", "is_reading")
+    __slots__ = ("_answer", "_event", "is_background")
 
-    def __init__(self, *, is_reading: bool) -> None:
-        self.is_reading = is_reading
+    def __init__(self, *, is_background: bool) -> None:
+        self.is_background = is_background
         self._event = trio.Event()
         self._answer: Answer | HiveError | None = None
 
@@ -530,8 +542,8 @@ class _Waiting:
         self._answer = error
         self._event.set()
 
-    async def over(self) -> None:
-        """Waits for the answer, whatever it is."""
+    async def wait(self) -> None:
+        """Waits for the answer or the error, and ignores it."""
         await self._event.wait()
 
     async def answer(self) -> Answer:

@@ -34,28 +34,28 @@ from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
 
 OWN_IN_A_ROW: Final = 16
-"""Own events before one from outside has its turn; more delays peers while users write much."""
+"""Local events handled before a peer's gets a turn. More would delay peers during bulk writes."""
 DATAGRAMS_OF_PEER_MAX: Final = 1_024
-"""Opened datagrams of one peer, or greetings of all strangers, that wait; beyond it the oldest is
-dropped, as a network would."""
+"""Queued datagrams of one peer, or greetings of all unknown senders. Above it the oldest is
+dropped."""
 QUESTION_LIFE_US: Final = 2 * SECOND_US
-"""The longest that discovery waits for the answer to one try."""
+"""How long a discovery request stays useful: its sender waits no longer for one attempt."""
 RELAYED_BYTES_MAX: Final = 32 * 1024 * 1024
 RELAYED_FRAME_BYTES_MIN: Final = 16 * 1024
 """A relayed frame counts as at least this size, which limits them to 2,048."""
 
-_Waiting: TypeAlias = tuple[Event, int | None]
-"""With the moment from which it is of no use, on the monotonic clock."""
+_Queued: TypeAlias = tuple[Event, int | None]
+"""An event and the monotonic time at which it becomes stale, if any."""
 _Key: TypeAlias = tuple[PeerId, bytes | None]
 """A sender and the origin of its frames, or None for its datagrams."""
-_STRANGERS: Final[_Key] = (PeerId(b""), None)
+_UNKNOWN_SENDERS: Final[_Key] = (PeerId(b""), None)
 
 
 @dataclass(slots=True, eq=False)
 class _Lane:
     key: _Key
     org: bytes
-    events: deque[_Waiting] = field(default_factory=deque)
+    events: deque[_Queued] = field(default_factory=deque)
     barrier_count: int = 0
     """Queued openings and closings of the stream, which no frame may overtake."""
 
@@ -69,7 +69,8 @@ class _Lane:
 
 
 class Inbox:
-    """`bytes_count` is what waiting frames hold; `last_flow` is that of the last frame taken."""
+    """`bytes_count` is the size of the queued frames; `last_flow` is the flow of the last one
+    taken."""
 
     def __init__(
         self,
@@ -82,8 +83,8 @@ class Inbox:
         self._org_of = org_of
         self._origin_of = origin_of
         self._is_paused = is_paused
-        self._own: deque[Event] = deque()
-        self._own_in_a_row = 0
+        self._local: deque[Event] = deque()
+        self._local_in_a_row = 0
         self._lanes: dict[_Key, _Lane] = {}
         self._turns: OrderedDict[tuple[bytes, bool], deque[_Lane]] = OrderedDict()
         self._relayed: dict[_Lane, int] = {}
@@ -94,10 +95,10 @@ class Inbox:
         self.last_flow: Flow = (b"", DIRECT)
 
     def __len__(self) -> int:
-        return len(self._own) + self._lane_count
+        return len(self._local) + self._lane_count
 
     def put(self, event: Event) -> None:
-        """At the end of its queue."""
+        """Appends the event to its lane."""
         match event:
             case DatagramOpened():
                 self._put_datagram((event.sender, None), event)
@@ -106,12 +107,14 @@ class Inbox:
             case StreamOpened() | StreamClosed():
                 self._put_barrier(event)
             case Greeted() if not event.is_called:
-                self._put_datagram(_STRANGERS, event)
+                self._put_datagram(_UNKNOWN_SENDERS, event)
             case _:
-                self._own.append(event)
+                self._local.append(event)
 
     def _put_datagram(self, key: _Key, event: Event) -> None:
-        stale_at = self._read().monotonic_us + QUESTION_LIFE_US if _is_question(event) else None
+        stale_at = (
+            self._read().monotonic_us + QUESTION_LIFE_US if _is_discovery_request(event) else None
+        )
         lane = self._append(key, event, stale_at)
         if len(lane.events) > DATAGRAMS_OF_PEER_MAX:
             self._removed(lane, lane.events.popleft())
@@ -162,7 +165,7 @@ class Inbox:
         self.bytes_count += _frame_bytes(event)
         return lane
 
-    def _removed(self, lane: _Lane, waiting: _Waiting) -> _Waiting:
+    def _removed(self, lane: _Lane, waiting: _Queued) -> _Queued:
         event = waiting[0]
         self._lane_count -= 1
         self.bytes_count -= _frame_bytes(event)
@@ -180,7 +183,7 @@ class Inbox:
         return waiting
 
     def has_frames_of(self, sender: PeerId) -> bool:
-        """Whether something waits that a peer's stream brought, apart from relayed deltas."""
+        """True if the sender's stream lane is not empty. Relayed deltas do not count."""
         return (sender, DIRECT) in self._lanes
 
     def flows(self) -> list[Flow]:
@@ -188,23 +191,23 @@ class Inbox:
         return [flow for lane in self._lanes.values() if (flow := lane.flow)]
 
     def has_next(self, *, with_streams: bool = True) -> bool:
-        """Whether `take` has something to look at."""
-        return bool(self._own) or self._lane(with_streams) is not None
+        """True if an event is ready. `take` may still drop it as stale."""
+        return bool(self._local) or self._lane(with_streams) is not None
 
     def take(self, *, with_streams: bool = True) -> Event | None:
-        """The next event, unless told also of what streams brought; None where none waits."""
+        """The next event, or None. `with_streams=False` leaves the streams' lanes queued."""
         lane = self._lane(with_streams)
-        if self._own and (self._own_in_a_row < OWN_IN_A_ROW or lane is None):
-            self._own_in_a_row += 1
-            return self._own.popleft()
-        self._own_in_a_row = 0
+        if self._local and (self._local_in_a_row < OWN_IN_A_ROW or lane is None):
+            self._local_in_a_row += 1
+            return self._local.popleft()
+        self._local_in_a_row = 0
         while lane is not None:
-            event, stale_at = self._from(lane)
+            event, stale_at = self._pop(lane)
             if stale_at is None or self._read().monotonic_us < stale_at:
                 return event
             self.dropped_count += 1
             lane = self._lane(with_streams)
-        return self._own.popleft() if self._own else None
+        return self._local.popleft() if self._local else None
 
     def _lane(self, with_streams: bool) -> _Lane | None:
         """The lane whose turn it is."""
@@ -214,7 +217,7 @@ class Inbox:
                     return lane
         return None
 
-    def _from(self, lane: _Lane) -> _Waiting:
+    def _pop(self, lane: _Lane) -> _Queued:
         group = lane.group
         self._turns.move_to_end(group)
         if len(lane.events) > 1:
@@ -232,7 +235,7 @@ def _frame_bytes(event: Event) -> int:
     return len(event.untrusted_payload) if isinstance(event, FrameReceived) else 0
 
 
-def _is_question(event: Event) -> bool:
+def _is_discovery_request(event: Event) -> bool:
     if not isinstance(event, DatagramOpened) or event.kind not in (DISCOVERY, SCOPED_DISCOVERY):
         return False
     return is_request_untrusted(event.untrusted_payload)

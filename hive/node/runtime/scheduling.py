@@ -16,28 +16,28 @@ Flow: TypeAlias = tuple[bytes, bytes]
 
 _ANONYMOUS: Final[Flow] = (b"", b"")
 SHARERS_MAX: Final = 4
-"""The most by which other flows multiply a pause."""
+"""The largest factor by which competing flows lengthen a pause."""
 FRAME_US: Final = 100
-"""What the smallest frame may cause; each byte counts as 1 µs more."""
+"""The estimated cost of the smallest frame. Each byte adds 1 µs."""
 PAUSE_SHARE: Final = 9
-"""A pause is so many times what the frame may cause: a tenth of the time is left to peers."""
+"""The pause as a multiple of the frame's estimated cost, which leaves peers a tenth of the time."""
 PAUSE_US_MAX: Final = 50 * MILLISECOND_US
 BEHIND_MULTIPLE: Final = 4
 BULK_BYTES: Final = 2_048
-"""While the indexes lag, pauses after frames from this size on are so many times as long: what is
-let in must be indexed too."""
+"""While the index lags, the pause after a frame of at least this size is `BEHIND_MULTIPLE` times as
+long, because its deltas must be indexed too."""
 BETWEEN_US: Final = 2 * MILLISECOND_US
-"""Whoever was answered may ask again within so long, and keeps its place."""
+"""Pauses continue this long after a reply, because the caller may send its next request."""
 BETWEEN_MULTIPLE: Final = 3
 BETWEEN_US_MAX: Final = 20 * MILLISECOND_US
-"""Or within so many times what its answer took, up to this: where the machine is slow or busy, so
-is the program that asks, and frames taken meanwhile would make it later still."""
+"""That time grows to `BETWEEN_MULTIPLE` times the last request's duration, up to this limit. On a
+slow or busy machine the caller is slow too, and frames would delay it further."""
 LATELY_US: Final = 100 * MILLISECOND_US
-"""Indexes give way to whoever was answered within so long: once begun, their steps take long."""
+"""Indexing yields for this long after a reply, because its steps cannot be interrupted."""
 
 
 class Scheduler:
-    """Who waits, and from when on a frame may be taken."""
+    """Tracks local requests, and decides when each flow's next frame may be taken."""
 
     def __init__(self) -> None:
         self._waiting_count = 0
@@ -46,11 +46,11 @@ class Scheduler:
         self._kept_until_us = 0
 
     def begin(self) -> None:
-        """Somebody here waits for an answer."""
+        """A local request has started."""
         self._waiting_count += 1
 
     def end(self, asked_at_us: int, now_us: int) -> None:
-        """Somebody was answered, or no longer waits."""
+        """A local request was answered or cancelled."""
         self._waiting_count -= 1
         self._answered_at_us = now_us
         between_us = min(BETWEEN_MULTIPLE * (now_us - asked_at_us), BETWEEN_US_MAX)
@@ -62,13 +62,13 @@ class Scheduler:
         self._kept_until_us = 0
 
     def is_claimed(self, now_us: int) -> bool:
-        """Whether somebody waits, or did lately."""
+        """True during a local request and for `LATELY_US` after it."""
         return self._waiting_count > 0 or now_us - self._answered_at_us < LATELY_US
 
     def took_frame(
         self, size: int, now_us: int, *, is_behind: bool = False, flow: Flow = _ANONYMOUS
     ) -> None:
-        """A frame of so many bytes was taken; `is_behind`: the indexes lag."""
+        """Starts the pause after a frame of `size` bytes. `is_behind` says that the index lags."""
         self._pauses = {each: at for each, at in self._pauses.items() if at > now_us}
         pause_us = min(PAUSE_US_MAX, PAUSE_SHARE * (FRAME_US + size))
         if size >= BULK_BYTES:
@@ -78,11 +78,11 @@ class Scheduler:
         self._pauses[flow] = now_us + pause_us
 
     def resumes_at_us(self, flow: Flow) -> int:
-        """From when on the next frame of a flow may be taken, on the monotonic clock."""
+        """The monotonic time from which the flow's next frame may be taken."""
         until_us = self._pauses.get(flow, 0)
         return until_us if self._waiting_count else min(until_us, self._kept_until_us)
 
     @property
     def frames_at_us(self) -> int:
-        """From when on no flow is paused."""
+        """The monotonic time at which the last pause ends."""
         return max(map(self.resumes_at_us, self._pauses), default=0)

@@ -50,7 +50,7 @@ class Scrubber:
         self._known = Damage()
 
     def request(self, id: bytes = b"") -> None:
-        """A read met damage, in this delta if that is known."""
+        """Schedules a scan because a read found damage. `id` is the damaged delta, if known."""
         self._is_requested |= id not in self._known.entries
 
     async def run(self) -> None:

@@ -15,11 +15,11 @@ from hive.protocol.machine import Check
 from hive.trust.keys import signing_bytes, verify_bytes
 
 INLINE_COUNT_MAX: Final = 3
-"""Up to so many checks are made in place; more would make other tasks wait too long."""
+"""The most signatures verified on the event loop. More would delay other tasks too long."""
 
 
 def check_all(checks: Sequence[Check]) -> tuple[bool, ...]:
-    """One verdict a check, in order."""
+    """The result of each check, in order."""
     return tuple(
         [
             verify_bytes(algorithm, public_key, signing_bytes(label, digest), signature)

@@ -321,7 +321,7 @@ def test_a_keyring_thief_cannot_remove_memories_with_an_empty_seal(
             new = thief.next()
             empty = end_of_former(thief.issuer, new, (), clocks.read().wall_us // 1_000)
             assert await one.node.admit([thief.ask(empty)[1]]) == ("admitted",)
-            await one.node.driver.settled()
+            await one.node.driver.wait_for_writes()
             assert one.holds(told["id"])
 
     run(main)

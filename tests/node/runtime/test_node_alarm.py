@@ -1,4 +1,4 @@
-"""A sleep ends when it was last told to, and no ring is lost to a later move."""
+"""A sleep ends at the time that was set last, and rescheduling never cancels a ring."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hive.wire.clock import SECOND_US
     ("moved_to_s", "is_rung", "woke_at_s"),
     [(5, False, 5), (2, False, 2), (9, False, 9), (-1, False, 0), (9, True, 0)],
 )
-def test_a_sleep_ends_where_it_was_moved_to_or_at_a_ring(
+def test_a_sleep_ends_at_its_rescheduled_time_or_on_a_ring(
     moved_to_s: int, is_rung: bool, woke_at_s: int
 ) -> None:
     async def main() -> float:

@@ -1,4 +1,4 @@
-"""Goal: a full, forbidden or damaged disk is said with a hint; what was acknowledged stays."""
+"""A full, read-only or damaged disk gives an error with a hint, and loses no acknowledged write."""
 
 from __future__ import annotations
 
@@ -44,7 +44,9 @@ def fill(client: Client) -> tuple[list[str], HiveError]:
     raise AssertionError("it never filled")
 
 
-def test_a_full_store_refuses_reads_forgets_and_takes_writes_with_a_higher_cap(home: Home) -> None:
+def test_a_full_store_refuses_writes_but_reads_and_forgets_until_its_cap_is_raised(
+    home: Home,
+) -> None:
     write(home.config_file, home.settings(map_mib_max=8))
     with connect(home.path) as hive:
         kept, error = fill(hive)
@@ -74,7 +76,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 def goes_on(client: Client, kept: list[str]) -> None:
-    """The very process that was refused writes again, lost nothing and finds what is new."""
+    """Checks that the same process writes again, has lost nothing and recalls the new memory."""
     told = eventually(lambda: accepted(client, "room again"), "it writes by itself")
     assert told["sequence"] >= len(kept) + 1
     assert all(client.call("show", id=each)["state"] == "live" for each in kept)
@@ -82,7 +84,7 @@ def goes_on(client: Client, kept: list[str]) -> None:
 
 
 def disk_errors(client: Client) -> list[str]:
-    """What doctor says of the disk, where it says that the node refuses writes."""
+    """The remedies that `doctor` gives for writes that the disk refuses."""
     told = client.call("doctor")
     return [
         finding["remedy"]
@@ -106,7 +108,7 @@ def found(client: Client, text: str, id: str) -> bool:
         return False
 
 
-def test_a_disk_full_by_quota_refuses_writes_and_the_running_node_goes_on_with_space(
+def test_a_disk_quota_refuses_writes_and_the_node_resumes_once_there_is_space(
     home: Home, start: Start
 ) -> None:
     process = start(home, file_bytes_max=4 << 20)
@@ -125,7 +127,7 @@ def test_a_disk_full_by_quota_refuses_writes_and_the_running_node_goes_on_with_s
     assert "Traceback" not in process.stderr
 
 
-def test_a_full_file_system_refuses_writes_and_the_running_node_goes_on_with_space(
+def test_a_full_file_system_refuses_writes_and_the_node_resumes_once_there_is_space(
     small_disk: Path, start: Start
 ) -> None:
     initialise(small_disk / "home", listen="127.0.0.1:0")
@@ -148,9 +150,7 @@ def test_a_full_file_system_refuses_writes_and_the_running_node_goes_on_with_spa
         assert all(client.call("show", id=each)["state"] == "live" for each in kept)
 
 
-def test_a_full_map_takes_writes_again_when_something_was_forgotten(
-    home: Home, start: Start
-) -> None:
+def test_a_full_map_accepts_writes_again_after_a_forget(home: Home, start: Start) -> None:
     write(home.config_file, home.settings(map_mib_max=8))
     process = start(home)
     with process.client() as client:
@@ -165,7 +165,7 @@ def test_a_full_map_takes_writes_again_when_something_was_forgotten(
         )
 
 
-def test_a_store_that_cannot_be_made_is_said_with_a_hint(home: Home) -> None:
+def test_a_store_that_cannot_be_created_is_reported_with_a_hint(home: Home) -> None:
     home.store.rename(home.path / "elsewhere")
     home.store.write_text("in the way")
     with pytest.raises(StoreError) as caught:
@@ -173,7 +173,7 @@ def test_a_store_that_cannot_be_made_is_said_with_a_hint(home: Home) -> None:
     assert caught.value.hint
 
 
-def test_a_read_only_file_system_is_named_with_what_to_check(small_disk: Path) -> None:
+def test_a_read_only_file_system_is_reported_with_a_hint(small_disk: Path) -> None:
     initialise(small_disk / "home", listen="127.0.0.1:0")
     subprocess.run(["mount", "-o", "remount,ro", str(small_disk)], check=True)
     with pytest.raises(StoreError) as caught, connect(small_disk / "home") as hive:
@@ -182,7 +182,7 @@ def test_a_read_only_file_system_is_named_with_what_to_check(small_disk: Path) -
 
 
 @pytest.mark.parametrize("damage", ["cut", "noise", "gone"])
-def test_a_damaged_store_is_named_and_never_half_loaded(home: Home, damage: str) -> None:
+def test_a_damaged_store_is_reported_and_never_partly_loaded(home: Home, damage: str) -> None:
     with connect(home.path) as hive:
         hive.remember("otters hold hands")
     data = home.store / "data.mdb"
@@ -198,7 +198,7 @@ def test_a_damaged_store_is_named_and_never_half_loaded(home: Home, damage: str)
 
 
 @pytest.mark.parametrize("content", [b"\xff", b"name = ", b"colour = 1", b"udp_port = 'x'"])
-def test_damaged_settings_are_named(home: Home, content: bytes) -> None:
+def test_damaged_settings_are_reported(home: Home, content: bytes) -> None:
     home.config_file.write_bytes(content)
     with pytest.raises(ConfigError) as caught:
         connect(home.path)
@@ -213,7 +213,7 @@ def test_settings_without_a_federation_are_refused(home: Home) -> None:
     assert caught.value.hint
 
 
-def test_a_damaged_recall_folder_is_rebuilt_by_itself(home: Home) -> None:
+def test_a_damaged_search_index_is_rebuilt_automatically(home: Home) -> None:
     with connect(home.path) as hive:
         written = hive.remember("otters hold hands")["id"]
     for path in (p for p in home.recall.rglob("*") if p.is_file()):
@@ -222,7 +222,7 @@ def test_a_damaged_recall_folder_is_rebuilt_by_itself(home: Home) -> None:
         assert hive.recall("otters")["hits"][0]["id"] == written
 
 
-def test_a_damaged_leaf_is_made_anew(home: Home, start: Start) -> None:
+def test_a_damaged_tls_certificate_is_reissued(home: Home, start: Start) -> None:
     assert start(home).stop() == 0
     good = home.leaf.read_bytes()
     home.leaf.write_bytes(b"noise")
@@ -258,14 +258,14 @@ def test_a_key_file_that_others_may_read_is_refused(home: Home) -> None:
 
 
 @pytest.mark.parametrize("name", ["node.key", "keyring.mark"])
-def test_a_missing_or_damaged_key_file_is_named(home: Home, name: str) -> None:
+def test_a_missing_or_damaged_key_file_is_reported(home: Home, name: str) -> None:
     path = home.keys / name
     path.write_bytes(path.read_bytes()[:100])
     with pytest.raises(HiveError) as damaged:
         connect(home.path)
     assert name in str(damaged.value)
     path.unlink()
-    if name == "keyring.mark":  # any sealed key holds what it said
+    if name == "keyring.mark":  # every sealed key repeats its contents
         connect(home.path).close()
         return
     with pytest.raises(HiveError) as missing:
@@ -273,8 +273,8 @@ def test_a_missing_or_damaged_key_file_is_named(home: Home, name: str) -> None:
     assert missing.value.hint
 
 
-def test_a_key_that_cannot_be_read_for_a_moment_ends_no_running_node(home: Home) -> None:
-    """A running node reads it every two seconds, and whenever anybody attests an issuer."""
+def test_a_briefly_unreadable_key_does_not_stop_a_running_node(home: Home) -> None:
+    """A running node reads its key every two seconds, and whenever an issuer record arrives."""
 
     async def main() -> None:
         async with living(home) as one:
@@ -289,13 +289,13 @@ def test_a_key_that_cannot_be_read_for_a_moment_ends_no_running_node(home: Home)
     run(main)
 
 
-def test_no_home_is_said_with_what_to_do(tmp_path: Path) -> None:
+def test_a_missing_home_is_reported_with_a_hint(tmp_path: Path) -> None:
     with pytest.raises(ConfigError) as caught:
         connect(tmp_path)
     assert "hive init" in caught.value.hint
 
 
-def test_a_recall_on_a_full_disk_is_answered_and_the_node_lives_on(
+def test_recall_works_on_a_full_disk_and_the_node_keeps_running(
     small_disk: Path, start: Start
 ) -> None:
     initialise(small_disk / "home", listen="127.0.0.1:0")
@@ -312,8 +312,8 @@ def test_a_recall_on_a_full_disk_is_answered_and_the_node_lives_on(
     assert "Traceback" not in process.stderr
 
 
-def test_a_memory_of_many_that_the_disk_changed_is_not_answered(home: Home) -> None:
-    """What was written together lies together, and what headers say of bodies is worked out."""
+def test_a_corrupted_memory_of_a_batch_is_not_recalled(home: Home) -> None:
+    """A batch is stored as one run, whose headers' commitments are computed from the bodies."""
     with connect(home.path) as hive:
         hive.remember_many([{"text": f"otter {number} pays 100"} for number in range(9)])
     data = home.store / DATA_FILE
@@ -324,9 +324,7 @@ def test_a_memory_of_many_that_the_disk_changed_is_not_answered(home: Home) -> N
 
 
 @pytest.mark.parametrize("count", [1, 3])
-def test_what_the_disk_changed_is_shown_as_damaged_and_not_as_its_authors_word(
-    home: Home, count: int
-) -> None:
+def test_a_corrupted_memory_is_shown_as_damaged_without_its_text(home: Home, count: int) -> None:
     with connect(home.path) as hive:
         (*_, id) = hive.remember_many([{"text": f"{n} pays 100"} for n in range(count)])
         assert hive.call("show", id=id)["state"] == "live"
@@ -347,7 +345,7 @@ def change_entry(home: Home, row: int) -> None:
 
 
 @pytest.mark.parametrize("was_recalled", [False, True])
-def test_one_entry_that_the_disk_changed_keeps_nothing_else_from_recall(
+def test_one_corrupted_entry_does_not_hide_other_memories_from_recall(
     home: Home, was_recalled: bool
 ) -> None:
     with connect(home.path) as hive:
@@ -366,9 +364,7 @@ def test_one_entry_that_the_disk_changed_keeps_nothing_else_from_recall(
         assert not told["refuses_writes"]
 
 
-def test_who_forgets_an_entry_that_the_disk_changed_ends_no_node(
-    home: Home, tmp_path: Path
-) -> None:
+def test_forgetting_a_corrupted_entry_does_not_stop_the_node(home: Home, tmp_path: Path) -> None:
     other = Home(shutil.copytree(home.path, tmp_path / "other"))
     with connect(home.path) as hive:
         id = hive.remember("the code is 4711")["id"]
@@ -383,7 +379,7 @@ def test_who_forgets_an_entry_that_the_disk_changed_ends_no_node(
 
 
 @pytest.mark.parametrize("name", ["boot", "cuts", "invites", "rotated", "signed-regions"])
-def test_a_note_that_the_disk_changed_is_named_and_never_half_read(home: Home, name: str) -> None:
+def test_corrupted_store_metadata_is_reported_and_never_partly_read(home: Home, name: str) -> None:
     with connect(home.path) as hive:
         hive.remember("otters hold hands")
     with lmdb.open(str(home.store), map_size=1 << 37, max_dbs=32) as env:

@@ -1,7 +1,7 @@
-"""Goal: the driver's loop leaves room for whoever brings a user's command.
+"""The driver's loop leaves time for local commands.
 
-Method: a shipped peer under the shipped driver; the clock moves on with each reading, as if every
-event took a millisecond.
+The tests run the real peer and driver. The clock advances on each reading, as if every event took a
+millisecond.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class SlowClock:
         return self.now
 
 
-def test_a_command_waits_for_a_bounded_time_of_frames_however_many_wait(
+def test_a_command_waits_a_bounded_time_however_many_frames_are_queued(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     resident = InProcessPeer(realm_of(1), 0, "peer-0", issues=True)
@@ -113,7 +113,7 @@ def test_a_busy_event_loop_lengthens_the_peers_turn_unless_a_caller_waits(
     trio.run(main)
 
 
-def test_a_flood_is_not_read_on_and_whoever_sends_little_does_not_wait_for_it() -> None:
+def test_backpressure_stops_a_flooding_stream_but_not_a_quiet_one() -> None:
     resident = InProcessPeer(realm_of(1), 0, "peer-0", issues=True)
     driver = resident.driver
     flooder, honest = PeerId(b"f" * 20), PeerId(b"h" * 20)
@@ -143,8 +143,8 @@ def test_a_flood_is_not_read_on_and_whoever_sends_little_does_not_wait_for_it() 
     trio.run(main)
 
 
-def test_who_receives_a_datagram_lets_readers_go_on_whose_frames_it_did() -> None:
-    """Else they wait for the loop, which sleeps until something is due."""
+def test_handling_events_inline_resumes_the_readers_whose_frames_were_handled() -> None:
+    """Otherwise they would wait for the loop, which sleeps until its next timer."""
     resident = InProcessPeer(realm_of(1), 0, "peer-0", issues=True)
     driver, sender = resident.driver, PeerId(b"f" * 20)
     read_on: list[PeerId] = []
@@ -161,7 +161,7 @@ def test_who_receives_a_datagram_lets_readers_go_on_whose_frames_it_did() -> Non
             nursery.start_soon(read)
             await trio.testing.wait_all_tasks_blocked()
             assert not read_on
-            driver.attend(lambda: None)
+            driver.post_and_run(lambda: None)
             await trio.testing.wait_all_tasks_blocked()
             assert read_on == [sender]
             nursery.cancel_scope.cancel()
@@ -171,7 +171,7 @@ def test_who_receives_a_datagram_lets_readers_go_on_whose_frames_it_did() -> Non
 
 
 class HeldClock:
-    """Stands until moved."""
+    """A clock that advances only on `move`."""
 
     def __init__(self) -> None:
         self.now = clocks.read()
@@ -183,7 +183,7 @@ class HeldClock:
         self.now = Now(MonotonicUs(self.now.monotonic_us + by_us), self.now.wall_us)
 
 
-def test_frames_come_one_by_one_while_somebody_here_waits_and_always_have_a_turn(
+def test_frames_are_paced_but_not_starved_during_a_local_request(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     realm = realm_of(1)
@@ -223,7 +223,7 @@ def test_frames_come_one_by_one_while_somebody_here_waits_and_always_have_a_turn
 
 
 class Flawed:
-    """A peer with a defect: some events end in an error that is nobody's."""
+    """A peer with a bug: some events raise an unexpected exception."""
 
     def __init__(self, peer: Peer) -> None:
         self._peer = peer
@@ -237,7 +237,7 @@ class Flawed:
         return self._peer.handle(event, now)
 
 
-def test_a_defect_that_others_can_trigger_ends_their_event_and_not_the_node() -> None:
+def test_an_exception_caused_by_a_peer_or_caller_drops_only_that_event() -> None:
     realm = realm_of(1)
     resident = InProcessPeer(realm, 0, "peer-0", issues=True)
     driver = resident.driver
@@ -260,7 +260,7 @@ def test_a_defect_that_others_can_trigger_ends_their_event_and_not_the_node() ->
         run(main)
 
 
-def test_whoever_waits_until_all_is_durable_waits_for_those_who_left_and_not_for_ever(
+def test_wait_for_writes_includes_cancelled_requests_and_ends(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     realm = realm_of(1)
@@ -277,7 +277,7 @@ def test_whoever_waits_until_all_is_durable_waits_for_those_who_left_and_not_for
         settled = trio.Event()
 
         async def settle() -> None:
-            await driver.settled()
+            await driver.wait_for_writes()
             settled.set()
 
         async with trio.open_nursery() as nursery:
@@ -303,7 +303,7 @@ def test_whoever_waits_until_all_is_durable_waits_for_those_who_left_and_not_for
 @pytest.mark.parametrize(
     ("took_us", "kept_us"), [(100, BETWEEN_US), (4_000, 12_000), (10**6, BETWEEN_US_MAX)]
 )
-def test_the_slower_an_answer_the_longer_its_asker_keeps_its_place(
+def test_a_slower_request_keeps_frames_paused_longer_after_its_reply(
     took_us: int, kept_us: int
 ) -> None:
     precedence = Scheduler()
@@ -313,7 +313,7 @@ def test_the_slower_an_answer_the_longer_its_asker_keeps_its_place(
     assert precedence.frames_at_us == took_us + kept_us
 
 
-def test_while_indexes_lag_bulk_waits_longer_and_single_deltas_do_not() -> None:
+def test_a_lagging_index_lengthens_the_pause_after_bulk_frames_only() -> None:
     def pause_us(size: int, is_behind: bool) -> int:
         precedence = Scheduler()
         precedence.begin()

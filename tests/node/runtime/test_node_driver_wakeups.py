@@ -24,7 +24,7 @@ def driver():
     trio.run(close)
 
 
-def test_a_defect_in_a_callers_task_stops_the_driver(driver, monkeypatch):
+def test_an_exception_in_a_callers_task_stops_the_driver(driver, monkeypatch):
     async def main():
         async with trio.open_nursery() as nursery:
             nursery.cancel_scope.deadline = trio.current_time() + 60
@@ -32,7 +32,7 @@ def test_a_defect_in_a_callers_task_stops_the_driver(driver, monkeypatch):
             await trio.testing.wait_all_tasks_blocked()
             with monkeypatch.context() as patch:
                 patch.setattr(Peer, "handle", lambda *_: 1 / 0)
-                driver.attend(lambda: driver.post(Stored(0)))
+                driver.post_and_run(lambda: driver.post(Stored(0)))
             returned.append(True)
 
     returned = []

@@ -119,7 +119,7 @@ def test_a_flood_does_not_pile_up_at_the_verifiers(scene, monkeypatch):
     assert len(handled(scene, monkeypatch, flood, is_awaited=False, effects=[verify])) == 2
 
 
-def test_a_relay_is_read_on_and_only_the_flood_that_it_carries_is_dropped(scene):
+def test_a_relay_is_still_read_and_only_the_flood_that_it_carries_is_dropped(scene):
     driver = driver_of(scene)
     flood, honest = (ev.FrameReceived(scene.bell, scene.frames[org, 1]) for org in ("corp", "acme"))
 

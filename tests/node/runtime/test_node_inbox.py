@@ -1,4 +1,4 @@
-"""A flood waits behind itself: own events go first, and every peer has its turn."""
+"""A flood delays only itself: local events go first, and every peer gets its turn."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def drained(inbox: Inbox) -> list[Event]:
     return taken
 
 
-def test_an_honest_peers_frame_waits_for_one_frame_of_a_flooder_and_own_events_for_none() -> None:
+def test_a_flood_delays_an_honest_peer_by_one_frame_and_local_events_not_at_all() -> None:
     inbox = Inbox()
     for number in range(4_000):
         inbox.put(FrameReceived(FLOODER, number.to_bytes(2, "big")))
@@ -46,7 +46,7 @@ def test_an_honest_peers_frame_waits_for_one_frame_of_a_flooder_and_own_events_f
     assert DatagramOpened(HONEST, MEMBERSHIP, b"ping") in first
 
 
-def test_while_the_disk_lags_behind_only_what_streams_brought_waits() -> None:
+def test_only_stream_frames_wait_while_the_disk_lags() -> None:
     inbox = Inbox()
     inbox.put(FrameReceived(FLOODER, b"flood"))
     assert not inbox.has_next(with_streams=False)
@@ -59,7 +59,7 @@ def test_while_the_disk_lags_behind_only_what_streams_brought_waits() -> None:
     assert inbox.take() == FrameReceived(FLOODER, b"flood")
 
 
-def test_own_events_without_end_do_not_starve_peers() -> None:
+def test_endless_local_events_do_not_starve_peers() -> None:
     inbox = Inbox()
     inbox.put(FrameReceived(HONEST, b"honest"))
     for _ in range(1_000):
@@ -69,7 +69,7 @@ def test_own_events_without_end_do_not_starve_peers() -> None:
 
 
 def test_greetings_of_strangers_are_bounded_and_delay_neither_users_nor_peers() -> None:
-    """Each costs its sender two datagrams, and this node the look at a chain."""
+    """A greeting costs its sender two datagrams, and this node the verification of a chain."""
     inbox = Inbox()
     answer = Greeted(b"answer", Endpoint("192.0.2.1", 7), (b"record",), is_called=True)
     inbox.put(answer)
@@ -83,7 +83,7 @@ def test_greetings_of_strangers_are_bounded_and_delay_neither_users_nor_peers() 
     assert FrameReceived(HONEST, b"honest") in first
 
 
-def test_datagrams_of_one_peer_that_wait_are_bounded_and_the_newest_are_kept() -> None:
+def test_queued_datagrams_of_one_peer_are_bounded_and_the_newest_are_kept() -> None:
     inbox = Inbox()
     for number in range(3 * DATAGRAMS_OF_PEER_MAX):
         inbox.put(DatagramOpened(FLOODER, MEMBERSHIP, number.to_bytes(2, "big")))
@@ -93,7 +93,7 @@ def test_datagrams_of_one_peer_that_wait_are_bounded_and_the_newest_are_kept() -
     assert DatagramOpened(HONEST, MEMBERSHIP, b"ping") in [inbox.take(), inbox.take()]
 
 
-def test_a_node_that_is_behind_drops_old_questions_and_nothing_else() -> None:
+def test_an_overloaded_node_drops_only_stale_discovery_requests() -> None:
     now_us = 0
     inbox = Inbox(lambda: Now(now_us, 0))
     old, fresh = (DatagramOpened(HONEST, DISCOVERY, encode_message(Ping(n))) for n in (8, 9))
@@ -110,7 +110,7 @@ def test_a_node_that_is_behind_drops_old_questions_and_nothing_else() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from([FLOODER, HONEST]), st.sampled_from("ofc"))))
-def test_what_one_stream_says_stays_in_order_and_nothing_is_lost(
+def test_the_events_of_one_stream_keep_their_order_and_none_is_lost(
     said: list[tuple[PeerId, str]],
 ) -> None:
     inbox = Inbox()

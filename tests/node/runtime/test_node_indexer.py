@@ -1,4 +1,4 @@
-"""What follows the store: it saves on its way, and not for longer than its share of the time."""
+"""The search indexer: batches, snapshots, erasures and its priority against clients."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ COUNT = 12 * FEED_ROWS
 
 
 class Watched(SearchIndex):
-    """Notes when it was saved, and for how long."""
+    """Records when each snapshot began and ended."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory, StaticEmbedder())
@@ -55,7 +55,7 @@ class Watched(SearchIndex):
         self.saves.append((began_us, clocks.read().monotonic_us))
 
 
-def test_a_long_tail_is_saved_on_the_way_and_at_most_one_part_in_fifty(
+def test_snapshots_during_a_long_backlog_take_at_most_a_fiftieth_of_the_time(
     tmp_path: Path, monkeypatch: Any
 ) -> None:
     monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", FEED_ROWS - 1)
@@ -74,7 +74,7 @@ def test_a_long_tail_is_saved_on_the_way_and_at_most_one_part_in_fifty(
 
 
 class Counted(SearchIndex):
-    """Notes how many rows it was fed at once."""
+    """Records the size of each batch."""
 
     def __init__(self) -> None:
         super().__init__(None, StaticEmbedder())
@@ -88,7 +88,7 @@ class Counted(SearchIndex):
 async def in_background(
     following: Indexer, is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]
 ) -> None:
-    """Lets a projector follow its store until something else was done."""
+    """Runs the background loop until `meanwhile` returns."""
     async with trio.open_nursery() as nursery:
         following.start()
         nursery.start_soon(following.follow, lambda: is_awaited)
@@ -98,7 +98,7 @@ async def in_background(
 
 
 def followed(is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]) -> Counted:
-    """What a projector fed of a long tail in the background, until something else was done."""
+    """Indexes a long backlog in the background until `meanwhile` returns."""
     store, projection = MemoryStore(), Counted()
     store.apply(put(chain_of(COUNT)))
     following = Indexer(store, lambda: projection)
@@ -111,7 +111,7 @@ def followed(is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]) 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_awaited", [True, False])
-def test_while_somebody_waits_little_is_fed_at_once_and_the_tail_gets_done(
+def test_batches_are_small_while_a_client_waits_and_the_backlog_is_still_indexed(
     is_awaited: bool, monkeypatch: Any
 ) -> None:
     monkeypatch.setattr(indexer, "GIVE_WAY_S", 0)
@@ -124,7 +124,7 @@ def test_while_somebody_waits_little_is_fed_at_once_and_the_tail_gets_done(
     assert max(followed(is_awaited, until_done).fed) == most
 
 
-def test_a_long_tail_is_told_until_it_is_short_again(monkeypatch: Any) -> None:
+def test_is_behind_is_set_until_the_backlog_is_short(monkeypatch: Any) -> None:
     monkeypatch.setattr(indexer, "GIVE_WAY_S", 0)
     told: list[bool] = []
 
@@ -139,7 +139,7 @@ def test_a_long_tail_is_told_until_it_is_short_again(monkeypatch: Any) -> None:
 
 
 class Graphed(SearchIndex):
-    """Makes a graph of whatever comes, and notes by how many rows it grew at once."""
+    """Puts every row into an HNSW graph, and records the size of each step."""
 
     def __init__(self, directory: Path | None = None) -> None:
         config = SearchIndexConfig(vectors=VectorsConfig(exact_items_max=0))
@@ -156,10 +156,10 @@ class Graphed(SearchIndex):
 
 
 @pytest.mark.parametrize("is_awaited", [True, False])
-def test_graphs_grow_in_the_background_and_little_at_once_while_somebody_waits(
+def test_hnsw_graphs_grow_in_the_background_in_smaller_steps_while_a_client_waits(
     is_awaited: bool, monkeypatch: Any
 ) -> None:
-    """A flood of rows cost whoever wrote meanwhile up to a second, at some 0.5 ms a row."""
+    """A row takes about 0.5 ms, so large steps would delay a client by up to a second."""
     monkeypatch.setattr(indexer, "GATHER_S", 0)
     store, projection = MemoryStore(), Graphed()
     store.apply(put(chain_of(2 * FEW_GRAPHED_ROWS)))
@@ -174,8 +174,8 @@ def test_graphs_grow_in_the_background_and_little_at_once_while_somebody_waits(
     assert projection.counts == ([FEW_GRAPHED_ROWS] * 3 if is_awaited else [GRAPHED_ROWS] * 2)
 
 
-def test_a_crash_takes_little_of_what_graphs_grew(tmp_path: Path, monkeypatch: Any) -> None:
-    """They grow after all rows are fed: no snapshot would come before thousands of others."""
+def test_a_crash_loses_little_of_the_hnsw_graphs(tmp_path: Path, monkeypatch: Any) -> None:
+    """Graphs grow after all rows are indexed, so their growth must trigger snapshots of its own."""
     monkeypatch.setattr(indexer, "SAVE_AFTER_ROWS", FEED_ROWS)
     monkeypatch.setattr(indexer, "SAVE_SHARE", 0)
     store, projection = MemoryStore(), Graphed(tmp_path)
@@ -217,8 +217,8 @@ def test_recall_answers_while_the_disk_has_no_room_for_a_snapshot(
     assert SearchIndex(tmp_path, StaticEmbedder()).last_row == COUNT
 
 
-def test_how_far_it_followed_is_told_while_it_is_still_being_opened() -> None:
-    """`hive status` asks so on the event loop, where nobody may wait for an index of gigabytes."""
+def test_followed_row_does_not_block_while_the_index_opens() -> None:
+    """`hive status` reads it on the event loop, which must not wait for a large index to load."""
     may_open = threading.Event()
     store, projection = MemoryStore(), Counted()
     store.apply(put(chain_of(3)))
@@ -232,7 +232,7 @@ def test_how_far_it_followed_is_told_while_it_is_still_being_opened() -> None:
 
 
 class Busy(MemoryStore):
-    """Somebody writes whenever a page of rows was read."""
+    """A store that gets a write after each page is read."""
 
     def __init__(self, coming: list[Delta]) -> None:
         super().__init__()
@@ -244,7 +244,7 @@ class Busy(MemoryStore):
         return found
 
 
-def test_what_is_written_while_the_index_passes_what_was_cut_is_found() -> None:
+def test_a_row_written_while_the_indexer_skips_truncated_rows_is_indexed() -> None:
     gone, kept = chain_of(3), chain_of(1, pen("bob"))
     store, projection = Busy(kept), Counted()
     store.apply([*put(gone), Truncate(gone[0].header.chain, 0)])
@@ -254,10 +254,10 @@ def test_what_is_written_while_the_index_passes_what_was_cut_is_found() -> None:
     assert projection.last_delta == kept[0].id
 
 
-def test_a_start_takes_out_what_the_index_still_holds_and_not_all_that_ever_ended(
+def test_a_start_removes_only_the_erased_rows_that_the_index_still_has(
     tmp_path: Path,
 ) -> None:
-    """Each command of a home where no node runs is a start."""
+    """Without a running node, every command is a start."""
     store, deltas = MemoryStore(), chain_of(9)
     store.apply(put(deltas))
     make = partial(SearchIndex, tmp_path, StaticEmbedder())
@@ -278,7 +278,7 @@ def test_a_start_takes_out_what_the_index_still_holds_and_not_all_that_ever_ende
 
 
 class Forgetful(SearchIndex):
-    """Notes how many rows were taken out at once."""
+    """Records the size of each removal."""
 
     def __init__(self) -> None:
         super().__init__(None, StaticEmbedder())
@@ -289,8 +289,8 @@ class Forgetful(SearchIndex):
         super().forget(row_ids)
 
 
-def test_a_search_does_not_wait_until_all_of_a_long_log_is_taken_out() -> None:
-    """Who revokes an agent with 10,000 memories would else stop recall for half a minute."""
+def test_a_bulk_erasure_is_applied_in_small_steps() -> None:
+    """Otherwise revoking an agent with 10,000 memories would stop recall for half a minute."""
     store, projection = MemoryStore(), Forgetful()
     store.apply(put(chain_of(COUNT)))
     following = Indexer(store, lambda: projection)
@@ -301,14 +301,14 @@ def test_a_search_does_not_wait_until_all_of_a_long_log_is_taken_out() -> None:
     assert max(projection.counts) == FORGOTTEN_ROWS
 
 
-def test_a_search_does_not_wait_for_what_gives_way() -> None:
+def test_a_search_catches_up_in_full_batches_while_the_background_yields() -> None:
     assert max(followed(True, Indexer.catch_up).fed) == FEED_ROWS
 
 
-def test_what_is_forgotten_before_the_disk_has_it_leaves_the_index(
+def test_a_memory_forgotten_before_its_commit_leaves_the_index(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Another node brings a memory and its forget; this one's index follows between the two."""
+    """A memory and its forget are queued together, and the indexer runs between their commits."""
     initialise(tmp_path / "one", listen="127.0.0.1:0")
     shutil.copytree(tmp_path / "one", tmp_path / "two")
     brought: list[str] = []
@@ -353,7 +353,7 @@ def forgets(writes: Iterable[object]) -> bool:
     return any(isinstance(write, PutForget) for write in writes)
 
 
-def test_a_question_finds_the_same_however_its_accents_are_written(tmp_path: Path) -> None:
+def test_a_query_scores_the_same_in_nfc_and_nfd(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         hive.remember("The café opens at nine")
@@ -363,8 +363,8 @@ def test_a_question_finds_the_same_however_its_accents_are_written(tmp_path: Pat
     assert scores[0] == scores[1]
 
 
-def test_nobody_else_reads_the_words_of_memories_in_a_folder_that_was_there(tmp_path: Path) -> None:
-    """An administrator makes a service's folder first, and others may enter it."""
+def test_keys_store_and_index_are_private_in_an_existing_public_folder(tmp_path: Path) -> None:
+    """An administrator often creates a service's folder first, readable by others."""
     home = Home(tmp_path / "srv")
     home.path.mkdir()
     home.path.chmod(0o755)

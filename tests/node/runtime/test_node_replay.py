@@ -20,11 +20,11 @@ from hive.trust.sealing import NONCE_BYTES
 
 UNUSED_KIND = 200
 Recorded = list[tuple[Address, Address, bytes]]
-"""Source, destination and bytes of what was sent."""
+"""The source, destination and bytes of a datagram."""
 
 
 def record(monkeypatch: pytest.MonkeyPatch) -> Recorded:
-    """Writes down every datagram that any node here sends from now on, its first one included."""
+    """Records every datagram that any node of this process sends from now on."""
     tape: Recorded = []
     transmit = UdpCarrier.transmit
 
@@ -71,7 +71,7 @@ async def _replay(tmp_path: Path, tape: Recorded) -> None:
         target = nodes[0].node.address
     kinds = {datagram[0] for _, address, datagram in tape if address == target}
     assert 8 in kinds  # sealed ones
-    assert kinds & {3, 4}  # and one side of each first contact, whoever called
+    assert kinds & {3, 4}  # and one side of each handshake
     async with living(homes[0]) as again:
         datagrams = again.node.driver.datagrams
         assert datagrams is not None
@@ -96,7 +96,7 @@ async def _answer(stranger: UdpCarrier, kind: int, name: bytes) -> bytes:
 
 
 async def _disturb(tape: Recorded, victim: Living, other: Living) -> None:
-    """Everything that a stranger can do who reaches the port and overheard all that was said."""
+    """The datagrams that an eavesdropper can send to the port."""
     assert victim.node.driver.datagrams is not None
     assert other.node.driver.datagrams is not None
     target, shown = victim.node.address, other.node.driver.datagrams.machine._own
@@ -144,7 +144,7 @@ async def _converse(tape: Recorded, homes: tuple[Home, Home]) -> None:
         assert (contact.keys, contact.address, contact.boot) == before
 
 
-def test_who_reaches_the_port_and_overheard_everything_disturbs_no_conversation(
+def test_an_eavesdropper_who_reaches_the_port_cannot_disturb_a_session(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     realm = found(tmp_path, ("acme", "bell"))
