@@ -60,7 +60,7 @@ class Log:
         with contextlib.suppress(OSError):  # a full disk must not stop the node
             print(json.dumps(line, default=str), file=self._stream, flush=True)
 
-    def apart(self, apart: VersionsApart) -> None:
+    def version_mismatch(self, apart: VersionsApart) -> None:
         """Logs a node with no protocol version in common with this one.
 
         An upgrade may take weeks, so each address is logged once an hour. Incoming calls from any

@@ -123,6 +123,8 @@ class Node:
         self.peer = self._make_peer(identity.own)
         self.peer.recover(clocks.read(), is_restored=bool(store.meta(RESTORED)))
         core = self.peer.core
+        self.federation, self.own = core.federation, core.own
+        self.trust, self.access = core.trust, core.access
         vouching = Vouching(core, self.peer.governance.log)
         self.issuer_service = IssuerService(
             core.trust, core.own, self.signers, store, self.metrics.counts, vouching
@@ -149,12 +151,22 @@ class Node:
         reranker = make_reranker(
             settings.rerank_count, cache_folder(), settings.model_folder(home.path)
         )
-        self.indexer = Indexer(store, self._open_index, self._index_failed, reranker)
-        self.driver = Driver(
-            self.peer, store, self.signers, self.indexer, metrics=self.metrics, log=log
+        is_local = not (settings.postgres_url and settings.postgres_search)
+        self.indexer = Indexer(
+            store, self._open_index, self._index_failed, reranker, is_local=is_local
         )
-        self.federation, self.own = core.federation, core.own
-        self.trust, self.access = core.trust, core.access
+        self.listener = Listener(self)
+        self.driver = Driver(
+            self.peer,
+            store,
+            self.signers,
+            self.indexer,
+            metrics=self.metrics,
+            log=log,
+            on_news=self._on_news,
+            issuers_changed=self.listener.issuers_changed,
+            evaluate=lambda job: self.questions.serve(job),
+        )
         self.approvals = Approvals(self.peer)
         self.budgets = PrivacyBudgets(self.peer)
         self.governance = Governance(self.driver)
@@ -172,7 +184,6 @@ class Node:
             self.peer, self.issuer_service, self.admit, log, self.head_collector
         )
         self.scrubber = Scrubber(store, self.driver)
-        self.driver.on_news = self._on_news
         self.devices = DeviceMonitor(self.signers, self.driver, log, self.renewer.renew_what_is_due)
         self.graph = GraphIndexer(
             None if store.is_read_only else home.graph, store, core.trust, log
@@ -182,11 +193,8 @@ class Node:
             home, store, self.driver, self.driver.followers, settings.erase_within_s, self.postgres
         )
         self.questions = Questions(self.driver, self.graph)
-        self.driver.evaluate = self.questions.serve
-        self.indexer.is_local = not (self.postgres and self.postgres.searches)
         for follower in filter(None, (self.graph, self.questions.aggregator, self.postgres)):
             self.driver.followers.add(follower)
-        self.listener = Listener(self)
         signer, seeds = partial(keyring.signer, NODE), lambda: self.peer_cache.seeds
         self.addresses = AdvertisedAddresses(settings, core.own, signer, seeds, log)
         self.org_requests = RequestExchange(
@@ -215,7 +223,12 @@ class Node:
         from hive.node.runtime.postgres_follower import PostgresFollower
 
         return PostgresFollower(
-            self.home, self.settings, self.store, self.driver, is_copy=self.is_copy
+            self.home,
+            self.settings,
+            self.store,
+            self.driver,
+            is_copy=self.is_copy,
+            on_stale=lambda: self.eraser.erase_soon(),
         )
 
     def _on_news(self, news: events.News) -> None:

@@ -85,7 +85,7 @@ class Links:
             lambda event: self._told(node, event),
             lambda: self._world.now(node),
         )
-        datagrams.told_apart = lambda apart: self._world.note("versions apart")
+        datagrams.on_version_mismatch = lambda apart: self._world.note("versions apart")
 
     def end(self, node: Node) -> None:
         """A life ends without warning: streams break, and what was dropped is noted."""

@@ -128,7 +128,7 @@ def test_a_node_that_needs_an_upgrade_is_logged_once_an_hour(skew: Skew) -> None
     log, apart = Log(lines), VersionsApart(("192.0.2.1", 7_440), OLD, BEYOND, is_our_call=True)
     for _ in range(600):
         skew.ms += 10_000
-        log.apart(apart)
+        log.version_mismatch(apart)
     assert 2 <= lines.getvalue().count("versions_apart") <= 3
 
 

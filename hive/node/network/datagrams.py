@@ -30,6 +30,9 @@ class Datagrams:
         transmit: Callable[[Address, bytes], None],
         post: Callable[[ev.Event], None],
         read: Callable[[], Now] = clocks.read,
+        *,
+        on_version_mismatch: Callable[[wire.VersionsApart], None] = lambda apart: None,
+        receive_buffer_bytes: int | None = None,
     ) -> None:
         self.machine = machine
         self.transmit = transmit
@@ -37,8 +40,8 @@ class Datagrams:
         self._read = read
         self.apart: wire.VersionsApart | None = None
         """The last peer seen that has no protocol version in common with this node."""
-        self.told_apart: Callable[[wire.VersionsApart], None] = lambda apart: None
-        self.receive_buffer_bytes: int | None = None
+        self.on_version_mismatch = on_version_mismatch
+        self.receive_buffer_bytes = receive_buffer_bytes
         """The smallest kernel buffer of the sockets; None on a simulated network."""
         self.sent_count = self.sent_bytes = 0
         self.payload_bytes: Counter[int] = Counter()
@@ -113,7 +116,7 @@ class Datagrams:
                     self._post(ev.Unreachable(effect.peer_id, ev.Endpoint(*effect.address)))
                 case wire.VersionsApart():
                     self.apart = effect
-                    self.told_apart(effect)
+                    self.on_version_mismatch(effect)
 
     def hear(self, address: Address, untrusted: bytes, now: Now) -> Address | None:
         """Handles one datagram. Returns the sender's address if it proved reachable."""

@@ -62,8 +62,7 @@ class Listener:
         try:
             bind(carriers, node.settings, node.log)
             interfaces = Interfaces(carriers)
-            datagrams, links = self._make_datagrams(interfaces), self._make_links()
-            datagrams.receive_buffer_bytes = min(each.receive_buffer_bytes for each in carriers)
+            datagrams, links = self._make_datagrams(interfaces, carriers), self._make_links()
             self.present_identity()
             async with trio.open_nursery() as nursery:
                 udp = [carrier.address for carrier in carriers]
@@ -71,7 +70,6 @@ class Listener:
                 places = [(host, fixed or free_port_like(host, port)) for host, port in udp]
                 node.addresses.serve(udp, await nursery.start(links.run, places))
                 driver.datagrams, driver.links = datagrams, links
-                driver.issuers_changed = self._issuers_changed
                 await node.addresses.tell(driver.ask)
                 for carrier in carriers:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, driver.post_and_run)
@@ -111,6 +109,14 @@ class Listener:
         if node.driver.datagrams is not None:
             node.driver.datagrams.feed(IdentityRenewed(self._own_identity()))
 
+    def issuers_changed(self) -> None:
+        """A key that cannot be read now must not stop the node. The next change tries again."""
+        try:
+            if self._node.driver.links is not None:
+                self.present_identity()
+        except (HiveError, OSError) as error:
+            self._node.log.write("error", "identity_not_shown", reason=str(error))
+
     def has_live_record(self, peer: StreamPeer) -> bool:
         """True if the node at the other end of a stream still has a valid record."""
         live_chain = self._node.records.live_chain
@@ -119,13 +125,17 @@ class Listener:
         newest = self._node.trust.node_chain(peer.inception)
         return newest is not None and live_chain(newest.leaf) is not None
 
-    def _make_datagrams(self, interfaces: Interfaces) -> Datagrams:
+    def _make_datagrams(self, interfaces: Interfaces, carriers: list[UdpCarrier]) -> Datagrams:
         node = self._node
         stream = Stream(clocks.entropy(SEED_BYTES), "datagrams", node.own.peer)
         machine = DatagramMachine(datagram_config(node.settings), self._own_identity(), stream)
-        datagrams = Datagrams(machine, interfaces.transmit, node.driver.post)
-        datagrams.told_apart = node.log.apart
-        return datagrams
+        return Datagrams(
+            machine,
+            interfaces.transmit,
+            node.driver.post,
+            on_version_mismatch=node.log.version_mismatch,
+            receive_buffer_bytes=min(each.receive_buffer_bytes for each in carriers),
+        )
 
     def _make_links(self) -> Links:
         node = self._node
@@ -145,13 +155,6 @@ class Listener:
         chain = node.issuer_service.path_to(own.record)
         key = datagram_key(node.keyring.signer(DATAGRAM))
         return OwnIdentity(own.peer, key, chain[-1], tuple(reversed(chain[:-1])), own.boot)
-
-    def _issuers_changed(self) -> None:
-        """A key that cannot be read now must not stop the node. The next change tries again."""
-        try:
-            self.present_identity()
-        except (HiveError, OSError) as error:
-            self._node.log.write("error", "identity_not_shown", reason=str(error))
 
     async def _watch_address(self, links: Links) -> None:
         """Announces a changed address and closes the links that used the old one.

@@ -95,7 +95,11 @@ class Driver:
         *,
         metrics: Metrics,
         log: Log,
+        on_news: Callable[[ev.News], None] = lambda news: None,
+        issuers_changed: Callable[[], None] = lambda: None,
+        evaluate: Callable[[ev.Evaluate], Awaitable[None]] | None = None,
     ) -> None:
+        """`evaluate` answers other nodes' queries. Without it they are declined."""
         self.peer = peer
         self.store = store
         self.signers = signers
@@ -104,10 +108,10 @@ class Driver:
         self.log = log
         self.datagrams: Datagrams | None = None
         self.links: Links | None = None
-        self.issuers_changed: Callable[[], None] = lambda: None
-        self.on_news: Callable[[ev.News], None] = lambda news: None
+        self.issuers_changed = issuers_changed
+        self.on_news = on_news
         self.followers = Followers(indexer)
-        self.evaluate: Callable[[ev.Evaluate], Awaitable[None]] = self._decline
+        self.evaluate = evaluate or self._decline
         self._verifiers = Verifiers()
         origin = partial(origin_of, peer.core)
         self._origin_of_sent = partial(origin, sender_org=peer.core.own.org)

@@ -60,8 +60,6 @@ class Eraser:
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
         self._due_us = 0  # what an earlier process left is of unknown age
         self._lock, self._wake = trio.Lock(), trio.Event()
-        if postgres:
-            postgres.on_stale = self._erase_soon
         self.failure: HiveError | None = None
         """Why the last automatic pass failed, until a pass succeeds."""
 
@@ -91,7 +89,8 @@ class Eraser:
             if clocks.read().monotonic_us >= self._due_us:
                 await self._erase_pending()
 
-    def _erase_soon(self) -> None:
+    def erase_soon(self) -> None:
+        """Makes the next scheduled pass due at once."""
         self._due_us = 0
         self._wake.set()
 

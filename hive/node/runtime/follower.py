@@ -40,10 +40,10 @@ class StoreFollower(ABC):
     erase_count: ClassVar[int] = ERASED_ROWS
     """Rows erased in one step."""
 
-    def __init__(self, store: StoreReader) -> None:
+    def __init__(self, store: StoreReader, *, is_local: bool = True) -> None:
         self.row = 0
         """The last row that was added."""
-        self.is_local = True
+        self.is_local = is_local
         """True if its files are in the home, and so are scrubbed together with the store."""
         self.erasure_count = 0
         """The number of commits that erased something."""

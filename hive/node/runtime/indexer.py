@@ -70,9 +70,11 @@ class Indexer(StoreFollower):
         make: Callable[[], SearchBackend],
         failed: Callable[[str], None] = lambda reason: None,
         reranker: Reranker | None = None,
+        *,
+        is_local: bool = True,
     ) -> None:
         """`make` opens the index on first use, in a worker thread. `failed` logs errors."""
-        super().__init__(reader)
+        super().__init__(reader, is_local=is_local)
         self.memories = MemoryCache()
         self._reranker = reranker
         self._turn = trio.Lock()

@@ -55,10 +55,16 @@ class PostgresFollower(StoreFollower):
     erase_count = BATCH_ROWS
 
     def __init__(
-        self, home: Home, settings: NodeConfig, store: LmdbStore, driver: Driver, *, is_copy: bool
+        self,
+        home: Home,
+        settings: NodeConfig,
+        store: LmdbStore,
+        driver: Driver,
+        *,
+        is_copy: bool,
+        on_stale: Callable[[], None] = lambda: None,
     ) -> None:
-        super().__init__(store)
-        self.is_local = False
+        super().__init__(store, is_local=False)
         own = driver.peer.core.own
         # A copy still has the identity of its original, whose database it must not touch.
         self.database = Database(settings.postgres_url, own.org, b"" if is_copy else own.inception)
@@ -69,7 +75,7 @@ class PostgresFollower(StoreFollower):
         self.may_rewrite = True
         """False while the role is known to lack the right to vacuum."""
         self.pgvector_version: tuple[int, ...] = ()
-        self.on_stale: Callable[[], None] = lambda: None
+        self.on_stale = on_stale
         """Called when the server turns out to lack an erasure pass that had succeeded."""
         self._store, self._driver, self._zone = store, driver, settings.postgres_zone
         self._reported_row = 0
