@@ -53,9 +53,9 @@ from hive.node.identity.sessions import Sessions
 from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.service import IssuerService
+from hive.node.listener import Listener
 from hive.node.logs import Log
 from hive.node.metrics import Metrics
-from hive.node.network.listener import Listener
 from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.ledger import RequestLedger
@@ -132,7 +132,8 @@ class Node:
         self.renewal = RecordRenewal(core, self.signers, keyring)
         self.renewal.finish_rotations()
         records = self.peer.record_sync
-        self.renewer = Renewer(self)
+        self.listener = Listener(self)
+        self.renewer = Renewer(self, self.listener.present_identity)
         self.sessions = Sessions(core, records, self.signers, keyring, self.admits, log)
         self.agents = Agents(
             AgentTable(home.path),
@@ -155,7 +156,6 @@ class Node:
         self.indexer = Indexer(
             store, self._open_index, self._index_failed, reranker, is_local=is_local
         )
-        self.listener = Listener(self)
         self.driver = Driver(
             self.peer,
             store,
@@ -192,7 +192,7 @@ class Node:
         self.eraser = Eraser(
             home, store, self.driver, self.driver.followers, settings.erase_within_s, self.postgres
         )
-        self.questions = Questions(self.driver, self.graph)
+        self.questions: Questions = Questions(self.driver, self.graph)
         for follower in filter(None, (self.graph, self.questions.aggregator, self.postgres)):
             self.driver.followers.add(follower)
         signer, seeds = partial(keyring.signer, NODE), lambda: self.peer_cache.seeds

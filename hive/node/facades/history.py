@@ -2,16 +2,32 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from hive.memory.delta import Header
 from hive.memory.fork import ForkProof
 from hive.memory.log import Held
 from hive.memory.receipt import parse_receipt_untrusted
-from hive.node.monitoring.holder_checks import foreign_data
+from hive.protocol.core import Core
 from hive.protocol.peer import Peer
 from hive.protocol.persistence import cut_off
-from hive.protocol.ports import CutOff
+from hive.protocol.ports import CutOff, all_cut_offs
 from hive.trust.verdicts import Sealed
 from hive.wire.ids import DeltaId, RecordId
+
+
+def foreign_data(core: Core) -> dict[str, int]:
+    """The number of deltas in each stored namespace that this organisation may not hold."""
+    if not core.access.holders.prefixes(core.own.org):
+        return {}  # without the organisation's own record, everything would look foreign
+    forked = {proof.first.header.namespace for proof in core.quarantine.proofs()}
+    cut_off = Counter(each.delta.header.namespace for each in all_cut_offs(core.reader))
+    return {
+        name: sum(head.sequence for head in core.reader.heads(name)) + cut_off[name]
+        for name in sorted({*core.reader.namespaces(), *forked, *cut_off})
+        if core.own.org not in core.access.holders.of(name)
+        if not core.policies.of(name).was_holder(core.own.org)  # that is handed over first
+    }
 
 
 class History:

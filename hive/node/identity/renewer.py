@@ -6,31 +6,49 @@ key, and otherwise to the other nodes of the organisation.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
+from hive.custody.file import FileKeyring
 from hive.errors import HiveError, NotPermitted
 from hive.node import clocks, signing
+from hive.node.identity.certificate import NodeCertificate
 from hive.node.identity.records import (
     datagram_renewed,
 )
-from hive.node.identity.rotation import end_former_generations
+from hive.node.identity.renewal import RecordRenewal
+from hive.node.identity.rotation import Rotating, end_former_generations
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
+from hive.protocol.core import OwnNode
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
+from hive.trust.state import TrustState
 from hive.wire.ids import RecordId
 
-if TYPE_CHECKING:
-    from hive.node.node import Node
+
+class Renewing(Rotating, Protocol):
+    """The parts of a node that renewal needs."""
+
+    own: OwnNode
+    trust: TrustState
+    keyring: FileKeyring
+    renewal: RecordRenewal
+    certificate: NodeCertificate
+    is_copy: bool
+
+    @property
+    def address(self) -> tuple[str, int] | None:
+        """None while the node is offline."""
 
 
 class Renewer:
     """Requests renewals and adopts their results."""
 
-    def __init__(self, node: Node) -> None:
-        self._node = node
+    def __init__(self, node: Renewing, present_identity: Callable[[], None]) -> None:
+        """`present_identity` makes the ports use a new record or certificate."""
+        self._node, self._present_identity = node, present_identity
 
     async def renew_what_is_due(self) -> None:
         """One pass over every record for which this node is responsible."""
@@ -47,7 +65,7 @@ class Renewer:
         await node.admit(self._unused_records())
         is_online = node.address is not None
         if await node.certificate.reissue_in_device() and is_online:
-            node.listener.present_identity()
+            self._present_identity()
         for letter in await node.renewal.searches() if is_online else ():
             await self.renew(letter)
         lacks_certificate = is_online and not node.certificate.kept_or_made()
@@ -128,7 +146,7 @@ class Renewer:
         datagram_renewed(node.keyring, signed.record)
         node.signers.refresh()
         node.certificate.take(leaf)
-        node.listener.present_identity()
+        self._present_identity()
 
     def _unused_records(self) -> list[bytes]:
         """Valid own records that are not in use, because a clock that ran ahead chose others."""

@@ -2,32 +2,16 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from typing import Final
 
+from hive.node.facades.history import foreign_data
 from hive.node.views import View
-from hive.protocol.core import Core
 from hive.protocol.peer import Peer
 from hive.protocol.persistence.legacy_forgets import LegacyForgets
-from hive.protocol.ports import all_cut_offs
 from hive.wire.version import EXTENSIONS
 
 NAMESPACES_SHOWN: Final = 8
 IDS_SHOWN: Final = 32
-
-
-def foreign_data(core: Core) -> dict[str, int]:
-    """The number of deltas in each stored namespace that this organisation may not hold."""
-    if not core.access.holders.prefixes(core.own.org):
-        return {}  # without the organisation's own record, everything would look foreign
-    forked = {proof.first.header.namespace for proof in core.quarantine.proofs()}
-    cut_off = Counter(each.delta.header.namespace for each in all_cut_offs(core.reader))
-    return {
-        name: sum(head.sequence for head in core.reader.heads(name)) + cut_off[name]
-        for name in sorted({*core.reader.namespaces(), *forked, *cut_off})
-        if core.own.org not in core.access.holders.of(name)
-        if not core.policies.of(name).was_holder(core.own.org)  # that is handed over first
-    }
 
 
 def findings(peer: Peer) -> list[View]:

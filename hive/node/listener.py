@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 import trio
 
 from hive.errors import HiveError
 from hive.node import clocks
+from hive.node.config import NodeConfig
+from hive.node.facades.records import Records
 from hive.node.home import DATAGRAM, NODE, datagram_key, software_key
-from hive.node.identity.addresses import WATCH_INTERVAL_S, bind
+from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
 from hive.node.identity.renewal import CHECK_INTERVAL_S
-from hive.node.identity.restore import await_rebirth
+from hive.node.identity.renewer import Renewer, Renewing
+from hive.node.identity.restore import Copy, await_rebirth
+from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.server import IssuerServer
 from hive.node.network.datagrams import Datagrams
 from hive.node.network.links import Links, free_port_like
+from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.trust_lookup import TrustLookup
+from hive.node.orgs.exchange import RequestExchange
 from hive.node.presets import datagram_config, link_config, stream_config
 from hive.node.runtime.replication_lag import sample_lag
+from hive.node.runtime.scrubber import Scrubber
 from hive.protocol.commands import Join, Leave
 from hive.protocol.consensus.service import TransferLeadership
 from hive.transport.contexts import TlsContexts
@@ -30,17 +37,28 @@ from hive.transport.udp import UdpCarrier
 from hive.trust.tls import leaf_pem
 from hive.wire.randomness import Stream
 
-if TYPE_CHECKING:
-    from hive.node.node import Node
-
 SEED_BYTES: Final = 32
 GOODBYE_S: Final = 1.5
+
+
+class Listening(Renewing, Copy, Protocol):
+    """The parts of a node that the listener needs."""
+
+    settings: NodeConfig
+    records: Records
+    renewer: Renewer
+    addresses: AdvertisedAddresses
+    peer_cache: PeerCache
+    org_peers: OrgPeers
+    org_requests: RequestExchange
+    copy_watch: CopyWatch
+    scrubber: Scrubber
 
 
 class Listener:
     """The node's UDP and TLS ports, and the identity that it presents on them."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Listening) -> None:
         self._node = node
         self.contexts = TlsContexts(None, ())
         lookup = TrustLookup(node.trust)
@@ -199,4 +217,4 @@ class Listener:
 
     def _save_addresses(self) -> None:
         node = self._node
-        node.store.submit(node.org_peers.remembered(node.tls_address), lambda error: None)
+        node.store.submit(node.org_peers.remembered(node.addresses.tls), lambda error: None)
