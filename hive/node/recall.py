@@ -86,7 +86,7 @@ class Recaller:
         if erasure_count != self._indexer.erasure_count:  # a hit may have been forgotten meanwhile
             found = [each for each in found if self._is_unchanged(each.held)]
         core, expiry = driver.peer.core, driver.peer.write_queue.expiry
-        expiry.now_is(clocks.read())
+        expiry.set_time(clocks.read())
         namespaces = frozenset(query.namespaces)
         for held in damaged:
             if recall.is_recallable(core, expiry, held, namespaces):

@@ -97,7 +97,7 @@ class MembershipService(Component):
         hierarchy, level, sender = self.hierarchy, _LEVELS[event.kind], event.sender
         malformed_count = hierarchy.malformed_count
         if level == Level.ASIDE:
-            outputs = hierarchy.told(sender, event.untrusted_payload, now)
+            outputs = hierarchy.received_ring_message(sender, event.untrusted_payload, now)
         else:
             outputs = hierarchy.received(level, sender, event.untrusted_payload, now)
         effects = self._translate(outputs, now)
@@ -143,7 +143,7 @@ class MembershipService(Component):
                 case swim.PeerUnknown():
                     effects += self._directories.seek(output.peer, output.told_by, now)
                 case swim.MemberAstray():
-                    if self._handshakes.is_sought_anew(output.peer, now):
+                    if self._handshakes.should_relocate(output.peer, now):
                         effects += self._directories.seek(output.peer, output.told_by, now)
                 case _:
                     assert_never(output)
@@ -152,11 +152,11 @@ class MembershipService(Component):
     def _alive(self, member: swim.MemberAlive, now: Now) -> Effects:
         effects: Effects = [MemberNews(member.peer, "alive", member.incarnation)]
         effects += self._directories.tell(ContactAlive(member.peer), now)
-        if (known := self._handshakes.lives(member.peer)) is not None:
+        if (known := self._handshakes.mark_alive(member.peer)) is not None:
             effects += self._handshakes.stream_wanted(known, now)
         return effects
 
     def _gone(self, peer: PeerId, state: str, incarnation: int, now: Now) -> Effects:
-        self._handshakes.died(peer)
+        self._handshakes.mark_dead(peer)
         removed = self._directories.tell(ContactDied(peer), now)
         return [MemberNews(peer, state, incarnation), *removed, *self._handshakes.test_link(peer)]

@@ -67,7 +67,7 @@ class Neighbours(Component):
             effects += self._directories.tell(ContactUnreachable(peer), now)
         for known in ended:
             if not self.core.trust.is_revoked(known.chain):
-                self.bootstrap.parted(known)
+                self.bootstrap.remember_former(known)
             effects += self.retire(known.peer, now)
         effects += self._directories.in_each(lambda each: each.review_providers(now))
         if self.bootstrap.is_due(now):
@@ -77,7 +77,7 @@ class Neighbours(Component):
     def _bootstrap(self, now: Now) -> Effects:
         """Greets lost addresses, looks up a contact whose record is overdue, and rejoins DHTs."""
         effects = [*self.bootstrap.next(now)]
-        if silent := self.handshakes.mute(now):
+        if silent := self.handshakes.overdue_contact(now):
             effects += self._directories.main.locate(silent, now)
         effects += self._directories.in_each(lambda each: each.rejoin(now))
         if not effects and not self.handshakes.incomplete:
@@ -88,7 +88,7 @@ class Neighbours(Component):
         """Removes a contact everywhere, because its node record expired or was revoked."""
         self.handshakes.retire(peer)
         if not self.handshakes.known:
-            self.bootstrap.hurry(now)
+            self.bootstrap.make_due(now)
         effects: Effects = [ev.RetireContact(peer), *self._membership.tell(Retired(peer), now)]
         return effects + self._directories.tell(ContactDied(peer), now)
 

@@ -80,7 +80,7 @@ class HierarchyMachine(NamedTuple):
             case Joined(introduction):
                 effects = self.hierarchy.joined(introduction, now)
             case Datagram(Level.ASIDE, sender, payload):
-                effects = self.hierarchy.told(sender, payload, now)
+                effects = self.hierarchy.received_ring_message(sender, payload, now)
             case Datagram(level, sender, payload):
                 effects = self.hierarchy.received(level, sender, payload, now)
             case _:

@@ -23,7 +23,7 @@ def answer_recall(peer: Peer, request: RequestId, asked: Recall, now: Now) -> li
     agent = recall.reading_chain(core, record, now) if record else None
     if agent is None:
         return [Reply(request, Declined(core.lack_of_leaf([record] if record else [])))]
-    expiry.now_is(now)
+    expiry.set_time(now)
     names = recall.readable_namespaces(core, agent, asked.prefix, now.wall_us // MILLISECOND_US)
     found = [
         (held, score)

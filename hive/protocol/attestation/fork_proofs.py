@@ -64,7 +64,7 @@ class ForkProofs(Component):
             if not self.is_void(proof):
                 self.core.quarantine.add(proof, stored.generation, org)
         if self.core.is_restored:
-            self._write_queue.owe(self.cuts_anew())
+            self._write_queue.retry_later(self.all_cuts())
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
         """Sends a new peer some proofs that it may hold. Reconciliation sends the rest."""
@@ -94,7 +94,7 @@ class ForkProofs(Component):
         self.core.pending.truncate(proof.chain, first_bad - 1)
         return [Truncate(proof.chain, first_bad - 1)]
 
-    def cuts_anew(self) -> list[Write]:
+    def all_cuts(self) -> list[Write]:
         """The cuts of all kept proofs, for a store that may predate some of them."""
         proofs = self.core.quarantine.proofs()
         return [cut for each in proofs for cut in self._cut(each, self._first_bad(each, NOWHERE))]

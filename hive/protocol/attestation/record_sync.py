@@ -185,7 +185,7 @@ class RecordSync(Component):
     def recover(self, now: Now) -> None:
         """A restored store may predate the cuts of known revocations, so they are repeated."""
         if self.core.is_restored:
-            self._write_queue.owe(self.truncation.anew())
+            self._write_queue.retry_later(self.truncation.all_cuts())
 
     def cost(self, message: Record) -> Cost:
         trust = self.core.trust
@@ -264,9 +264,9 @@ class RecordSync(Component):
         for signed in fresh:
             taken.writes += self.leaves.admitted(signed)
             taken.writes += self.truncation.after(signed)
-        taken.effects += self._tell(fresh, sender)
+        taken.effects += self._announce(fresh, sender)
         if taken.absent:
-            self._crowd_out(taken.absent)
+            self._mark_unstorable(taken.absent)
         return taken
 
     def _take_one(
@@ -341,14 +341,14 @@ class RecordSync(Component):
         found = [self._orphans.pop(key) for key in adopted]
         return [(orphan.envelope, orphan.sender) for orphan in found if orphan is not None]
 
-    def _crowd_out(self, absent: dict[RecordId, None]) -> None:
+    def _mark_unstorable(self, absent: dict[RecordId, None]) -> None:
         """Tells `Freshness` which revocations cannot be stored, for lack of room or of a signer."""
         for record in absent:
-            self.core.freshness.crowd_out(record, record)
+            self.core.freshness.mark_unstorable(record, record)
         for (record, _), orphan in self._orphans.items():
             for missing in orphan.missing:
                 if missing in absent:
-                    self.core.freshness.crowd_out(record, missing)
+                    self.core.freshness.mark_unstorable(record, missing)
 
     def _note(self, signed: Signed[Record], now: Now) -> None:
         record, now_ms = signed.record, now.wall_us // MILLISECOND_US
@@ -379,12 +379,12 @@ class RecordSync(Component):
         if is_newest and self.core.custody.holds(record.key.digest):
             own.record, own.key = found.id, record.key
 
-    def _tell(self, fresh: Sequence[Signed[Record]], sender: PeerId | None) -> Effects:
+    def _announce(self, fresh: Sequence[Signed[Record]], sender: PeerId | None) -> Effects:
         effects: Effects = [TrustNews(signed.record.LABEL, "admitted", sender) for signed in fresh]
         if any(isinstance(signed.record, IssuerRecord) for signed in fresh):
             effects.append(IssuersChanged())
         passed_on = [signed for signed in fresh if isinstance(signed.record, _FORWARDED)]
-        told = self.tell_all([signed.to_bytes() for signed in passed_on], sender)
+        told = self.broadcast([signed.to_bytes() for signed in passed_on], sender)
         effects += told
         if any(isinstance(signed.record, RevocationRecord) for signed in fresh):
             revoked = self._revoked_peers()
@@ -417,7 +417,7 @@ class RecordSync(Component):
         copies = (each for each in copies_in(trust, own.org) if each.inception != own.inception)
         return [(each, cause) for each in copies if (cause := source_revocation(trust, each))]
 
-    def tell_all(self, envelopes: Sequence[bytes], but: PeerId | None) -> list[SendFrame]:
+    def broadcast(self, envelopes: Sequence[bytes], but: PeerId | None) -> list[SendFrame]:
         """Sends records to every connected peer except `but`, split to fit frames."""
         bytes_max = self._config.record_bytes_per_message
         payloads = [Records(some).to_body() for some in portions(envelopes, bytes_max)]

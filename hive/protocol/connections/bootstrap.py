@@ -58,11 +58,11 @@ class Bootstrap:
         self._due_at = MonotonicUs(now.monotonic_us + self._config.repeat_interval_us)
         return [Dial(endpoint) for endpoint in self._seeds]
 
-    def hurry(self, now: Now) -> None:
+    def make_due(self, now: Now) -> None:
         """Makes the next greeting due now, because no contact is left."""
         self._due_at = now.monotonic_us
 
-    def parted(self, known: KnownPeer) -> None:
+    def remember_former(self, known: KnownPeer) -> None:
         """Remembers an expired contact's address. It may have a newer record that never arrived."""
         self._former.put(known.chain.org, known.peer, known.endpoint)
 
@@ -102,5 +102,5 @@ class Bootstrap:
             return self.former
         known = [each for _, each in self._handshakes.known.items()]
         live = [each for each in known if each.is_reached and not each.is_dead]
-        reached = dict.fromkeys(door for each in live for door in each.doors)
+        reached = dict.fromkeys(door for each in live for door in each.all_endpoints)
         return [endpoint for endpoint in self._seeds if endpoint not in reached]

@@ -127,13 +127,13 @@ class KnownPeer:
     astray_wait_us: int = 0
 
     @property
-    def homes(self) -> list[Endpoint]:
+    def signed_endpoints(self) -> list[Endpoint]:
         """The addresses in its signed peer record."""
         listed = self.record.addresses if self.record is not None else ()
         return [Endpoint(each.host, each.udp_port) for each in listed]
 
     @property
-    def is_at_home(self) -> bool:
+    def is_at_signed_address(self) -> bool:
         """Whether it was reached at a signed address. True if it has no peer record yet."""
         listed = self.record.addresses if self.record is not None else ()
         reached = (self.endpoint.host, self.endpoint.port)
@@ -142,15 +142,15 @@ class KnownPeer:
     @property
     def endpoints(self) -> tuple[Endpoint, ...]:
         """The address where it was reached, followed by its other signed addresses."""
-        return tuple(dict.fromkeys((self.endpoint, *self.homes)))
+        return tuple(dict.fromkeys((self.endpoint, *self.signed_endpoints)))
 
     @property
-    def doors(self) -> tuple[Endpoint, ...]:
+    def all_endpoints(self) -> tuple[Endpoint, ...]:
         """`endpoints` plus its TLS ports, because an invite's address may be of either kind."""
         listed = self.record.addresses if self.record is not None else ()
         return *self.endpoints, *(Endpoint(each.host, each.tls_port) for each in listed)
 
-    def is_missed_at_home(self, config: HandshakeConfig, now: Now) -> bool:
+    def should_greet_signed_address(self, config: HandshakeConfig, now: Now) -> bool:
         """Whether a greeting at its signed address is due. If so, doubles the wait for the next."""
         since_us = now.monotonic_us - self.homed_at
         if since_us < self.homing_wait_us:
@@ -166,7 +166,7 @@ class KnownPeer:
         """Whether others reported reaching it within `within_us`, while this node could not."""
         return self.astray_at is not None and now.monotonic_us - self.astray_at < within_us
 
-    def is_sought_anew(self, config: HandshakeConfig, now: Now) -> bool:
+    def should_relocate(self, config: HandshakeConfig, now: Now) -> bool:
         """Whether to ask others for the address of a contact that only they can reach.
 
         Two peers that move at the same time cannot tell each other. The wait doubles while the
@@ -254,7 +254,7 @@ class Handshakes:
         """Contacts that were reached and whose peer record has not arrived."""
         return [each for _, each in self.known.items() if each.is_reached and not each.record]
 
-    def mute(self, now: Now) -> PeerId | None:
+    def overdue_contact(self, now: Now) -> PeerId | None:
         """A contact whose peer record is overdue, with backoff per contact.
 
         A relay on the path may have let only the handshake pass. A record that is merely still in
@@ -263,7 +263,7 @@ class Handshakes:
         overdue_at = now.monotonic_us - self._config.redial_interval_us
         for each in self.incomplete:
             is_overdue = each.missed_at is not None and each.missed_at <= overdue_at
-            if is_overdue and each.is_missed_at_home(self._config, now):
+            if is_overdue and each.should_greet_signed_address(self._config, now):
                 return each.peer
         return None
 
@@ -484,10 +484,10 @@ class Handshakes:
         self._arm(now)
         return [Dial(Endpoint(address.host, address.udp_port))]
 
-    def is_sought_anew(self, peer: PeerId, now: Now) -> bool:
+    def should_relocate(self, peer: PeerId, now: Now) -> bool:
         """Whether to ask others for the address of a contact that only they can reach."""
         known = self.known.get(peer)
-        return known is not None and known.is_sought_anew(self._config, now)
+        return known is not None and known.should_relocate(self._config, now)
 
     def _may_be_at(self, host: str, known: KnownPeer, now: Now) -> bool:
         is_astray = known.is_astray(self._config.redial_interval_max_us, now)
@@ -495,7 +495,7 @@ class Handshakes:
 
     # Upkeep.
 
-    def died(self, peer: PeerId) -> None:
+    def mark_dead(self, peer: PeerId) -> None:
         """Marks a contact that membership declared dead."""
         known = self.known.get(peer)
         if known is not None:
@@ -517,7 +517,7 @@ class Handshakes:
             known.is_reached, known.dialled_at, known.redial_wait_us = False, None, 0
             self.change_count += 1
 
-    def lives(self, peer: PeerId) -> KnownPeer | None:
+    def mark_alive(self, peer: PeerId) -> KnownPeer | None:
         """Marks a contact that membership reports alive."""
         known = self.known.get(peer)
         if known is not None:
@@ -587,9 +587,9 @@ class Handshakes:
 
     def _maintain(self, known: KnownPeer, now: Now) -> Effects:
         homed: Effects = []
-        if not known.is_at_home and known.is_missed_at_home(self._config, now):
+        if not known.is_at_signed_address and known.should_greet_signed_address(self._config, now):
             # If a relay is in the path, the contact answers there. Behind a NAT, nothing does.
-            homed = [Dial(at) for at in known.homes]
+            homed = [Dial(at) for at in known.signed_endpoints]
         if known.is_dead or not known.is_reached:
             return [*homed, *known.redialled(self._config, now)]
         if known.record is None:

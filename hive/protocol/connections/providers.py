@@ -121,10 +121,10 @@ class Wanted(Protocol):
     """This node's interests, compared with those of its neighbours."""
 
     @property
-    def is_among_others(self) -> bool:
+    def has_narrower_neighbour(self) -> bool:
         """Whether this node wants every namespace and some neighbour does not."""
 
-    def lonely(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
+    def underserved_prefixes(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
         """The wanted prefixes that fewer than `count` of the admitted neighbours fully cover."""
 
 
@@ -235,7 +235,7 @@ class Providers:
         names, own = list(filter(self._may_reveal, above)), self._core.own.peer
         if len(names) > self._config.provided_max:
             names.sort(key=lambda name: digest("hive/provides", own + name.encode()))
-        everything = [""] if self.wanted is not None and self.wanted.is_among_others else []
+        everything = [""] if self.wanted is not None and self.wanted.has_narrower_neighbour else []
         org = [_org_name(self._core.own.org)] if self.orgs_sought(self._scope.regions) else []
         return dict.fromkeys([*org, *everything, *names][: self._config.provided_max])
 
@@ -368,7 +368,9 @@ class Providers:
             else:
                 yield prefix
         if self.wanted is not None:
-            yield from self.wanted.lonely(self._config.holders_max, self._scope.admits)
+            yield from self.wanted.underserved_prefixes(
+                self._config.holders_max, self._scope.admits
+            )
         for id in self._core.reader.missing_bodies(self._config.bodies_looked_at):
             held = self._core.reader.delta(id)
             if held is not None:

@@ -148,14 +148,14 @@ class Disseminator:
         return link is None or link.prefixes is None or link.wants(namespace)
 
     @property
-    def is_among_others(self) -> bool:
+    def has_narrower_neighbour(self) -> bool:
         """Whether this node wants every namespace and some neighbour does not."""
         told = [link for link in self.tree.links.values() if link.prefixes is not None]
         return "" in self.interest and not all(link.wants("") for link in told)
 
-    def lonely(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
+    def underserved_prefixes(self, count: int, admits: Callable[[PeerId], bool]) -> tuple[str, ...]:
         """The wanted prefixes that fewer than `count` of the admitted neighbours fully cover."""
-        if "" in self.interest and not self.is_among_others:
+        if "" in self.interest and not self.has_narrower_neighbour:
             return ()
         links = [link for link in self.tree.links.values() if admits(link.peer)]
         return tuple(

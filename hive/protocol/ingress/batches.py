@@ -110,7 +110,7 @@ class IngressBatch:
 
     # One receipt for a batch of local runs.
 
-    def take_in(self, submission: Submission) -> None:
+    def add(self, submission: Submission) -> None:
         """Adds a submission, whose signatures are then verified with the others."""
         self.submissions.append(submission)
         self.judgements += submission.judgements
@@ -147,7 +147,7 @@ class IngressBatch:
         return receipt_proofs(self.receipt, self.signature, ids)
 
 
-def apart(judgement: Judgement) -> list[Arrival]:
+def split_run(judgement: Judgement) -> list[Arrival]:
     """Splits a run into one arrival per delta."""
     arrival = judgement.arrival
     return [replace(arrival, untrusted=delta.to_bytes()) for delta in judgement.run.deltas]
@@ -195,25 +195,25 @@ class Committer:
 
     def _count(self, run: Run, state: State, org: Inception) -> None:
         """Charges a peer's run to the quota. A void that becomes live is charged for its body."""
-        store, shares, id = self.view.store, self.view.quotas, run.ids[0]
+        store, quotas, id = self.view.store, self.view.quotas, run.ids[0]
         if not store.holds(run):
-            shares.charge(org, run)
+            quotas.charge(org, run)
         elif state is State.LIVE and store.state(id) is State.VOID:
-            shares.release(run.opening, -len(run.opening.body), is_cut=False)
+            quotas.release(run.opening, -len(run.opening.body), is_cut=False)
             if (held := store.held(id)) is not None:
-                shares.move(held)
+                quotas.move(held)
 
     def charge(self, judgement: Judgement, *, is_back: bool = False) -> None:
         """Charges a local run to its organisation's quota, or with `is_back` refunds it."""
         if judgement.leaf is not None:
-            shares, org = self.view.quotas, judgement.leaf.org
-            (shares.refund if is_back else shares.charge)(org, judgement.run)
+            quotas, org = self.view.quotas, judgement.leaf.org
+            (quotas.refund if is_back else quotas.charge)(org, judgement.run)
 
     def store(self, token: Token, writes: Sequence[Write], runs: Sequence[Run]) -> list[Output]:
         """The output that stores a batch's writes. Marks its runs as submitted in the overlay."""
         if not writes:
             return []
-        self.view.store.depart(token, runs)
+        self.view.store.mark_submitted(token, runs)
         return [StoreWrites(token, tuple(writes))]
 
 

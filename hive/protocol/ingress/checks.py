@@ -8,7 +8,7 @@ numbers. `begin` runs steps 0–9, the driver verifies signatures, and `conclude
     2  canonical form                      9  chain of records known and verified
     3  label, version, federation         10  signatures, body against commitment
     4  not in the verified-seen set       11  continues its log, else gap or fork
-    5  namespace, capability, region      12  law                       (void)
+    5  namespace, capability, region      12  policy                    (void)
     6  receipt, validity window, clock    13  durability; 7 and 8 again
 
 Time-dependent steps judge a peer's delta by its admission receipt and use the local clock only for
@@ -73,7 +73,7 @@ def frame_is_small(judgement: Judgement, view: View) -> Verdict | None:
     return Refusal(refusals.FRAME_TOO_LARGE, f"{len(judgement.arrival.untrusted)} bytes")
 
 
-def budget_lasts(judgement: Judgement, view: View) -> Verdict | None:
+def is_within_budget(judgement: Judgement, view: View) -> Verdict | None:
     arrival = judgement.arrival
     if arrival.sender is None or arrival.is_charged:
         return None
@@ -111,15 +111,15 @@ def log_is_open(judgement: Judgement, view: View) -> Verdict | None:
 # ── 13 · quota ─────────────────────────────────────────────────────────────────────────────
 
 
-def quota_lasts(judgement: Judgement, view: View) -> Verdict | None:
+def is_within_quota(judgement: Judgement, view: View) -> Verdict | None:
     """The author's organisation has room. A stored delta needs none, unless a void gains a body."""
     leaf, run, store = judgement.leaf, judgement.run, view.store
     if leaf is None:
         return None
     if not store.holds(run):
-        lack = view.quotas.lack(leaf.org, run)
+        lack = view.quotas.exceeded_limit(leaf.org, run)
     elif judgement.void is None and store.state(run.ids[0]) is State.VOID:
-        lack = view.quotas.lack_of_body(run.opening, len(run.opening.body))
+        lack = view.quotas.limit_exceeded_by_body(run.opening, len(run.opening.body))
     else:
         return None
     return judgement.of_one(Refusal(refusals.OVER_QUOTA, lack)) if lack else None
@@ -149,7 +149,7 @@ def region_is_admissible(judgement: Judgement, view: View) -> Verdict | None:
     return view.access.region_refusal(judgement.header)
 
 
-def residency_is_lawful(judgement: Judgement, view: View) -> Verdict | None:
+def residency_matches_policy(judgement: Judgement, view: View) -> Verdict | None:
     if view.access.has_expected_regions(judgement.header):
         return None
     return Refusal(refusals.RESIDENCY_UNLAWFUL, ", ".join(judgement.header.residency))
@@ -465,10 +465,10 @@ def continues_log(judgement: Judgement, view: View) -> Verdict | None:
             return is_new(judgement, view) or Refusal(refusals.DUPLICATE)
 
 
-# ── 12 · law   13 · durability; 7 and 8 again ──────────────────────────────────────────────
+# ── 12 · policy   13 · durability; 7 and 8 again ───────────────────────────────────────────
 
 
-def law_allows(judgement: Judgement, view: View) -> Verdict | None:
+def policy_allows(judgement: Judgement, view: View) -> Verdict | None:
     header, leaf = judgement.header, judgement.leaf
     if not header.lease or judgement.void or leaf is None:
         return None
@@ -505,7 +505,7 @@ def durability_is_met(judgement: Judgement, view: View) -> Verdict | None:
     return Refusal(refusals.DURABILITY_NOT_MET)
 
 
-def law_still_holds(judgement: Judgement, view: View) -> Verdict | None:
+def policy_still_holds(judgement: Judgement, view: View) -> Verdict | None:
     """Repeats steps 7 and 8 for a local write that is about to be acknowledged."""
     if not judgement.is_own:
         return None
@@ -519,7 +519,7 @@ def law_still_holds(judgement: Judgement, view: View) -> Verdict | None:
 STEPS: Final[tuple[Step, ...]] = (
     Step(0, "session", session_is_live),
     Step(0, "frame cap", frame_is_small),
-    Step(0, "budget", budget_lasts),
+    Step(0, "budget", is_within_budget),
     Step(1, "typed decode", decodes),
     Step(2, "canonical form", is_canonical),
     Step(3, "label and version", label_is_ours),
@@ -528,7 +528,7 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(5, "namespace grammar", namespace_is_well_formed),
     Step(5, "policy known", policy_is_known),
     Step(5, "own region", region_is_admissible),
-    Step(5, "residency by law", residency_is_lawful),
+    Step(5, "residency by law", residency_matches_policy),
     Step(5, "records", records_are_resolved),
     Step(5, "capability", leaf_covers),
     Step(5, "own organisation", organisation_may_hold),
@@ -550,10 +550,10 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(10, "body", body_fits),
     Step(11, "log being cut", log_is_open),
     Step(11, "log", continues_log),
-    Step(12, "law", law_allows),
-    Step(13, "quota", quota_lasts),
+    Step(12, "law", policy_allows),
+    Step(13, "quota", is_within_quota),
     Step(13, "durability", durability_is_met),
-    Step(13, "7 and 8 again", law_still_holds),
+    Step(13, "7 and 8 again", policy_still_holds),
 )
 
 

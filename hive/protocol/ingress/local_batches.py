@@ -18,7 +18,7 @@ from hive.memory.log import State
 from hive.memory.receipt import Receipt, ReceiptProof
 from hive.memory.run import Run
 from hive.protocol import refusals
-from hive.protocol.ingress.batches import Committer, IngressBatch, Submission, apart
+from hive.protocol.ingress.batches import Committer, IngressBatch, Submission, split_run
 from hive.protocol.ingress.checks import Ingress
 from hive.protocol.ingress.outcomes import (
     DeltaRefused,
@@ -128,7 +128,7 @@ class LocalBatches:
         for token, runs in self._queue.next():
             submission = Submission(token)
             outputs += self._begin(submission, runs, now)
-            batch.take_in(submission)
+            batch.add(submission)
         return batch, outputs
 
     def _begin(self, submission: Submission, runs: Sequence[Run], now: Now) -> list[Output]:
@@ -139,7 +139,7 @@ class LocalBatches:
             if isinstance(verdict, Passed | Voided):
                 submission.judgements.append(judgement)
             elif isinstance(verdict, Parted):
-                waiting.extendleft(reversed(apart(judgement)))
+                waiting.extendleft(reversed(split_run(judgement)))
             else:
                 outputs += _refuse(submission, judgement, verdict)
         return outputs
@@ -192,7 +192,7 @@ class LocalBatches:
 
     def _begin_separately(self, judgement: Judgement, now: Now) -> list[tuple[Judgement, Verdict]]:
         """Runs steps 0–9 on each delta of a run, reusing the run's signature verdict."""
-        found = [self._ingress.begin(arrival, now) for arrival in apart(judgement)]
+        found = [self._ingress.begin(arrival, now) for arrival in split_run(judgement)]
         for each, _ in found:
             each.is_signed = judgement.is_signed
         return found

@@ -18,7 +18,7 @@ from hive.memory.log import Continuation, State, continuation, head_after
 from hive.memory.receipt import parse_receipt_untrusted
 from hive.memory.run import Run, alone, name_in_untrusted
 from hive.protocol import refusals
-from hive.protocol.ingress.batches import Committer, IngressBatch, apart, forgets_in
+from hive.protocol.ingress.batches import Committer, IngressBatch, forgets_in, split_run
 from hive.protocol.ingress.checks import Ingress
 from hive.protocol.ingress.deferred import DeferredConfig, DeferredQueue
 from hive.protocol.ingress.local_batches import LocalBatches
@@ -106,7 +106,7 @@ class IngressPipeline:
                 batch.judgements.append(judgement)
                 batch.bytes_count += len(arrival.untrusted)
             elif isinstance(verdict, Parted):
-                waiting.extendleft(reversed(apart(judgement)))
+                waiting.extendleft(reversed(split_run(judgement)))
             else:
                 outputs += self._on_verdict(judgement, verdict)
         return [*outputs, *self._verify(batch)] if batch.judgements else outputs
@@ -278,7 +278,7 @@ class IngressPipeline:
                 is_held = refusal.reason is refusals.DUPLICATE
                 return [refused] if is_held else [refused, _not_taken(judgement.arrival)]
             case Parted():
-                self._released += apart(judgement)
+                self._released += split_run(judgement)
                 return [_not_taken(judgement.arrival)]
             case Passed():
                 return []
@@ -378,7 +378,7 @@ class IngressPipeline:
             return []
         if brought.id in self._bodies:
             return [DeltaRefused(Refusal(refusals.DUPLICATE), judgement.arrival.sender, brought.id)]
-        if lack := self._view.quotas.lack_of_body(held, len(brought.body)):
+        if lack := self._view.quotas.limit_exceeded_by_body(held, len(brought.body)):
             refusal = Refusal(refusals.OVER_QUOTA, lack)
             return [DeltaRefused(refusal, judgement.arrival.sender, brought.id)]
         delta = replace(held, body=brought.body)

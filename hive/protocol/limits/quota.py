@@ -123,7 +123,7 @@ class StorageQuotas:
 
     # Queries.
 
-    def lack(self, org: Inception, run: Run) -> str:
+    def exceeded_limit(self, org: Inception, run: Run) -> str:
         """The limit that this run would exceed, or an empty string if it fits."""
         header, size = run.first, size_of_run(run)
         is_forget = header.kind == Kind.FORGET  # a forget is always a run of one
@@ -145,7 +145,7 @@ class StorageQuotas:
             return f"{most} entities in {header.namespace} (quota_namespace_entities_max)"
         return self._lacks_share(org, size, is_forget=is_forget)
 
-    def lack_of_body(self, delta: Delta, size: int) -> str:
+    def limit_exceeded_by_body(self, delta: Delta, size: int) -> str:
         """The limit that adding a body to a stored header would exceed, or an empty string.
 
         Otherwise a sender could evade the quota by sending headers first.
@@ -295,7 +295,7 @@ class StorageQuotas:
         self._removed, self._is_removed_unsaved = {}, False
         return (self._note(META, self._counts), self._note(GIVEN_META, self._removed))
 
-    def given(self) -> tuple[PutMeta, ...]:
+    def removal_writes(self) -> tuple[PutMeta, ...]:
         """The write that records removals from checkpointed rows. Commit it with the removals."""
         if not self._is_removed_unsaved:
             return ()

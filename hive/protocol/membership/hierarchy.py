@@ -261,7 +261,7 @@ class Hierarchy:
                 return self._finish_event(found, now)
         return self._answer(level, sender, now)
 
-    def told(self, sender: PeerId, untrusted_payload: bytes, now: Now) -> Effects:
+    def received_ring_message(self, sender: PeerId, untrusted_payload: bytes, now: Now) -> Effects:
         """Handles one of the messages in `ring_messages`."""
         try:
             message = ring_message_from_untrusted(untrusted_payload)

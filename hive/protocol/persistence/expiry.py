@@ -64,7 +64,7 @@ class Expiry:
         self.deadlines = Deadlines(core)
         self._deadlines_at = 0
 
-    def now_is(self, now: Now) -> None:
+    def set_time(self, now: Now) -> None:
         """Advances the clock for a read that happens outside the peer's events."""
         self._core.now = now
 
@@ -114,7 +114,7 @@ class Expiry:
         While the clock is not trusted, all bodies are stored, so the sweep position is reset.
         """
         if self._reached and self._core.now is not None and not self._is_clock_good(self._core.now):
-            self.begin_again()
+            self.reset_sweep()
         settled: list[Write] = []
         for write in writes:
             if isinstance(write, PutBody) and self._ends_held(write):
@@ -196,7 +196,7 @@ class Expiry:
         names = [name for name in self._core.reader.namespaces() if self._life_us(name)]
         return sorted(names, key=lambda name: (name <= self._left_off, name))
 
-    def begin_again(self) -> None:
+    def reset_sweep(self) -> None:
         """Resets the sweep position, because ranges that were swept may hold bodies again."""
         self.deadlines.reload()
         self._reached.clear()

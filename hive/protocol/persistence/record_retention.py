@@ -99,7 +99,7 @@ class RecordRetention:
         for write in brought:
             self._committing.pop(write.id, None)
 
-    def under(self, writes: Sequence[Write]) -> tuple[PutRecord, ...]:
+    def dependencies_of(self, writes: Sequence[Write]) -> tuple[PutRecord, ...]:
         """The records that these writes depend on and that the store lacks."""
         found: dict[RecordId, PutRecord] = {}
         for write in writes:

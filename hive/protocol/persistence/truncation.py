@@ -38,7 +38,7 @@ class Truncation:
         """The cuts that a newly admitted revocation requires. They hide the deltas immediately."""
         return self._after(signed, self._heads)
 
-    def anew(self) -> list[Write]:
+    def all_cuts(self) -> list[Write]:
         """The cuts of all revocations, for a store that may predate some of them."""
         revocations, heads = self._core.trust.records_of(RevocationRecord), cache(self._heads)
         return [cut for signed in revocations for cut in self._after(signed, heads)]
@@ -91,7 +91,7 @@ class Truncation:
 
     def _signed_by(self, identity: Inception, heads: _Heads) -> list[Head]:
         """The logs that `identity` authored or, if it is a node, that were written through it."""
-        undecided = self._core.pending.undecided_heads()
+        undecided = self._core.pending.pending_heads()
         own = {head.chain: head for head in self._core.reader.heads_of(identity)}
         own |= {head.chain: head for head in undecided if identity in (head.author, head.writer)}
         stored = RecordArchive(self._core.reader)
@@ -105,7 +105,7 @@ class Truncation:
             for namespace in self._core.reader.namespaces()
             for head in self._core.reader.heads(namespace)
         }
-        heads |= {head.chain: head for head in self._core.pending.undecided_heads()}
+        heads |= {head.chain: head for head in self._core.pending.pending_heads()}
         return list(heads.values())
 
     def _may_be_of(self, head: Head, org: Inception) -> bool:
@@ -163,7 +163,7 @@ class Truncation:
         while page := self._core.reader.chain_slice(chain, first, count):
             yield from (held.delta for held in page)
             first = page[-1].delta.header.sequence + 1
-        yield from self._core.pending.undecided(chain)
+        yield from self._core.pending.pending_deltas(chain)
 
     def _is_reached(self, records: tuple[bytes, ...], org: Inception) -> bool:
         chains = [self._core.trust.chain_of(RecordId(record)) for record in records]

@@ -39,7 +39,7 @@ from hive.protocol.ports import (
 )
 from hive.protocol.reconciliation.digests import leaf_of
 from hive.protocol.refusals import Refusal
-from hive.protocol.state.log_cuts import BIT_COUNT, CUTS_META
+from hive.protocol.state.log_cuts import CUT_BATCH_COUNT, CUTS_META
 from hive.protocol.state.rule_table import REGIONS_META
 from hive.protocol.state.withdrawn import WITHDRAWAL_META
 from hive.wire.clock import SECOND_US, Hlc, Now
@@ -98,23 +98,23 @@ class WriteQueue(Component):
 
     def store(self, token: Token, writes: tuple[Write, ...]) -> Store:
         """Builds a `Store`, with the records, notes and expiries that the writes require."""
-        return self._store(token, self.core.pending.cuts.without_put_off(writes))
+        return self._store(token, self.core.pending.cuts.without_deferred(writes))
 
     def _store(self, token: Token, writes: tuple[Write, ...]) -> Store:
         writes = self.cut_off.keeping(self.expiry.settle(writes))
         if affected := self.cut_off.affected_by(writes):
             self._affected[token] = affected
-        brought = self.leaves.under(writes)
+        brought = self.leaves.dependencies_of(writes)
         self._changes[token] = self._changed_by(writes)
         self._release(writes, token)
-        writes += self.core.quotas.given()
+        writes += self.core.quotas.removal_writes()
         if [header for header in _headers_in(writes) if self.core.access.rules.add_header(header)]:
             writes += (self.core.access.rules.signed_regions_write(),)
         duties = tuple(filter(_must_retry, writes))
         if brought:
             self._added_records[token] = brought
         if duties:
-            self._retry_writes[token] = self.leaves.under(duties) + duties
+            self._retry_writes[token] = self.leaves.dependencies_of(duties) + duties
         self.core.pending.cuts.begin(token, writes)
         return Store(token, brought + writes)
 
@@ -150,7 +150,7 @@ class WriteQueue(Component):
         return tuple(changes)
 
     def _leaves_above(self, bit: Truncate) -> dict[tuple[str, int], Hlc]:
-        page = self.core.reader.chain_slice(bit.chain, bit.last_sequence + 1, BIT_COUNT)
+        page = self.core.reader.chain_slice(bit.chain, bit.last_sequence + 1, CUT_BATCH_COUNT)
         headers = [held.delta.header for held in page]
         return {(header.namespace, leaf_of(header.hlc)): header.stamp for header in headers}
 
@@ -216,7 +216,7 @@ class WriteQueue(Component):
         """
         tokens = self._merged.pop(merged, (merged,))
         if any(token in self._sweeps for token in tokens):
-            self.expiry.begin_again()
+            self.expiry.reset_sweep()
         for token in tokens:
             self._cut_token = None if token == self._cut_token else self._cut_token
             self._changes.pop(token, None)
@@ -228,17 +228,17 @@ class WriteQueue(Component):
         self._is_miscounted = True
         return tokens
 
-    def cut_on(self) -> Effects:
+    def continue_cuts(self) -> Effects:
         """Stores the next batch of deferred cuts, once the previous one is durable."""
         cuts = self.core.pending.cuts
-        if self._cut_token is not None or not (bits := cuts.next_bits()):
+        if self._cut_token is not None or not (bits := cuts.next_batch()):
             return []
         self._cut_token = self.core.tokens.fresh()
         return [self._store(self._cut_token, (*bits, cuts.note()))]
 
     def after_commit(self) -> Effects:
         """The writes that follow from those that have just become durable."""
-        return [*self._store_any(self.cut_off.consequences()), *self.cut_on()]
+        return [*self._store_any(self.cut_off.consequences()), *self.continue_cuts()]
 
     def _store_any(self, writes: tuple[Write, ...]) -> Effects:
         return [self.store(self.core.tokens.fresh(), writes)] if writes else []
@@ -256,20 +256,20 @@ class WriteQueue(Component):
             self._retries.append(self.core.access.rules.signed_regions_write())
         self._observe()
 
-    def owe(self, writes: Iterable[Write]) -> None:
+    def retry_later(self, writes: Iterable[Write]) -> None:
         """Queues writes to be stored on the next tick."""
         self._retries += writes
 
     def _observe(self) -> None:
-        reader, shares = self.core.reader, self.core.quotas
-        shares.observe(reader.usage(), self.core.trust.org_count)
-        shares.cut_off_bytes = reader.cut_off_bytes()
+        reader, quotas = self.core.reader, self.core.quotas
+        quotas.observe(reader.usage(), self.core.trust.org_count)
+        quotas.cut_off_bytes = reader.cut_off_bytes()
 
     def _release(self, writes: Sequence[Write], token: Token) -> None:
         """Adjusts quotas: refunds forgets and cuts, and charges bodies that follow
         their headers.
         """
-        reader, shares = self.core.reader, self.core.quotas
+        reader, quotas = self.core.reader, self.core.quotas
         for write in writes:
             match write:
                 case PutForget():
@@ -286,9 +286,9 @@ class WriteQueue(Component):
                     bare = self.core.pending.delta(write.delta)  # may be pending
                     if bare is not None and not bare.body:
                         size = size_of_body(bare.header.kind, len(write.body))
-                        shares.release(bare, -size, is_cut=False)
+                        quotas.release(bare, -size, is_cut=False)
                         if (held := reader.delta(write.delta)) is not None:
-                            shares.move(held)
+                            quotas.move(held)
                 case Truncate():
                     self._refund_cut(write, token)
                 case _:
@@ -339,7 +339,11 @@ class WriteQueue(Component):
 
     def ticked(self, now: Now) -> Effects:
         """Runs retries, deferred cuts and sweeps, and periodically checkpoints the quota usage."""
-        effects = [*self.pay_owed(), *self.cut_on(), *self._store_any(self.cut_off.sweep(now))]
+        effects = [
+            *self.flush_retries(),
+            *self.continue_cuts(),
+            *self._store_any(self.cut_off.sweep(now)),
+        ]
         if ended := (*self.expiry.sweep(now), *self.expiry.sweep_deadlines(now)):
             token = self.core.tokens.fresh()
             self._sweeps[token] = None
@@ -358,7 +362,7 @@ class WriteQueue(Component):
             self.core.quotas.recover(self.core.reader)
         return self.core.quotas.snapshot(self.core.reader)
 
-    def pay_owed(self) -> Effects:
+    def flush_retries(self) -> Effects:
         """Retries the writes that a failed store left undone."""
         if not self._retries:
             return []

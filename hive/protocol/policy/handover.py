@@ -144,7 +144,7 @@ class Handover(Component):
 
     def _heads(self, namespace: str) -> list[Head]:
         pending = self.core.pending
-        listed = (*self.core.reader.heads(namespace), *pending.undecided_heads())
+        listed = (*self.core.reader.heads(namespace), *pending.pending_heads())
         chains = dict.fromkeys(each.chain for each in listed if each.namespace == namespace)
         return [head for chain in chains if (head := pending.head(chain))]
 

@@ -52,7 +52,7 @@ class Replica:
         """How many namespaces each peer's last refresh covered."""
 
     def namespaces(self, peer: PeerId) -> list[str]:
-        """The namespaces held here that the peer may hold, sorted."""
+        """The stored namespaces that the peer may hold, sorted."""
         return list(self.between(peer, ""))
 
     def between(self, peer: PeerId, after: str, until: str | None = None) -> Iterator[str]:
@@ -77,7 +77,7 @@ class Replica:
         return self.root(peer) if len(parts) <= FEW_NAMESPACES else _root_of(parts)
 
     def root(self, peer: PeerId) -> Digest:
-        """The same as of the last refresh."""
+        """One digest over all namespaces that the peer may hold, as of the last refresh."""
         return _root_of(map(self._part, self.between(peer, "")))
 
     def _part(self, name: str) -> bytes:

@@ -169,7 +169,9 @@ class Healing(Component):
         if fork and self._awake.wall_us // MILLISECOND_US <= delta.header.hlc >> 16:
             proof = fork[0]
             if delta.id in (proof.first.id, proof.second.id):
-                self._dispatcher.write_queue.owe([PutMeta(_verdict(proof), b"equivocation")])
+                self._dispatcher.write_queue.retry_later(
+                    [PutMeta(_verdict(proof), b"equivocation")]
+                )
                 del self._forks[proof.chain]
                 return False
         self._review_at_us = min(self._review_at_us, now.monotonic_us + REVIEW_US)

@@ -98,7 +98,9 @@ class Withdrawals(Component):
             self._stored_count += 1
             withdrawn = parse_stored(entry.value)
             if withdrawn is not None and self._add(withdrawn):
-                self._write_queue.owe(self._cut(withdrawn))  # a restored backup may hold the branch
+                self._write_queue.retry_later(
+                    self._cut(withdrawn)
+                )  # a restored backup may hold the branch
 
     # Receiving.
 

@@ -149,7 +149,7 @@ class Freshness:
             self._covered = {each: None for each in self._covered if each in stated}
         self._covered[root] = None
 
-    def crowd_out(self, revocation: RecordId, absent: RecordId) -> None:
+    def mark_unstorable(self, revocation: RecordId, absent: RecordId) -> None:
         """Records that a revocation cannot be stored while `absent` (possibly itself) is missing.
 
         Only revocations that an issuer listed are recorded, which bounds the memory used.

@@ -1,9 +1,9 @@
 """Truncates author logs after a fork, a seal or a later key generation.
 
-A cut hides the log's tail at once. The store then removes it from the end, `BIT_COUNT` deltas per
-transaction, because each costs about 150 µs and one long cut would stall the node. Remaining work
-is persisted and resumes after a restart. The log cannot be extended until its last batch has been
-submitted.
+A cut hides the log's tail at once. The store then removes it from the end, `CUT_BATCH_COUNT` deltas
+per transaction, because each costs about 150 µs and one long cut would stall the node. Remaining
+work is persisted and resumes after a restart. The log cannot be extended until its last batch has
+been submitted.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from hive.protocol.ports import PutFork, PutMeta, PutRecord, StoreReader, Trunca
 from hive.wire.codec import Array, Fields, Integer, Octets, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest
 
-BIT_COUNT: Final = 256
+CUT_BATCH_COUNT: Final = 256
 """Deltas removed per transaction. More finish a cut sooner but delay other writes. 64–1,024."""
 CUTS_META: Final = "cuts"
 _KEPT: Final = Array(Fields((Octets(DIGEST_BYTES, DIGEST_BYTES), Integer())), 2**20)
@@ -33,7 +33,7 @@ class LogCuts:
         """The lowest end of each log whose cut is not yet durable."""
         self._deferred = noted(reader, CUTS_META, _parse_kept) or {}
         self._in_flight: dict[Token, dict[Digest, int]] = {}
-        self._room = BIT_COUNT
+        self._room = CUT_BATCH_COUNT
         self._ends.update(self._deferred)
 
     def __bool__(self) -> bool:
@@ -66,12 +66,12 @@ class LogCuts:
         head = self._reader.head(chain)
         return 0 if head is None else max(0, head.sequence - end)
 
-    def without_put_off(self, writes: Sequence[Write]) -> tuple[Write, ...]:
+    def without_deferred(self, writes: Sequence[Write]) -> tuple[Write, ...]:
         """Removes deferred cuts from a transaction, and adds the note that persists them.
 
         The note is committed together with the fork or record that caused the cut.
         """
-        self._room = BIT_COUNT
+        self._room = CUT_BATCH_COUNT
         done = tuple([each for each in writes if not self._is_deferred(each)])
         is_cause = self._deferred and any(isinstance(each, PutFork | PutRecord) for each in done)
         return (*done, self.note()) if is_cause or len(done) < len(writes) else done
@@ -85,10 +85,10 @@ class LogCuts:
         """The write that persists the deferred cuts."""
         return PutMeta(CUTS_META, encode(tuple(self._deferred.items())))
 
-    def next_bits(self) -> tuple[Truncate, ...]:
+    def next_batch(self) -> tuple[Truncate, ...]:
         """The next batch of deferred cuts. A log whose cut it completes can be extended again."""
-        room, bits = BIT_COUNT, list[Truncate]()
-        for chain, end in tuple(islice(self._deferred.items(), BIT_COUNT)):
+        room, bits = CUT_BATCH_COUNT, list[Truncate]()
+        for chain, end in tuple(islice(self._deferred.items(), CUT_BATCH_COUNT)):
             size = self._size_above(chain, end)
             if size > room:
                 bits.append(Truncate(chain, end + size - room))

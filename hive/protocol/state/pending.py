@@ -81,7 +81,7 @@ class PendingStore:
         if known is None or head.sequence > known.sequence:
             self._heads[head.chain] = head
 
-    def depart(self, token: Token, runs: Iterable[Run]) -> None:
+    def mark_submitted(self, token: Token, runs: Iterable[Run]) -> None:
         """Records that these runs were submitted to the store. They stay in the overlay."""
         found = [self._deltas.get(run.ids[0]) for run in runs]
         entries = tuple(entry for entry in found if entry is not None)
@@ -178,7 +178,7 @@ class PendingStore:
         entries = self._chains.get(chain, {})
         return [entries[first] for first in sorted(entries)]
 
-    def undecided(self, chain: Digest) -> tuple[Delta, ...]:
+    def pending_deltas(self, chain: Digest) -> tuple[Delta, ...]:
         """A log's pending deltas, in order."""
         return tuple(
             delta
@@ -187,7 +187,7 @@ class PendingStore:
             if delta.header.sequence <= entry.head.sequence
         )
 
-    def undecided_heads(self) -> tuple[Head, ...]:
+    def pending_heads(self) -> tuple[Head, ...]:
         """The heads of the logs with pending deltas."""
         return tuple(self._heads.values())
 

@@ -258,7 +258,7 @@ def test_one_liar_cannot_hide_the_record_of_an_unknown_signer() -> None:
     world.liar = answer
     found, _ = world.read(reader, author.peer)
     assert found.records[0].signed == true
-    assert len(found.records) == 2, "of all that one peer says of another, one counts"
+    assert len(found.records) == 2, "one vote per responder and slot"
 
 
 def test_liars_that_answer_first_cannot_hide_an_unverifiable_provider() -> None:

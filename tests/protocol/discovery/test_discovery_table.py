@@ -201,7 +201,7 @@ def test_ground_ids_gain_no_more_than_an_orgs_share_on_a_lan(is_first: bool) -> 
         assert sum(one.org[-1] == evil for one in each.get_nodes()) <= LAN.contacts_per_org_max
     siblings = [one.org[-1] for one in table.siblings.values()]
     assert siblings.count(evil) <= LAN.siblings_per_org_max
-    assert len(siblings) == LAN.siblings_max, "others have the places that it may not take"
+    assert len(siblings) == LAN.siblings_max, "other organisations fill the remaining slots"
 
 
 @pytest.mark.parametrize("org_count", [1, 2])

@@ -491,7 +491,7 @@ def test_a_flood_of_announcements_does_not_displace_those_of_other_peers(is_mesh
     assert ids_in(Graft.from_body_untrusted(asked[BOB]).ids) == [bytes([1]) * 16]
     for second in range(2, 9):
         bench.tick(second * SECOND_US)
-    assert not bench.machine.tree.missing._told_by, "nothing is kept of what was given up"
+    assert not bench.machine.tree.missing._told_by, "abandoned ids leave no state"
 
 
 def flood_then_honest(tree: TreeConfig) -> tuple[Bench, list[Send]]:

@@ -129,7 +129,7 @@ def test_a_peer_that_declines_is_dropped_even_if_its_stream_is_open() -> None:
 def test_neighbour_requests_respect_the_limit_for_other_regions() -> None:
     view, far = crowded(ViewConfig(mesh_max=0))
     asked = {said.receiver for said in later(view) if isinstance(said, Say)}
-    assert len(asked) == ViewConfig().active_max - 1, "the first was asked to be joined"
+    assert len(asked) == ViewConfig().active_max - 1, "the first member got a Join instead"
     assert len(asked & far) <= ViewConfig().active_max // 2
 
 

@@ -24,7 +24,7 @@ from hive.protocol.ingress.verdicts import Judgement, Step, View
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig, Home
 from hive.protocol.ports import Truncate
-from hive.protocol.state.log_cuts import BIT_COUNT
+from hive.protocol.state.log_cuts import CUT_BATCH_COUNT
 from hive.trust.capability import FOREVER_MS, RECALL, REMEMBER, Capability
 from hive.trust.chain import STEPS as TRUST_STEPS
 from hive.trust.envelope import Signed, sign_record
@@ -282,13 +282,18 @@ def a_record_of_somebody_else(gate: Gate) -> bool:
     return succeeds(gate, pen.write(author=victim.record.inception))
 
 
-@case("outside_residency", "own region", "residency by law", also="the law names no regions either")
+@case(
+    "outside_residency",
+    "own region",
+    "residency by law",
+    also="no residency rule names these regions either",
+)
 def a_delta_whose_author_signed_that_it_stays_elsewhere(gate: Gate) -> bool:
     return succeeds(gate, gate.pen().write(residency=("us",)))
 
 
 @case("residency_unlawful", "residency by law")
-def regions_that_the_law_does_not_name(gate: Gate) -> bool:
+def regions_that_no_residency_rule_names(gate: Gate) -> bool:
     return succeeds(gate, gate.pen().write(residency=("eu",)))
 
 
@@ -669,7 +674,7 @@ def a_delta_that_leaves_a_gap(gate: Gate) -> bool:
 def a_delta_behind_a_cut_that_the_disk_has_not_carried_out(gate: Gate) -> bool:
     pen = gate.pen()
     deltas = [first := pen.write()]
-    for _ in range(BIT_COUNT + 1):
+    for _ in range(CUT_BATCH_COUNT + 1):
         deltas.append(pen.write(after=deltas[-1]))
     gate.send(*deltas)
     gate.view.store.truncate(first.header.chain, 1)

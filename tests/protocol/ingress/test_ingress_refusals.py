@@ -177,7 +177,7 @@ def test_a_durable_write_leaves_later_pending_writes_in_the_overlay() -> None:
     second = pen.write("second", after=first)
     for number, run in enumerate((alone(first), alone(second)), 1):
         gate.view.store.admit(run, State.LIVE)
-        gate.view.store.depart(Token(number), (run,))
+        gate.view.store.mark_submitted(Token(number), (run,))
     gate.view.store.settle(Token(7))
     gate.view.store.settle(Token(1))
     assert gate.view.store.head(first.header.chain).delta == second.id

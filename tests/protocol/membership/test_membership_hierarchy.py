@@ -209,7 +209,7 @@ def test_a_summary_is_accepted_only_from_a_representative() -> None:
         if name[0] == "1" and name not in speakers(network, 1)
     )
     lie = Outline(int(Level.CLUSTER), 99, 1, Digest(bytes(32)), 1, ()).to_body()
-    listener.told(ordinary, lie, now_at(network.now_us))
+    listener.received_ring_message(ordinary, lie, now_at(network.now_us))
     told = listener.outlines.of(Level.CLUSTER, CELLS[1])
     assert told is not None
     assert told.outline.live_count == MEMBERS
@@ -253,7 +253,9 @@ def test_replies_about_representatives_are_rate_limited_per_peer() -> None:
     asker = network.nodes["1.0"].identity.peer
     asked = SpeakersWanted(int(Level.CLUSTER)).to_body()
     hierarchy = network.nodes["0.0"].hierarchy
-    answers = [hierarchy.told(asker, asked, now_at(network.now_us)) for _ in range(100)]
+    answers = [
+        hierarchy.received_ring_message(asker, asked, now_at(network.now_us)) for _ in range(100)
+    ]
     sent = [effect for found in answers for _, effect in found if isinstance(effect, Send)]
     assert 1 <= len(sent) <= 8
     assert len(sent[0].payload) <= 3 * 134
@@ -264,7 +266,10 @@ def test_malformed_ring_messages_are_counted_and_ignored(settled: HierarchyNetwo
     before = hierarchy.malformed_count
     for junk in (b"", b"\x93", b"junk" * 99, SpeakersWanted(1).to_body()[:-1]):
         assert (
-            hierarchy.told(settled.nodes["0.1"].identity.peer, junk, now_at(settled.now_us)) == []
+            hierarchy.received_ring_message(
+                settled.nodes["0.1"].identity.peer, junk, now_at(settled.now_us)
+            )
+            == []
         )
     assert hierarchy.malformed_count == before + 4
 

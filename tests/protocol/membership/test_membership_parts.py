@@ -75,7 +75,7 @@ def test_the_view_digest_does_not_depend_on_insertion_order() -> None:
         other.put(member(identity))
     assert one.root() == other.root()
     other.put(member(identities[5], Standing.SUSPECT))
-    assert one.root() == other.root(), "a suspicion passes and is no difference"
+    assert one.root() == other.root(), "a suspicion does not change the digest"
     other.put(member(identities[5], Standing.DEAD))
     assert one.root() != other.root()
     one.remove(identities[5].peer)
@@ -123,7 +123,7 @@ def test_a_copied_view_is_shared_until_its_first_real_change() -> None:
     base = View.of([alive])
     copy, third = base.copy_for(other.peer), base.copy_for(other.peer)
     copy.put(replace(alive, changed_at=MonotonicUs(9)))
-    assert copy.get(one.peer) is alive, "only the moment differs"
+    assert copy.get(one.peer) is alive, "only changed_at differs"
     copy.put(replace(alive, standing=Standing.DEAD))
     copy.put(Member.introduced(other.introduction, now))
     assert (copy.live_count, len(copy)) == (0, 2)

@@ -115,7 +115,7 @@ def test_statements_of_one_gossip_interval_share_a_signature() -> None:
     assert sum(isinstance(news, MemberDied) for news in lone.news) >= 5
     told = [m for _, m in lone.sent if isinstance(m, Gossip)]
     batched = {s for message in told for s in message.statements if s.count > 1}
-    assert len({s.subject for s in batched}) >= 3, "deaths of one moment"
+    assert len({s.subject for s in batched}) >= 3, "simultaneous deaths are batched"
     assert len({s.signature for s in batched}) <= 2
     assert len(lone.signs) - before < 20 * SECOND // LAN.gossip_interval_us
 
@@ -388,7 +388,7 @@ def test_a_flapping_member_is_suppressed_until_it_is_stable() -> None:
         flap(network, "n3", life)
     told = news_of(network, "n3", "n0")
     assert told == [MemberDied, MemberAlive, MemberDied, MemberAlive, MemberDied]
-    assert network.standing("n3", "n0") == Standing.ALIVE, "the cell goes on judging it"
+    assert network.standing("n3", "n0") == Standing.ALIVE, "the view still tracks it"
     network.run(180 * SECOND)
     assert news_of(network, "n3", "n0")[5:] == [MemberAlive]
 

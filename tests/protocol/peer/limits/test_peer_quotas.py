@@ -76,10 +76,10 @@ def test_who_is_beyond_its_share_of_a_filling_store_is_refused_and_others_are_no
     acme, bell = Inception(b"a" * 32), Inception(b"b" * 32)
     run = run_alone(held.delta)
     shares.observe(Usage(0, 100_000), 2)
-    while not shares.lack(acme, run):
+    while not shares.exceeded_limit(acme, run):
         shares.charge(acme, run)
     assert 75_000 <= shares.totals()[0][1].bytes_count <= 77_000
-    while not shares.lack(bell, run):
+    while not shares.exceeded_limit(bell, run):
         shares.charge(bell, run)
     assert shares.totals()[1][1].bytes_count >= shares.guaranteed_bytes - 1_000
     assert shares.guaranteed_bytes == 6_250, "as much again is for forgets"

@@ -16,7 +16,7 @@ from hive.protocol.machine import Token
 from hive.protocol.messages import Deltas, Records
 from hive.protocol.ports import Truncate, Write
 from hive.protocol.state import log_cuts
-from hive.protocol.state.log_cuts import BIT_COUNT, CUTS_META
+from hive.protocol.state.log_cuts import CUT_BATCH_COUNT, CUTS_META
 from hive.store.memory_store import MemoryStore
 from hive.trust.records import AgentRecord, SealEntry
 from hive.trust.rotation import Rotation, rotate_agent
@@ -39,7 +39,7 @@ from tests.protocol.peer.peer_world import Node, World
 
 GOOD = 2
 """Deltas that the seal leaves."""
-LOG_LENGTHS = (3 * BIT_COUNT + 7, *(20 for _ in range(30)))
+LOG_LENGTHS = (3 * CUT_BATCH_COUNT + 7, *(20 for _ in range(30)))
 
 
 class Slowly(MemoryStore):
@@ -137,14 +137,14 @@ def test_no_store_cuts_more_than_a_bit(
     scene: Scene, is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
-        monkeypatch.setattr(log_cuts, "BIT_COUNT", 1 << 20)
+        monkeypatch.setattr(log_cuts, "CUT_BATCH_COUNT", 1 << 20)
         scene.node.peer.core.pending.cuts._room = 1 << 20
     scene.revoke()
     assert scene.ends() == {GOOD}
     scene.world.run(0.1)
     assert scene.ends_on_disk() == {GOOD}
     assert sum(scene.store.cut_counts) == sum(LOG_LENGTHS) - GOOD * len(LOG_LENGTHS)
-    assert (max(scene.store.cut_counts) > BIT_COUNT) is is_twin
+    assert (max(scene.store.cut_counts) > CUT_BATCH_COUNT) is is_twin
 
 
 def test_a_cut_goes_on_after_a_restart(scene: Scene) -> None:
@@ -222,7 +222,7 @@ def test_a_cut_that_a_busy_disk_refuses_before_an_earlier_one_is_done_is_not_for
     under_way.fail(Token(2))
     under_way.settle(Token(1))
     assert under_way.end_of(chain) == 5
-    assert under_way.next_bits() == (Truncate(chain, 5),)
+    assert under_way.next_batch() == (Truncate(chain, 5),)
 
 
 def test_nobody_recalls_what_was_cut_while_the_disk_still_has_it() -> None:

@@ -122,7 +122,7 @@ def test_records_count_for_whoever_signed_them_also_after_a_restart() -> None:
         store = 16 * share  # a quarter of it, for two organisations, and as much again for forgets
         shares.observe(Usage(store, store + 1), 2)
         assert shares.guaranteed_bytes == share
-        assert "per organisation" in shares.lack(org, run_alone(said))
+        assert "per organisation" in shares.exceeded_limit(org, run_alone(said))
 
 
 def test_a_record_that_the_disk_refused_is_stored_with_the_next_delta_that_rests_on_it() -> None:
