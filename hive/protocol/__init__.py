@@ -1,1 +1,1 @@
-"""The sans-I/O state machines of a peer. Start at `peer`, which composes all the others."""
+"""The sans-I/O state machines of a peer. Start at `component`, `assembly` and `peer`."""

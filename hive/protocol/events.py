@@ -45,7 +45,7 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class DatagramOpened:
-    """A sealed datagram from an attested peer was opened."""
+    """A sealed datagram from an authenticated peer was decrypted."""
 
     sender: PeerId
     kind: int
@@ -54,13 +54,13 @@ class DatagramOpened:
 
 @dataclass(frozen=True, slots=True)
 class Greeted:
-    """Somebody whose address was validated presents a node record, perhaps with its chain."""
+    """A caller with a validated address presents a node record, perhaps with its chain."""
 
     conversation: bytes
     endpoint: Endpoint
     untrusted_records: tuple[bytes, ...]
     is_called: bool = False
-    """Whether this node called: strangers can make it call few at once."""
+    """Whether this node dialled. Strangers can cause only a few such calls at a time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ class Reached:
 
 @dataclass(frozen=True, slots=True)
 class Unreachable:
-    """Nobody admissible answered there."""
+    """No acceptable peer answered at an address."""
 
     peer: PeerId | None
     endpoint: Endpoint
@@ -82,7 +82,7 @@ class Unreachable:
 
 @dataclass(frozen=True, slots=True)
 class StreamOpened:
-    """There is a link to an attested peer, over a mutual TLS stream that may rest in quiet."""
+    """A link to an authenticated peer is up. Its TLS stream may be closed while it is idle."""
 
     peer: PeerId
 
@@ -96,7 +96,7 @@ class StreamClosed:
 
 @dataclass(frozen=True, slots=True)
 class StreamMissed:
-    """A link that rests has something to say; `is_ours`: this node opened its last stream."""
+    """An idle link has frames to send. `is_ours` says that this node opened its last stream."""
 
     peer: PeerId
     is_ours: bool
@@ -119,7 +119,7 @@ class Stored:
 
 @dataclass(frozen=True, slots=True)
 class StoreFailed:
-    """A `Store` was not taken; nothing of it is there."""
+    """A `Store` failed, and none of its writes was applied."""
 
     token: Token
     is_full: bool
@@ -128,7 +128,7 @@ class StoreFailed:
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """A user of this node asks for something."""
+    """This node issues a command."""
 
     request: RequestId
     command: Command
@@ -162,7 +162,7 @@ class Store:
 
 @dataclass(frozen=True, slots=True)
 class SendDatagram:
-    """A sealed datagram to an attested peer."""
+    """Sends a sealed datagram to an authenticated peer."""
 
     receiver: PeerId
     kind: int
@@ -171,7 +171,7 @@ class SendDatagram:
 
 @dataclass(frozen=True, slots=True)
 class SendFrame:
-    """One frame on the link to a peer; dropped where there is none."""
+    """Sends one frame to a peer. It is dropped if there is no link."""
 
     receiver: PeerId
     payload: bytes
@@ -179,14 +179,14 @@ class SendFrame:
 
 @dataclass(frozen=True, slots=True)
 class Dial:
-    """Greets whoever is at this address."""
+    """Starts a handshake with this address."""
 
     endpoint: Endpoint
 
 
 @dataclass(frozen=True, slots=True)
 class AdmitContact:
-    """The chain behind a greeting verified: seal datagrams with this key."""
+    """Accepts a greeting whose chain is valid. Datagrams are sealed with this key."""
 
     conversation: bytes
     peer: PeerId
@@ -197,28 +197,28 @@ class AdmitContact:
 
 @dataclass(frozen=True, slots=True)
 class RefuseContact:
-    """The chain behind a greeting does not hold."""
+    """Refuses a greeting whose chain is invalid."""
 
     conversation: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class WantChain:
-    """The greeting names records unknown here: fetch them before it is judged."""
+    """Asks the sender of a greeting for its chain, which has records that are unknown here."""
 
     conversation: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class CloseStream:
-    """Closes the stream to a peer that is no neighbour any more or is shunned; it stays known."""
+    """Closes the link to a shunned peer or a former neighbour. It remains a contact."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class RetireContact:
-    """A peer's record ended or was revoked: close its streams and forget its keys."""
+    """Closes the streams and drops the keys of a peer whose record expired or was revoked."""
 
     peer: PeerId
 
@@ -235,14 +235,14 @@ class OpenStream:
 
 @dataclass(frozen=True, slots=True)
 class TryStream:
-    """The other end of a link may have died or restarted: one that rests is woken to see."""
+    """Reopens the stream of an idle link, to find out whether its peer died or restarted."""
 
     peer: PeerId
 
 
 @dataclass(frozen=True, slots=True)
 class IssuersChanged:
-    """The set of issuers whose TLS leaves count has changed."""
+    """The set of issuers whose TLS certificates are trusted has changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -259,7 +259,7 @@ class SignAs:
 
 @dataclass(frozen=True, slots=True)
 class Evaluate:
-    """Asks the projections another node's question; answered by the command `Evaluated`."""
+    """Runs another node's query on the local indexes; answered by the command `Evaluated`."""
 
     ticket: int
     kind: str
@@ -270,7 +270,7 @@ class Evaluate:
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """The answer to a user's command."""
+    """The answer to a command."""
 
     request: RequestId
     answer: Answer
@@ -278,7 +278,7 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class Admitted:
-    """News: these deltas are stored; `sender` is empty where they were admitted here."""
+    """These deltas are stored. `sender` is None for local writes."""
 
     runs: tuple[Run, ...]
     sender: PeerId | None
@@ -286,7 +286,7 @@ class Admitted:
 
 @dataclass(frozen=True, slots=True)
 class RefusedNews:
-    """News: arrivals were refused, kept void, or wait; `delta` is empty where they are many."""
+    """Input was refused, stored as void or deferred. `delta` is empty if it is not one delta."""
 
     refusal: Refusal
     sender: PeerId | None
@@ -296,7 +296,7 @@ class RefusedNews:
 
 @dataclass(frozen=True, slots=True)
 class MemberNews:
-    """News of membership: `state` is alive, suspect, dead, left or reaped."""
+    """A member's state has changed to alive, suspect, dead, left or reaped."""
 
     peer: PeerId
     state: str
@@ -305,7 +305,7 @@ class MemberNews:
 
 @dataclass(frozen=True, slots=True)
 class ForkNews:
-    """News: an author forked a log; its proof is kept."""
+    """An author forked a log, and the proof is stored."""
 
     author: Inception
     namespace: str
@@ -314,7 +314,7 @@ class ForkNews:
 
 @dataclass(frozen=True, slots=True)
 class ForkHealed:
-    """News: the writer node withdrew a branch of a forked log, and the log continues."""
+    """The writer node withdrew a branch of a forked log, and the log continues."""
 
     author: Inception
     namespace: str
@@ -323,7 +323,7 @@ class ForkHealed:
 
 @dataclass(frozen=True, slots=True)
 class TrustNews:
-    """News of a trust record: admitted, or refused with a reason."""
+    """A trust record was admitted, or refused with a reason."""
 
     label: str
     outcome: str
@@ -332,7 +332,7 @@ class TrustNews:
 
 @dataclass(frozen=True, slots=True)
 class ReconciledNews:
-    """News: this peer's replica and ours agree, or so many deltas went over."""
+    """Reconciliation with a peer found equal replicas, or transferred this many deltas."""
 
     peer: PeerId
     namespace: str
@@ -370,7 +370,7 @@ SMALL_TALK_BYTES_MAX: Final = 1_088
 
 
 def small_talk(receiver: PeerId, payload: bytes) -> SendDatagram | SendFrame:
-    """The datagram that holds this frame; the frame itself where it is too large for one."""
+    """Sends a frame in a datagram if it fits, so that an idle link stays closed."""
     if len(payload) > SMALL_TALK_BYTES_MAX:
         return SendFrame(receiver, payload)
     return SendDatagram(receiver, SMALL_TALK, payload)

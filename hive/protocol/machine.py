@@ -1,9 +1,8 @@
-"""What every machine shares: one door, one deadline, and the vocabulary of its edges.
+"""The interface, events and effects that all state machines share.
 
-A machine is `handle(event, now) -> effects`, pure and deterministic. It owns its timers: the
-driver feeds `Ticked()` when `deadline` has passed, and a tick too early does nothing. Signing
-and verifying are effects answered by events that carry the same token; a token is an integer
-that the machine chose and that names the work to resume.
+A machine is a deterministic `handle(event, now) -> effects` with one `deadline`. Its driver sends
+`Ticked()` once the deadline has passed, and an early tick does nothing. Signing and verifying are
+effects. Their results come back as events with the same token, an integer that the machine chose.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ class Ticked:
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """A message from an attested peer; its payload is still untrusted."""
+    """A message from an authenticated peer; its payload is still untrusted."""
 
     sender: PeerId
     untrusted_payload: bytes
@@ -43,7 +42,7 @@ class Check(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """The answer to `Verify`: one verdict a check, in order."""
+    """The answer to `Verify`: one verdict for each check, in order."""
 
     token: Token
     verdicts: tuple[bool, ...]
@@ -51,7 +50,7 @@ class Verified:
 
 @dataclass(frozen=True, slots=True)
 class SignatureMade:
-    """The answer to `Sign`; an empty signature says that the key would not sign."""
+    """The answer to `Sign`; the signature is empty if the key refused."""
 
     token: Token
     signature: bytes
@@ -59,7 +58,7 @@ class SignatureMade:
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Says a message to an attested peer, best effort; never awaited."""
+    """Sends a message to an authenticated peer. Delivery is best effort."""
 
     receiver: PeerId
     payload: bytes
@@ -87,7 +86,7 @@ Effect = TypeVar("Effect", covariant=True)
 
 
 def earliest(*times: int | None) -> MonotonicUs | None:
-    """The first of these moments; None where there is none."""
+    """The earliest of these times, or None if all are None."""
     first: int | None = None
     for time in times:
         if time is not None and (first is None or time < first):
@@ -96,7 +95,7 @@ def earliest(*times: int | None) -> MonotonicUs | None:
 
 
 def is_due(deadline: MonotonicUs | None, now: Now) -> bool:
-    """Whether to hand a machine its tick; one without a deadline may not have begun yet."""
+    """Whether to tick a machine. One without a deadline is ticked, as it may not have started."""
     return deadline is None or deadline <= now.monotonic_us
 
 
@@ -105,10 +104,10 @@ class Machine(Protocol[Event, Effect]):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """When it next wants a `Ticked`, on the monotonic clock; None: it waits for nothing.
+        """The monotonic time of the next `Ticked`, or None if it needs none.
 
-        `handle` leaves it behind: composers read it after every event of any of their parts.
+        It is read after every event of the whole peer, so `handle` should precompute it.
         """
 
     def handle(self, event: Event, now: Now) -> Sequence[Effect]:
-        """Takes one event and gives the effects in the order in which they must happen."""
+        """Takes one event and returns the effects in the order in which they must happen."""

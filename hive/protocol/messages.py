@@ -1,7 +1,7 @@
-"""What peers say to each other on streams: one labelled record a frame.
+"""The frames of wire protocol 4 that carry deltas, trust records and fork proofs.
 
-Reconciliation has messages of its own in its package. Everything here is hop traffic between
-attested peers: deltas, records, receipts and statements inside count by their own signatures.
+A frame is one labelled record. Later frames are defined beside their components. Frames go one hop
+between authenticated peers; the deltas and records inside are verified by their own signatures.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ ID_COUNT_MAX: Final = 1_024
 RECORD_COUNT_MAX: Final = 256
 REVOCATION_COUNT_MAX: Final = 65_536
 IDS_PER_CHECK: Final = 16
-"""Ids of trust records that are looked up, hashed or sent for the price of one signature."""
+"""How many ids a peer may list for the cost of one signature check."""
 PREFIX_COUNT_MAX: Final = 64
 
 _Ids = Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), ID_COUNT_MAX)]
 
 
 def portions(envelopes: Sequence[bytes], bytes_max: int) -> Iterator[tuple[bytes, ...]]:
-    """Envelopes for several `Records`, each of so many bytes at most, or of a single envelope."""
+    """Splits envelopes into groups of at most `bytes_max` bytes. A larger one goes alone."""
     portion: list[bytes] = []
     size = 0
     for envelope in envelopes:
@@ -46,7 +46,7 @@ def portions(envelopes: Sequence[bytes], bytes_max: int) -> Iterator[tuple[bytes
 @record("deltas", 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Deltas(Record):
-    """Delta envelopes, oldest of a chain first; still untrusted one by one."""
+    """Untrusted delta envelopes, each log's oldest first."""
 
     envelopes: Annotated[tuple[bytes, ...], Array(Octets(1, DELTA_BYTES_MAX), DELTA_COUNT_MAX)]
 
@@ -88,9 +88,9 @@ class RevocationList(Record):
 @record("want-revocations", 2, bytes_max=128)
 @dataclass(frozen=True, slots=True)
 class WantRevocations(Record):
-    """Asks for the list of revocations; who has the same has nothing to answer.
+    """Asks for the list of revocations. A peer with the same list does not answer.
 
-    `held`: the Merkle root over the ids of all that the sender admitted.
+    `held` is the Merkle root of the sender's revocation ids.
     """
 
     held: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
@@ -99,7 +99,7 @@ class WantRevocations(Record):
 @record("statements-wanted", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class StatementsWanted(Record):
-    """Whether the sender wants to be told new freshness statements, or hears them from others."""
+    """Subscribes to new freshness statements, or unsubscribes because others deliver them."""
 
     is_wanted: Annotated[int, Integer(0, 1)]
 

@@ -1,7 +1,7 @@
-"""What the machines read and whom they ask; writes are effects made of the values below.
+"""The interfaces through which a peer reads its store and settings, and the writes it can request.
 
-Reads answer at once from what is durable. Writes are applied by a store in the order given, all
-or nothing for one `Store` effect, and are durable when the driver says `Stored`.
+Reads are synchronous and see only durable data. A store applies the writes of one `Store` effect
+in order and atomically, and they are durable when the driver sends `Stored`.
 """
 
 from __future__ import annotations
@@ -91,9 +91,9 @@ class CutOff:
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """How full the store is, in bytes; `is_full` when nothing new is taken.
+    """How full the store is, in bytes.
 
-    A full store still takes forgets, truncations, records, fork proofs and meta values.
+    A full store still accepts forgets, truncations, records, fork proofs and meta values.
     """
 
     bytes_used: int
@@ -114,11 +114,10 @@ class Usage:
 class PutDelta:
     """Appends a delta to its chain as the new head; indexes it by id, position, time, author.
 
-    The body is kept beside the header and may be empty (missing, forgotten or void). A store
-    holds nothing against a forget it knows: a live delta bound by one is kept as forgotten.
-    An id already held stays as it is, but a void becomes live (with the body and receipt given
-    here) once any receipt justifies it, and a forget takes the receipt given here. A delta that
-    does not continue its chain is a fault of ours: `StateError`, and nothing of the batch is kept.
+    The body may be empty (missing, forgotten or void). A live delta that a stored forget binds is
+    stored as forgotten. A delta that is already stored is unchanged, with two exceptions: a void
+    one becomes live with this body and receipt, and a forget takes this receipt. A delta that does
+    not continue its log is a bug: the store raises `StateError` and applies none of the batch.
 
     With `is_repair` it replaces a damaged entry under a new row, and is ignored if the log no
     longer contains the delta. A body that was erased stays erased.
@@ -130,7 +129,7 @@ class PutDelta:
 
 
 def is_mended(held: State, delta: Delta, state: State) -> bool:
-    """Whether `PutDelta` replaces what is held of the same delta in this state."""
+    """Whether `PutDelta` replaces the stored copy of a delta, which is in the state `held`."""
     if held is State.VOID:
         return state is not State.VOID
     return delta.header.kind == Kind.FORGET and state is State.LIVE and bool(delta.body)
@@ -138,14 +137,14 @@ def is_mended(held: State, delta: Delta, state: State) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class PutRun:
-    """Appends several live deltas of one chain with their bodies: as many `PutDelta` in order."""
+    """Appends several live deltas of one log with their bodies, like one `PutDelta` for each."""
 
     run: Run
 
 
 @dataclass(frozen=True, slots=True)
 class PutBody:
-    """Gives a body to a held live delta that misses it; ignored in every other case."""
+    """Adds the missing body of a stored live delta. It is ignored in every other case."""
 
     delta: DeltaId
     body: bytes
@@ -153,14 +152,14 @@ class PutBody:
 
 @dataclass(frozen=True, slots=True)
 class PutForget:
-    """Keeps a forget for ever; where its target is held and bound by it, erases the body."""
+    """Stores a forget for ever, and erases the body of its target if it binds that."""
 
     forget: Forget
 
 
 @dataclass(frozen=True, slots=True)
 class DropBody:
-    """Takes the body of a live delta for good: it is missing no longer, and none is taken again.
+    """Removes the expired body of a live delta. It is neither requested nor accepted again.
 
     The delta stays live, in its log and in every digest. A cut-off delta loses its body too.
     """
@@ -170,7 +169,7 @@ class DropBody:
 
 @dataclass(frozen=True, slots=True)
 class Truncate:
-    """Takes every delta of a chain above `last_sequence` out of log and indexes.
+    """Removes a log's deltas above `last_sequence` from the log and the indexes.
 
     With `keep_at_ms`, the time of the cut, they are kept as `CutOff` until they are
     live in the log again. `WriteQueue` sets it on every cut but a residency handover's.
@@ -241,7 +240,7 @@ Write = (
 
 
 def delta_count(writes: Sequence[Write]) -> int:
-    """For how many writes of one delta these count."""
+    """The number of these writes, with a run counted as one for each of its deltas."""
     return sum([write.run.count if isinstance(write, PutRun) else 1 for write in writes])
 
 
@@ -259,12 +258,12 @@ class KeptFork:
 class StoreReader(IndexedRecords, Protocol):
     """The reading side of a store.
 
-    What a disk changed so that it does not decode any more is passed over, as if it were not held:
-    one entry keeps nobody from the others.
+    A corrupted entry that does not decode is treated as absent, so that it does not make the
+    others unreadable.
     """
 
     def delta(self, id: DeltaId) -> Held | None:
-        """The held delta of this id, with its body where there is one."""
+        """The stored delta with this id, with its body if it has one."""
 
     def has(self, id: DeltaId) -> bool:
         """Whether the id is held, in whatever state; about 1 µs."""
@@ -276,7 +275,7 @@ class StoreReader(IndexedRecords, Protocol):
         """Held ids that begin with these bytes, at most `count_max`, in order."""
 
     def head(self, chain: Digest) -> Head | None:
-        """The end of a chain."""
+        """The last delta of a log."""
 
     def at(self, chain: Digest, sequence: int) -> DeltaId | None:
         """The id held at a position."""
@@ -288,7 +287,7 @@ class StoreReader(IndexedRecords, Protocol):
         """The rows of all deltas of a chain from a sequence on; reads none of them."""
 
     def heads(self, namespace: str, count_max: int | None = None) -> tuple[Head, ...]:
-        """The heads of all chains of one namespace, or the first so many, by chain digest."""
+        """The heads of all chains of one namespace, at most `count_max`, by chain digest."""
 
     def heads_of(self, author: Inception) -> tuple[Head, ...]:
         """The heads of all chains of one author, by chain digest."""
@@ -304,15 +303,16 @@ class StoreReader(IndexedRecords, Protocol):
     def summaries(
         self, namespace: str, first: Hlc, last: Hlc, count_max: int, behind: bytes = b""
     ) -> tuple[Summary, ...]:
-        """The time index of a namespace between two stamps (both included), by (hlc, id); of the
-        first stamp what stands behind an id."""
+        """The time index of a namespace from one stamp to another inclusive, by (hlc, id).
+
+        With an id, the entries of the first stamp up to that id are left out.
+        """
 
     def lines(self, namespace: str, first: Hlc, last: Hlc, count_max: int) -> bytes:
-        """The same as one run of `LINE_BYTES` each: what digests hash, without an object a line."""
+        """The same, packed into `LINE_BYTES` per entry. Digests hash these bytes directly."""
 
     def missing_bodies(self, count_max: int, behind: DeltaId | None = None) -> tuple[DeltaId, ...]:
-        """Live deltas whose body is absent, in order of arrival: the first, or those that arrived
-        behind a held one."""
+        """Live deltas whose body is missing, in order of arrival, optionally after a given one."""
 
     def newest_hlc(self) -> Hlc:
         """The highest stamp held, truncated deltas excepted; 0 in an empty store."""
@@ -350,22 +350,21 @@ class StoreReader(IndexedRecords, Protocol):
         """Every kept trust record, in order of admission."""
 
     def rows_after(self, row: Row, count_max: int) -> Sequence[Held]:
-        """Held deltas in order of arrival, from behind a row: what projections replay.
+        """Stored deltas after a row, in order of arrival. Store followers replay these.
 
         A row that was truncated is skipped; one that was forgotten appears with an empty body.
         A delta keeps its row while it has a body. It moves to a new row when a missing body
-        arrives or a void becomes live, so that who replays from its last row misses neither.
+        arrives or a void becomes live, so that a follower sees both changes.
         """
 
     def erased_rows(self, row: Row, count_max: int) -> tuple[Row, ...]:
-        """Rows behind `row`, ascending, whose live delta was forgotten, truncated or lost its body
-        for good.
+        """The rows after `row`, ascending, whose live delta was forgotten, cut or expired.
 
-        What projections must no longer hold, also where they were not told in time.
+        A store follower must erase these, even if it missed the notification.
         """
 
     def last_row(self) -> Row:
-        """The highest row ever given, also where it was truncated since; 0 before the first."""
+        """The highest row ever assigned, even if it was cut since; 0 before the first."""
 
     def meta(self, name: str) -> bytes | None:
         """A small named value."""
@@ -377,9 +376,9 @@ class StoreReader(IndexedRecords, Protocol):
 def noted(
     reader: StoreReader, name: str, parse: Callable[[bytes], Note], group: str = ""
 ) -> Note | None:
-    """A small named value as it was meant; None where there is none.
+    """A parsed meta value, or None if it is absent.
 
-    Raises `StoreError` where the disk changed it so that it does not parse. `group` is the name
+    Raises `StoreError` if it is corrupted and does not parse. `group` is the name
     prefix of the values that are useless without it.
     """
     kept = reader.meta(name)
@@ -425,14 +424,14 @@ def binding_forgets(reader: StoreReader, target: Delta) -> list[Forget]:
 
 
 def is_dropped(reader: StoreReader, held: Held) -> bool:
-    """Whether the body of a live delta left because its life was over."""
+    """Whether the body of a live delta was removed because it expired."""
     if held.delta.body or held.state is not State.LIVE:
         return False
     return reader.erased_rows(Row(held.row - 1), 1) == (held.row,)
 
 
 class EpochPort(Protocol):
-    """Step 7: which policy epochs are in force, and whose lease runs. The rail's face later."""
+    """Ingress step 7 for namespaces without a policy: which epochs and leases are valid."""
 
     name: str
     """How `hive status` names this implementation, e.g. "one epoch, no rail"."""
@@ -444,7 +443,7 @@ class EpochPort(Protocol):
         """The digest of the epoch table."""
 
     def permits(self, epochs: tuple[int, ...], lease: int) -> bool:
-        """Whether a delta judged under these epochs and lease stands; deterministic in both."""
+        """Whether a delta with these epochs and this lease is valid. Every node must agree."""
 
 
 class LawPort(Protocol):
@@ -453,7 +452,7 @@ class LawPort(Protocol):
     name: str
 
     def regions(self, namespace: str) -> tuple[str, ...]:
-        """The regions whose nodes may hold the namespace or hear its name, sorted; empty: all."""
+        """The regions whose nodes may hold the namespace or learn its name, sorted; empty: all."""
 
     def admissible_sets(self, prefix: str) -> tuple[tuple[str, ...], ...]:
         """Every answer of `regions` for the prefix or anything below it, once, sorted."""
@@ -471,11 +470,11 @@ class LawPort(Protocol):
         """Every prefix at which the answer of `extra_holders` changes."""
 
     def life_ms(self, namespace: str) -> int:
-        """How long after its signed time a delta ends, in milliseconds; 0: never."""
+        """How long after its signed time a delta expires, in milliseconds; 0: never."""
 
 
 class DurabilityPort(Protocol):
-    """Step 13: what an acknowledgement promises."""
+    """Ingress step 13: what an acknowledgement promises."""
 
     name: str
 

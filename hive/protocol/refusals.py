@@ -23,7 +23,7 @@ class Fault(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """One way to be refused."""
+    """One reason for a refusal."""
 
     code: str
     step: int
@@ -34,14 +34,14 @@ class Reason:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A refusal as a value: the reason, and what in particular."""
+    """A reason, with the detail of one case."""
 
     reason: Reason
     detail: str = ""
 
     @property
     def is_blamed(self) -> bool:
-        """Whether it is still to cost its sender; an empty account has cost it already."""
+        """Whether to penalise the sender. Exceeding a rate limit was already its own penalty."""
         return self.reason.fault is Fault.SENDER and self.reason is not OVER_BUDGET
 
 

@@ -65,7 +65,7 @@ class ReceiptCollector(Component):
         placement: Placement,
         pins: StreamPins,
         gossip: Disseminator,
-        copied: Callable[[StorageReceipt, Copy], None],
+        copied: Callable[[StorageReceipt, Copy], None] = lambda receipt, copy: None,
     ) -> None:
         super().__init__(core)
         self.placement, self._pins, self._gossip = placement, pins, gossip

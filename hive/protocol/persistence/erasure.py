@@ -121,7 +121,12 @@ class ErasureReceipts(Component):
     frames = (ErasureQuery, ErasureReport)
     commands = (AskHolder,)
 
-    def __init__(self, core: Core, pins: Pins, on_disk: Callable[[Held], Progress]) -> None:
+    def __init__(
+        self,
+        core: Core,
+        pins: Pins,
+        on_disk: Callable[[Held], Progress] = lambda held: Progress.PENDING,
+    ) -> None:
         super().__init__(core)
         self.on_disk = on_disk
         self._pins = pins

@@ -1,4 +1,4 @@
-"""The federation of the simulations, under keys that a test can name."""
+"""The simulator's federation, with keys that a test can derive from names."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ EU, US = (NodePlace(region, "zone-a", "cell-1") for region in ("eu", "us"))
 
 
 def key(name: str) -> Ed25519Key:
-    """The key of a name, the same in every run; what stands before its last `/` does not count."""
+    """A fixed key for a name. Only the part after the last `/` counts."""
     return Ed25519Key(name.rpartition("/")[2].encode().ljust(32, b".")[:32])
 
 
 def found(*names: str, threshold: int = 0, node_quota: int = NODE_QUOTA) -> Federation:
-    """A federation of these organisations, of which a majority signs where nothing else is said."""
+    """A federation of these organisations. The root's threshold is a majority by default."""
     return federation.found(names, "test", node_quota, threshold, key_of=key)

@@ -1,4 +1,4 @@
-"""A history with everything in it that arrival order could bring apart, and observers of it."""
+"""A history with every case in which arrival order could matter, and nodes that receive it."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.protocol.peer.peer_world import Node, World
 
 HOUR_MS = 3_600_000
 LATER_MS = 26 * HOUR_MS
-"""Observers live this long after the founding: the first leaves have expired by then."""
+"""The observers' time since the founding. The first leaf records have expired by then."""
 
 AT_MS = FOUNDED_MS + LATER_MS - HOUR_MS
 COMMONS = "commons/notes"
@@ -35,21 +35,21 @@ PEERS = (PeerId(b"a" * 20), PeerId(b"b" * 20))
 
 @dataclass(frozen=True)
 class History:
-    """Messages in an order in which everything can be taken at once."""
+    """Messages in an order in which none has to wait."""
 
     federation: Federation
     messages: tuple[Record, ...]
 
 
 def pen(federation: Federation, agent: Signed[AgentRecord], node: Signed[NodeRecord]) -> Pen:
-    """An agent's pen, its keys being those of the names."""
+    """Writes for an agent whose keys are derived from its name."""
     return Pen(federation, agent, node, key(agent.record.name), key(node.record.name))
 
 
 def revoked(
     org: Org, signed: Signed[AgentRecord] | Signed[NodeRecord], *good: Delta, at_ms: int = AT_MS
 ) -> Signed[Record]:
-    """A revocation by the issuer that leaves the log up to the last good delta."""
+    """A revocation by the issuer that keeps the log up to the last good delta."""
     seal = [SealEntry(d.header.chain, d.header.sequence, d.id) for d in good[-1:]]
     revocation = make_revocation(
         federation=org.issuer.record.federation,  # type: ignore[arg-type]
@@ -143,7 +143,7 @@ def observer(
     world = World(federation)
     world.now_us = LATER_MS * 1_000
     node = world.add_observer(config=config, store=store, is_restored=is_restored)
-    # Its own record of the founding has expired: it observes, and writes nothing.
+    # Its own first record has expired, so it can receive but not write.
     world.run(0.001)
     for peer in PEERS:
         world._put(0, node.peer.core.own.peer, ev.StreamOpened(peer))
@@ -152,7 +152,7 @@ def observer(
 
 
 def tell(world: World, node: Node, messages: Sequence[Record], sender: PeerId = PEERS[0]) -> None:
-    """One frame a message, in this order."""
+    """Delivers each message as one frame, in this order."""
     for message in messages:
         frame = ev.FrameReceived(sender, message.to_body())
         world._put(0, node.peer.core.own.peer, frame)
@@ -160,7 +160,7 @@ def tell(world: World, node: Node, messages: Sequence[Record], sender: PeerId = 
 
 
 def grafted(world: World, node: Node, peer: PeerId, ids: Sequence[bytes]) -> list[bytes]:
-    """What a node sends to whoever grafts these."""
+    """What a node sends in reply to a graft of these deltas."""
     graft = Graft(COMMONS, b"".join(id[:ID_BYTES] for id in ids))
     event = ev.FrameReceived(peer, graft.to_body())
     effects = node.peer.handle(event, world.now(node))

@@ -1,7 +1,7 @@
-"""A virtual world: real peers, virtual time, in-memory stores, real signatures.
+"""A virtual world: real peers and signatures, virtual time and in-memory stores.
 
-It performs effects as the driver contract says (store, then what stands behind it) and delivers
-frames and datagrams after a latency; links can be cut, nodes stopped and started again.
+It performs effects in the driver's order, and delivers frames and datagrams after a latency. Links
+can be cut, and nodes stopped and restarted.
 """
 
 from __future__ import annotations
@@ -174,7 +174,7 @@ class World(QueueHarness[Node]):
         self._run_to(self.now_us + int(seconds * 1_000_000))
 
     def run_until(self, is_done: Callable[[], bool], seconds_max: float) -> int:
-        """Runs on until something holds; gives the virtual microseconds that it took."""
+        """Runs until a condition holds. Returns the virtual microseconds that this took."""
         began_us = self.now_us
         while not is_done():
             assert self.now_us - began_us < seconds_max * 1_000_000, "it took too long"
@@ -191,8 +191,7 @@ class World(QueueHarness[Node]):
         return node.keys.by_digest[effect.key].sign(effect.label, effect.digest)
 
     def let_pass(self, hours: int) -> None:
-        """Time passes in which nothing happens; then everybody has a record of that day, and all
-        who reach each other are shown it."""
+        """Skips idle hours, then renews every node's record and repeats the handshakes."""
         span_us = hours * HOUR_US
         self.now_us += span_us
         self._queue = [(at_us + span_us, *rest) for at_us, *rest in self._queue]
@@ -310,7 +309,7 @@ class World(QueueHarness[Node]):
                 self._close(a, b)
 
     def heal(self) -> None:
-        """Mends every link."""
+        """Restores every link."""
         self.cut.clear()
 
     def stop(self, node: Node) -> None:
@@ -324,14 +323,14 @@ class World(QueueHarness[Node]):
     # Users.
 
     def ask(self, node: Node, command: Command) -> int:
-        """Puts a command to a node; the answer stands in `node.answers` once it came."""
+        """Sends a command to a node. Its answer appears in `node.answers`."""
         self._request += 1
         request = ev.RequestId(self._request)
         self._put(0, node.peer.core.own.peer, ev.Asked(request, command))
         return self._request
 
     def join_all(self, *nodes: Node) -> None:
-        """Everybody greets the first."""
+        """Every node greets the first."""
         for node in nodes[1:]:
             first = nodes[0].endpoint
             self.ask(node, Join(((first.host, first.port),)))

@@ -1,4 +1,4 @@
-"""Goal: what an issuer signed while its clock was ahead keeps nobody from writing later."""
+"""What an issuer signed while its clock was ahead does not block later writes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ DAY_US = 86_400 * SECOND_US
 
 
 @pytest.mark.parametrize("is_renewed", [False, True], ids=["revoked", "renewed and revoked"])
-def test_a_revocation_by_a_clock_that_was_ahead_stops_nobody_elses_writes(
+def test_a_revocation_dated_in_the_future_does_not_stop_other_agents_writes(
     is_renewed: bool,
 ) -> None:
     """Its issuer is the only one of the federation, and may have been renewed meanwhile."""

@@ -27,7 +27,7 @@ SPACE = "commons/notes"
 
 
 @pytest.mark.parametrize("order", list(permutations(range(3))))
-def test_only_a_colleagues_forget_binds_in_any_order(order, tmp_path):
+def test_only_a_forget_from_the_same_organisation_erases_in_any_order(order, tmp_path):
     federation, since_ms = found("acme", "bell", threshold=1), AT_MS - HOUR_MS
     ann, carl, eve = pens = [
         pen(federation, org.agent(name, since_ms), org.node(f"{name}-node", EU, since_ms))
@@ -117,7 +117,7 @@ def test_a_forget_that_an_older_node_could_not_parse_is_applied_later(monkeypatc
     assert {each.store.delta(target).state for each in (acme, bell, corp)} == {State.FORGOTTEN}
 
 
-def test_doctor_tells_the_author_what_only_others_erased_until_it_is_settled():
+def test_doctor_reports_a_memory_that_only_other_organisations_erased_until_it_is_settled():
     world, (acme, bell, corp), agents, target = contested()
     assert not findings(acme.peer)
     erase_as_protocol_4(world, bell, target)

@@ -1,4 +1,4 @@
-"""Goal: whole peers in two cells of one cluster are one federation, joined by super-peers."""
+"""Two cells of one cluster form one federation, joined by their super-peers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.protocol.peer.peer_world import Node, World
 CELLS = ("rhine/a", "rhine/b")
 ORGS = ("acme", "bell", "corp")
 MEMBERS = 10
-"""More than a mesh holds, or everybody would be everybody's neighbour."""
+"""More nodes than a full mesh takes, or they would all be neighbours."""
 
 
 @pytest.fixture(scope="module")
@@ -37,7 +37,7 @@ def settled() -> tuple[World, list[Node], list]:
     return world, nodes, agents
 
 
-def test_each_cell_knows_its_own_and_super_peers_of_both_form_the_ring(settled) -> None:
+def test_each_cell_knows_its_members_and_the_super_peers_form_the_ring(settled) -> None:
     _, nodes, _ = settled
     for number, node in enumerate(nodes):
         hierarchy = node.peer.hierarchy
@@ -51,7 +51,7 @@ def test_each_cell_knows_its_own_and_super_peers_of_both_form_the_ring(settled) 
         assert len(set(node.peer.hierarchy.cluster_peers())) == 6
 
 
-def test_what_is_written_in_one_cell_is_in_both_within_a_second(settled) -> None:
+def test_a_write_reaches_both_cells_within_a_second(settled) -> None:
     world, nodes, agents = settled
     request = world.remember(nodes[0], agents[0], "the lock at Basel is open")
     world.run(1)

@@ -1,4 +1,4 @@
-"""What a store says to have changed: reconciliation reads again no more than that."""
+"""A store reports which buckets it changed, and reconciliation rereads only those."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Contacts whom no group of a node watches: who restarts or dies is noticed all the same."""
+"""A node notices the restart or death of a contact outside its cell and rings."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CELL = 4
 
 
 def two_cells() -> tuple[World, list[Node], list[Node]]:
-    """Two cells of four: three of each speak in the ring, the fourth is known to its cell only."""
+    """Two cells of four. Three of each are in the ring; only its own cell knows the fourth."""
     world = World(found("acme", "bell", "corp", "dora"))
     orgs = list(world.federation.orgs)
     cells = [
@@ -57,7 +57,7 @@ def restarted(world: World, node: Node) -> Node:
 
 
 def announce(world: World, node: Node, *endpoints: ev.Endpoint) -> None:
-    """The node tells everybody that it listens there."""
+    """The node announces this as its new address."""
     own = node.peer.core.own
     addresses = tuple(Address(at.host, at.port, at.port) for at in endpoints)
     listing = PeerRecord(own.inception, own.org, own.record, addresses, own.boot + 1)
@@ -67,9 +67,10 @@ def announce(world: World, node: Node, *endpoints: ev.Endpoint) -> None:
 
 
 @pytest.mark.slow
-def test_who_restarted_and_missed_a_contact_of_another_cell_is_greeted_by_it() -> None:
-    """It asked for everybody while the contact could not be reached; the contact held it for met
-    and only opened the stream again, which tells no address."""
+def test_a_restarted_node_is_greeted_by_a_contact_of_another_cell_that_it_missed() -> None:
+    """The contact was unreachable during the node's join. It still counted the node as known, and
+    reopening the stream alone would not tell the node its address.
+    """
     world, here, there = two_cells()
     one, other = quiet(here), quiet(there)
     assert knows(one, other)
@@ -85,8 +86,8 @@ def test_who_restarted_and_missed_a_contact_of_another_cell_is_greeted_by_it() -
     assert knows(again, other)
 
 
-def test_who_is_sought_is_greeted_at_more_than_its_first_address() -> None:
-    """As by a node that speaks IPv6 only, where a record names an IPv4 address first."""
+def test_a_located_peer_is_greeted_at_more_than_its_first_address() -> None:
+    """An IPv6-only node needs this if the record lists an IPv4 address first."""
     world = World(found("acme", "bell", "corp"))
     seeker, middle, sought = (world.add(org, f"{org}-1", org) for org in ("acme", "bell", "corp"))
     world.partition([seeker], [sought])
@@ -115,7 +116,7 @@ class Counted(World):
 
 
 @pytest.mark.slow
-def test_who_is_gone_is_greeted_ever_less_often_and_found_within_the_length_of_its_absence() -> (
+def test_greetings_to_an_absent_peer_back_off_and_find_it_within_the_length_of_its_absence() -> (
     None
 ):
     world = Counted(found("acme", "bell"))
@@ -132,7 +133,7 @@ def test_who_is_gone_is_greeted_ever_less_often_and_found_within_the_length_of_i
     assert id_of(one) in other.peer.core.connected
 
 
-def test_who_is_gone_is_greeted_in_turn_wherever_it_listens() -> None:
+def test_an_absent_peer_is_greeted_at_each_of_its_addresses_in_turn() -> None:
     """Of two interfaces one is down."""
     world = Counted(found("acme", "bell"))
     one, other = (world.add(org, f"{org}-1", org) for org in ("acme", "bell"))
@@ -149,8 +150,8 @@ def test_who_is_gone_is_greeted_in_turn_wherever_it_listens() -> None:
 
 
 @pytest.mark.slow
-def test_sides_that_were_apart_for_days_meet_though_the_seed_of_all_is_gone() -> None:
-    """Records last for a day: each side has let go all whom it knew on the other."""
+def test_sides_of_a_partition_of_days_meet_again_without_their_seed() -> None:
+    """Records last a day, so each side has retired all its contacts on the other."""
     world = World(found("acme", "bell", "corp"))
     seed, *nodes = (world.add(f, f"{f}-{n}") for n, f in enumerate(("acme", "bell", "corp") * 2))
     world.join_all(seed, *nodes)
@@ -180,8 +181,8 @@ class Moving(World):
         super()._perform_one(node, effect)
 
 
-def test_two_that_move_at_once_find_each_other_again() -> None:
-    """As where a site has new addresses: each tells the other at the old one."""
+def test_two_nodes_that_move_at_once_find_each_other_again() -> None:
+    """As when a site gets new addresses: each announces its move to the other's old address."""
     world = Moving(found("acme", "bell", "corp"))
     one, other, third = (world.add(org, f"{org}-1") for org in ("acme", "bell", "corp"))
     world.join_all(third, one, other)
@@ -197,8 +198,8 @@ def test_two_that_move_at_once_find_each_other_again() -> None:
 
 
 @pytest.mark.slow
-def test_who_is_kept_apart_by_a_firewall_is_sought_ever_less_often() -> None:
-    """Two organisations let a third in and not each other, which knows one by another address."""
+def test_lookups_of_a_peer_behind_a_firewall_back_off() -> None:
+    """Two organisations block each other but admit a third, which knows another address."""
     world = Counted(found("acme", "bell", "corp"))
     one, other, third = (world.add(org, f"{org}-1") for org in ("acme", "bell", "corp"))
     world.join_all(third, one, other)
@@ -212,7 +213,7 @@ def test_who_is_kept_apart_by_a_firewall_is_sought_ever_less_often() -> None:
 
 
 @pytest.mark.slow
-def test_a_node_whose_key_was_rotated_says_anew_that_it_is_alive() -> None:
+def test_a_node_announces_itself_alive_again_after_a_key_rotation() -> None:
     world, (node, *_), _ = two_cells()
     fresh = key("next")
     node.keys.by_digest[fresh.public.digest] = fresh
@@ -228,7 +229,7 @@ def test_a_node_whose_key_was_rotated_says_anew_that_it_is_alive() -> None:
 
 
 class Placed(World):
-    """Whoever is not where a stream is opened to does not answer."""
+    """A stream opens only if its receiver is at the dialled address."""
 
     def _perform_one(self, node: Node, effect: ev.Effect) -> None:
         if isinstance(effect, ev.OpenStream) and effect.host != self.nodes[effect.peer].name:
@@ -237,8 +238,8 @@ class Placed(World):
             super()._perform_one(node, effect)
 
 
-def test_who_shows_a_contacts_record_without_its_key_neither_moves_nor_revives_it() -> None:
-    """Node records are no secret: whoever a node greeted can show its record elsewhere."""
+def test_showing_a_contacts_record_without_its_key_neither_moves_nor_revives_it() -> None:
+    """Node records are not secret: anybody whom a node greeted can show its record elsewhere."""
     world = Placed(found("acme", "bell", "corp"))
     seed, one, other = (world.add(f, f"{f}-1", is_issuer=True) for f in ("corp", "acme", "bell"))
     world.join_all(seed, one, other)
@@ -268,8 +269,8 @@ SILENT = ev.Endpoint("198.51.100.7", 9)
 
 
 @pytest.mark.slow
-def test_who_was_shown_at_an_address_and_never_answers_there_is_not_called_for_ever() -> None:
-    """Anybody can show all records of a federation, and then give its address to somebody else."""
+def test_an_address_that_never_answers_is_not_dialled_for_ever() -> None:
+    """An attacker could show every record of a federation, then hand its address to a victim."""
     world = Dialled(found("acme", "bell", "corp"))
     one, other, absent = (world.add(f, f"{f}-1", is_issuer=True) for f in ("acme", "bell", "corp"))
     world.join_all(one, other)
@@ -295,8 +296,8 @@ class Firewalled(World):
 
 
 @pytest.mark.slow
-def test_the_longer_no_stream_comes_about_the_rarer_it_is_tried() -> None:
-    """Each try may be a handshake for the other side, which refuses many such callers at once."""
+def test_attempts_to_open_a_stream_back_off() -> None:
+    """Each attempt may cost the other side a handshake, and it may be refusing many callers."""
     world = Firewalled(found("acme", "bell"))
     one, other = (world.add(f, f"{f}-1", is_issuer=True) for f in ("acme", "bell"))
     world.join_all(one, other)
@@ -306,8 +307,8 @@ def test_the_longer_no_stream_comes_about_the_rarer_it_is_tried() -> None:
     assert 20 < world.tries < 80
 
 
-def test_behind_a_faulty_record_nothing_more_that_a_stranger_shows_is_looked_at() -> None:
-    """Anybody may show sixty-four at once, some 0.1 ms each, fifty times a second on a LAN."""
+def test_a_strangers_records_after_the_first_invalid_one_are_not_checked() -> None:
+    """Anybody may send 64 at once, at about 0.1 ms each, fifty times a second on a LAN."""
     world = World(found("acme", "bell"))
     one, other = (world.add(f, f"{f}-1", is_issuer=True) for f in ("acme", "bell"))
     world.join_all(one, other)

@@ -1,4 +1,4 @@
-"""Whatever the order of arrival, replicas hold the same and judge the same (P9)."""
+"""In any order of arrival, replicas store the same deltas in the same states (P9)."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ orders = settings(max_examples=60, deadline=None, suppress_health_check=list(Hea
 
 @cache
 def the() -> tuple[History, Digest]:
-    """The history, and what an observer holds who heard it in order."""
+    """The history, and the state of an observer that received it in order."""
     told = history()
     world, node = observer(told.federation)
     tell(world, node, told.messages)
@@ -50,12 +50,12 @@ def the() -> tuple[History, Digest]:
 
 
 def heal(world, node, told: History) -> None:  # type: ignore[no-untyped-def]
-    """What reconciliation does in the end: everything is offered again."""
+    """Offers everything again, as reconciliation eventually does."""
     for _ in range(3):
         tell(world, node, told.messages, PEERS[1])
 
 
-def test_the_history_in_order_comes_out_as_it_should() -> None:
+def test_the_history_in_order_gives_the_expected_replica() -> None:
     told, _ = the()
     world, node = observer(told.federation)
     tell(world, node, told.messages)
@@ -122,7 +122,7 @@ def test_any_order_of_arrival_ends_in_the_same_replica(messages: list[Record], k
 
 
 @pytest.mark.parametrize("kind", [Records, Deltas, Forks])
-def test_a_late_joiner_who_hears_one_kind_last_holds_the_same(kind: type[Record]) -> None:
+def test_a_late_joiner_that_receives_one_kind_last_has_the_same_replica(kind: type[Record]) -> None:
     told, digest = the()
     world, node = observer(told.federation)
     tell(world, node, [m for m in told.messages if not isinstance(m, kind)])
@@ -145,8 +145,8 @@ def test_a_restart_in_the_middle_ends_in_the_same_replica() -> None:
     assert digest_of(restarted) == digest
 
 
-def test_a_deeper_seal_cuts_what_a_later_generation_built_above_it() -> None:
-    """Who held the log when the second revocation came keeps no more than who comes after."""
+def test_an_earlier_seal_cuts_what_a_later_generation_wrote_above_it() -> None:
+    """A peer that held the log before the second revocation keeps no more than a later one."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent, writer = acme.agent("erin", not_before_ms=AT_MS - 1_000), acme.node("acme-1", EU, AT_MS)
@@ -176,8 +176,8 @@ def test_a_deeper_seal_cuts_what_a_later_generation_built_above_it() -> None:
     assert digest_of(early) == digest_of(late)
 
 
-def test_a_clock_behind_at_a_restart_keeps_nobody_from_a_revocation() -> None:
-    """The clock was right when the records came: what the store kept is known again."""
+def test_a_clock_that_is_behind_at_a_restart_loses_no_revocation() -> None:
+    """The clock was right when the records arrived, so the stored ones are readmitted."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent, writer = acme.agent("erin", not_before_ms=AT_MS - 1_000), acme.node("acme-1", EU, AT_MS)
@@ -196,8 +196,8 @@ def test_a_clock_behind_at_a_restart_keeps_nobody_from_a_revocation() -> None:
     assert restarted.store.head(deltas[0].header.chain).sequence == 1  # type: ignore[union-attr]
 
 
-def test_who_joins_late_gets_old_records_that_were_dropped_for_newer_ones() -> None:
-    """Leaves live a day, and a trust state holds so many of an organisation; the store has all."""
+def test_a_late_joiner_gets_old_records_that_were_evicted_from_memory() -> None:
+    """Leaf records last a day. Memory holds a limited number of them; the store has all."""
     few = PeerConfig(trust=TrustConfig(leaf_count_max=6))
     federation = found("acme", "bell", threshold=1)
     acme, world = federation.orgs["acme"], World(federation)

@@ -1,7 +1,7 @@
-"""Goal: who wants a restricted namespace finds its holders, and nobody outside hears of it (P7).
+"""A node finds the holders of a restricted namespace, and no other region learns its name (P7).
 
-Method: whole peers in three regions. Holder and reader stand in different cells, and everybody
-between them takes nothing. All that reaches each region is kept and searched.
+Full peers run in three regions. Holder and reader are in different cells, and no node between them
+stores anything. All traffic into each region is recorded and searched.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ LAW = CapabilityRules({WIDE: ("eu", "us"), NARROW: ("eu",)})
 
 
 class Regions(World):
-    """A holder of both namespaces in eu, and in each region a cell that takes neither."""
+    """A holder of both namespaces in eu, and in each region a cell that stores neither."""
 
     def __init__(self) -> None:
         super().__init__(found("acme", "bell", threshold=1))
@@ -60,7 +60,7 @@ class Regions(World):
             self.remember(self.holder, self.agent, text, namespace=namespace)
 
     def reader(self, region: str, prefix: str) -> Node:
-        """A newcomer who knows one address, which lies outside both sets."""
+        """A new node that knows one address, which lies outside both region sets."""
         node = self.add("bell", "reader", region, config=wanting(prefix), law=LAW, cell="far")
         self.join_all(self.others[-1], node)
         self.run(40)
@@ -89,13 +89,13 @@ def test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else(
     assert held(reader) == wanted
     world.write("and so has bed eight")
     world.run(5)
-    assert held(reader) == (2 * wanted[0], 2 * wanted[1]), "what is new follows"
+    assert held(reader) == (2 * wanted[0], 2 * wanted[1]), "new memories follow"
     for name, regions in ((WIDE, ["eu", "us"]), (NARROW, ["eu"])):
         assert [at for at in sorted(world.heard) if names_told(world.heard[at], name)] == regions
 
 
 @pytest.mark.slow
-def test_without_the_directory_of_its_set_a_reader_goes_without(
+def test_without_its_regional_dht_a_reader_finds_no_holder(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(CapabilityRules, "admissible_sets", lambda self, prefix: ((),))
@@ -103,7 +103,7 @@ def test_without_the_directory_of_its_set_a_reader_goes_without(
 
 
 @pytest.mark.slow
-def test_who_asks_a_directory_from_outside_gets_no_answer_and_junk_costs_a_member() -> None:
+def test_a_regional_dht_ignores_outsiders_and_blames_a_member_for_junk() -> None:
     world = Regions()
     peer, now = world.holder.peer, world.now(world.holder)
     tag = Scope(("eu",), lambda peer: None).tag
@@ -142,7 +142,7 @@ def test_a_prefix_whose_rule_is_gone_is_not_sought_in_the_global_dht(
 
 
 @pytest.mark.slow
-def test_among_nodes_that_run_no_such_directory_yet_records_are_not_signed_without_end() -> None:
+def test_provider_records_are_not_signed_repeatedly_while_no_peer_runs_the_regional_dht() -> None:
     world = Busy(found("acme", "bell", threshold=1))
     agent = world.federation.orgs["acme"].agent("ann")
     new = world.add("acme", "new", agents=(agent,), is_issuer=True, law=LAW)
@@ -164,7 +164,7 @@ def test_among_nodes_that_run_no_such_directory_yet_records_are_not_signed_witho
 def test_a_provider_that_is_known_to_have_left_the_set_is_not_dialled(
     region: str | None, is_dialled: bool
 ) -> None:
-    """Its record outlives its move, and a call would tell it who seeks."""
+    """Its provider record outlives its move, and a greeting would tell it who is looking."""
     _, node, _ = alone(CapabilityRules({"commons/seals": ("eu",)}))
     scope = Scope(("eu",), lambda peer: region)
     providers = Providers(
@@ -173,7 +173,7 @@ def test_a_provider_that_is_known_to_have_left_the_set_is_not_dialled(
     assert bool(read_of(providers, 0, provider(1, b"h"))) == is_dialled
 
 
-def test_the_law_names_the_sets_under_a_prefix() -> None:
+def test_the_settings_list_the_region_sets_under_a_prefix() -> None:
     assert LAW.admissible_sets("") == ((), ("eu",), ("eu", "us"))
     assert LAW.admissible_sets(WIDE) == (("eu",), ("eu", "us"))
     assert LAW.admissible_sets(f"{NARROW}/seven") == (("eu",),)

@@ -1,4 +1,4 @@
-"""Whole peers of three organisations in a virtual world."""
+"""Full peers of three organisations in a virtual world."""
 
 from __future__ import annotations
 
@@ -108,8 +108,8 @@ def test_a_stopped_member_is_declared_dead():
         assert [death.peer for death in deaths] == [gone]
 
 
-def test_islands_that_know_nobody_of_each_other_are_found_through_the_bootstrap():
-    """Both sides of a partition restarted: neither remembers anybody to greet again."""
+def test_partitions_without_common_contacts_rejoin_through_the_bootstrap_addresses():
+    """Both sides of a partition restarted, so neither remembers a contact on the other."""
     federation = found("acme", "bell", "corp")
     world = World(federation)
     one, two = world.add("acme", "acme-1"), world.add("bell", "bell-1")
@@ -127,7 +127,7 @@ def test_islands_that_know_nobody_of_each_other_are_found_through_the_bootstrap(
 
 
 class DialsCounted(World):
-    """Counts greetings by whoever sends them."""
+    """Counts greetings by sender."""
 
     def __init__(self, federation: Federation) -> None:
         super().__init__(federation)
@@ -139,9 +139,10 @@ class DialsCounted(World):
         super()._perform_one(node, effect)
 
 
-def test_a_node_whose_clock_refuses_everybody_greets_a_bootstrap_ever_less_often():
-    """To it no record is valid yet; each greeting costs whoever is greeted a handshake: one a
-    second at first, then after ever more of the time since."""
+def test_a_node_whose_clock_rejects_every_record_backs_off_its_bootstrap_greetings():
+    """No record is valid for it yet. Each greeting costs the receiver a handshake, so the interval
+    grows from one second with the time since the first.
+    """
     world = DialsCounted(found("acme", "bell", "corp"))
     one, two = world.add("acme", "acme-1"), world.add("bell", "bell-1")
     late = world.add("corp", "corp-1", skew_us=-72_000_000)
@@ -159,7 +160,7 @@ MINUTES_TO_A_REFRESH = 12
 
 
 class Deaf(World):
-    """Answers of discovery do not arrive until they may."""
+    """Drops discovery's answers until the test allows them."""
 
     is_deaf = True
 
@@ -171,7 +172,7 @@ class Deaf(World):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_who_lost_everybody_in_a_time_without_answers_finds_others_again(
+def test_a_node_whose_routing_table_timed_out_finds_peers_again(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:

@@ -1,12 +1,12 @@
-"""A forget behind a seal, in any order of arrival: what parts replicas, and what joins them again.
+"""A forget that a seal excludes: how replicas come to differ, and how they agree again.
 
-Two worlds look the same to whoever hears of a revocation before the forget: in one an honest node
-admitted the forget first, in the other the thief and a dishonest node made it afterwards and dated
-it back. So a forget cannot be irrevocable where it was admitted, equal everywhere and closed to
-the thief, all three, before something orders it against the revocation. What holds until then:
-replicas differ on its target and on nothing else, nobody brings back what it forgot, nothing that
-the thief makes later binds whoever knows of the revocation, and one more forget by anybody who
-stands makes all equal.
+A peer that learns of the revocation first cannot tell whether an honest node admitted the forget
+earlier, or a thief and a dishonest node backdated it. So a forget cannot be irrevocable, the same
+everywhere and unavailable to the thief all at once.
+
+What holds instead: replicas differ only on the forget's target, no peer restores what it forgot, a
+thief's later forget binds no peer that knows the revocation, and one more forget by a valid agent
+makes all replicas equal.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ orders = settings(max_examples=60, deadline=None, suppress_health_check=list(Hea
 
 @dataclass(frozen=True)
 class Story:
-    """Carl wrote, eve forgot it and was revoked before that; ann may forget it too."""
+    """Carl wrote a memory. Eve forgot it, but her seal is earlier. Ann may forget it too."""
 
     federation: Federation
     records: tuple[Record, ...]
@@ -96,7 +96,7 @@ def story() -> Story:
 
 
 def heard(messages: Sequence[Record]) -> Node:
-    """An observer who heard these one by one, and all of them twice more in another order."""
+    """An observer that received these one by one, then all of them twice more in another order."""
     world, node = observer(story().federation)
     for message in messages:
         tell(world, node, [message])
@@ -116,7 +116,7 @@ def states(node: Node) -> dict[DeltaId, State]:
 @pytest.mark.slow
 @orders
 @given(messages=st.permutations(story().all))
-def test_a_forget_behind_a_seal_parts_replicas_on_its_target_and_on_nothing_else(
+def test_a_forget_beyond_a_seal_makes_replicas_differ_only_on_its_target(
     messages: list[Record],
 ) -> None:
     first, other = states(heard(story().all)), states(heard(messages))
@@ -129,7 +129,7 @@ def test_a_forget_behind_a_seal_parts_replicas_on_its_target_and_on_nothing_else
 @pytest.mark.slow
 @orders
 @given(messages=st.permutations((*story().all, story().second)))
-def test_a_second_forget_by_somebody_who_stands_makes_all_replicas_equal(
+def test_a_second_forget_by_a_valid_agent_makes_all_replicas_equal(
     messages: list[Record],
 ) -> None:
     in_order = heard([*story().all, story().second])
@@ -137,7 +137,7 @@ def test_a_second_forget_by_somebody_who_stands_makes_all_replicas_equal(
     assert digest_of(heard(messages)) == digest_of(in_order)
 
 
-def test_who_forgot_it_brings_it_back_neither_for_the_seal_nor_after_a_restart() -> None:
+def test_a_forgotten_memory_returns_neither_with_the_seal_nor_after_a_restart() -> None:
     node, target = heard(story().all), story().target
     other, _ = observer(story().federation)
     restarted = other.add_observer(store=node.store, boot=2)
@@ -150,8 +150,8 @@ def test_who_forgot_it_brings_it_back_neither_for_the_seal_nor_after_a_restart()
     assert (held.state, held.delta.body) == (State.FORGOTTEN, b"")
 
 
-def test_what_thief_and_dishonest_node_date_back_binds_nobody_who_heard_of_the_revocation() -> None:
-    """The twin heard of no revocation: there the same forget binds."""
+def test_a_backdated_forget_does_not_bind_a_peer_that_knows_the_revocation() -> None:
+    """The control knows no revocation, and there the same forget binds."""
     for is_warned in (True, False):
         world, node = observer(story().federation)
         tell(world, node, [*story().records, *story().before])

@@ -1,7 +1,7 @@
-"""Goal: what was forgotten is passed on by nobody who knows of it, however lately it was made.
+"""A peer that knows of a forget never forwards the body, however recent the forget is.
 
-Method: payloads are kept for a while to answer grafts with; a neighbour grafts what was forgotten
-meanwhile, and what arrived only behind its forget.
+Payloads are cached for a while to answer grafts. Here a neighbour grafts a delta that was forgotten
+meanwhile, and one that arrived after its forget.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def has_secret(said: list[bytes]) -> bool:
 
 
 @pytest.mark.parametrize("others", [(), ("lunch is at noon",)], ids=["alone", "in a run"])
-def test_a_graft_brings_no_body_that_was_forgotten_since(others: tuple[str, ...]) -> None:
+def test_a_graft_returns_no_body_that_was_forgotten_since(others: tuple[str, ...]) -> None:
     federation = found("acme", "bell", threshold=1)
     world = World(federation)
     agent = federation.orgs["acme"].agent("ann")
@@ -55,8 +55,8 @@ def test_a_graft_brings_no_body_that_was_forgotten_since(others: tuple[str, ...]
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
-def test_a_body_that_comes_behind_its_forget_goes_no_further(is_restarted: bool) -> None:
-    """Also where the forget came long ago: who was away for months still brings bodies."""
+def test_a_body_that_arrives_after_its_forget_is_not_forwarded(is_restarted: bool) -> None:
+    """Even if the forget is old: a node that was offline for months still sends bodies."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     carl, ann = (acme.agent(name, not_before_ms=AT_MS - HOUR_MS) for name in ("carl", "ann"))
@@ -79,8 +79,8 @@ def test_a_body_that_comes_behind_its_forget_goes_no_further(is_restarted: bool)
     assert not has_secret(said)
 
 
-def test_a_payload_answers_no_graft_behind_its_time_though_nothing_new_came() -> None:
-    """Else a quiet node gives bodies away whose life is over."""
+def test_a_cached_payload_expires_even_without_new_traffic() -> None:
+    """Otherwise an idle node would serve expired bodies."""
     federation = found("acme", "bell", threshold=1)
     world = World(federation)
     agent = federation.orgs["acme"].agent("ann")

@@ -1,4 +1,4 @@
-"""P15 between whole peers: who receives a private namespace, and how its holders meet."""
+"""P15 between full peers: who receives a private namespace, and how its holders meet."""
 
 from __future__ import annotations
 

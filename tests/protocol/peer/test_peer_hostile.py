@@ -1,4 +1,4 @@
-"""Whatever bytes arrive at a peer, it goes on within its bounds (P13), and runs repeat (P14)."""
+"""A peer survives any input within its bounds (P13), and its runs are deterministic (P14)."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ hostile = settings(max_examples=150, deadline=None, suppress_health_check=list(H
 
 @cache
 def observed() -> tuple[World, Node]:
-    """One peer that takes everything that the examples of a test throw at it, and shuns nobody."""
+    """One peer that receives all of a test's examples, and shuns nobody."""
     told = history()
     patient = PeerConfig(budget=BudgetConfig(health_permille_min=1_000))
     world, node = observer(told.federation, config=patient)
@@ -185,8 +185,8 @@ def test_a_frame_of_interest_costs_its_sender_nothing_but_bytes() -> None:
     assert node.peer.core.budgets.health(PEERS[0]) == 1_000
 
 
-def test_a_forged_chain_is_remembered_against_its_bringer_and_nobody_else() -> None:
-    """An id does not cover signatures: else a forger would shut out the true record's deltas."""
+def test_a_forged_chain_is_remembered_only_against_its_sender() -> None:
+    """An id does not cover signatures, so a forger could otherwise block the real record."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
@@ -204,7 +204,7 @@ def test_a_forged_chain_is_remembered_against_its_bringer_and_nobody_else() -> N
     assert node.store.delta(delta.id) is not None
 
 
-# Repetition.
+# Determinism.
 
 TRACE = """
 import hashlib

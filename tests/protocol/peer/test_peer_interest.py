@@ -1,4 +1,4 @@
-"""Goal: a node keeps what it wants and nothing else; what no member of a cell wants stays out."""
+"""A node stores only what it wants, and a namespace that no member wants stays out of a cell."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_a_namespace_that_nobody_in_a_cell_wants_does_not_enter_it(
 
 
 @pytest.mark.slow
-def test_what_an_agent_writes_outside_its_nodes_interest_leaves_and_is_kept_there() -> None:
+def test_a_write_outside_the_nodes_interest_is_replicated_and_kept() -> None:
     world, nodes, agents = two_cells((LOCKS,))
     own = written(world, nodes[1], agents[1], TIDES)
     world.run(60)
@@ -98,7 +98,7 @@ def test_what_an_agent_writes_outside_its_nodes_interest_leaves_and_is_kept_ther
 
 
 @pytest.mark.slow
-def test_few_who_want_the_same_among_many_who_do_not_find_each_other() -> None:
+def test_a_few_nodes_with_a_common_interest_find_each_other() -> None:
     world, nodes, agents = two_cells((LOCKS,), (TIDES,), ("acme",))
     world.run(300)
     tides = written(world, nodes[0], agents[0], TIDES)
@@ -109,7 +109,7 @@ def test_few_who_want_the_same_among_many_who_do_not_find_each_other() -> None:
     assert set(holders(nodes, tides)) == set(wanting)
 
 
-def test_who_asks_about_what_it_may_not_recall_makes_its_node_keep_nothing_of_it() -> None:
+def test_a_recall_without_permission_subscribes_to_nothing() -> None:
     federation = found("acme", threshold=1)
     agent = federation.orgs["acme"].agent("ada")
     world = World(federation)
@@ -125,7 +125,7 @@ def test_who_asks_about_what_it_may_not_recall_makes_its_node_keep_nothing_of_it
 
 
 @pytest.mark.slow
-def test_who_changes_its_mind_without_end_pays_for_what_a_super_peer_tells_all_others() -> None:
+def test_a_peer_that_keeps_changing_its_interest_pays_for_the_super_peers_forwarding() -> None:
     world, nodes, _ = two_cells((LOCKS,))
     speaker, mate = next(
         (node, link)

@@ -1,7 +1,7 @@
-"""Goal: nothing that a member can say in good form ends a peer or keeps it from its work (P13).
+"""No well-formed message from a member crashes a peer or stops its work (P13).
 
-Method: a peer that is in a cell, both rings and two DHTs hears messages of every type, made of what
-really travels, in the names of its contacts, and affords them all.
+The peer is in a cell, both rings and two DHTs. It receives messages of every type from its
+contacts, built from real traffic, and its rate limits admit them all.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ LAW = CapabilityRules({"commons/bound": ("eu",)})
 
 
 class Babel(World):
-    """The victim, a mate, one of its cluster, and one of another."""
+    """The victim, a member of its cell, a node of its cluster, and one of another cluster."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(found("acme", "bell", threshold=1))
@@ -61,7 +61,7 @@ class Babel(World):
 
 
 @pytest.mark.slow
-def test_well_formed_nonsense_of_every_type_raises_nothing_and_loses_nothing() -> None:
+def test_random_well_formed_messages_raise_nothing_and_lose_nothing() -> None:
     world = Babel(1)
     assert all(map(world.victim.peer.hierarchy.is_in_ring, (Level.CLUSTER, Level.REGION)))
     world.babble(40)

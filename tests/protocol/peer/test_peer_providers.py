@@ -1,9 +1,8 @@
-"""Goal: who lacks what it wants finds who has it, though nobody near does, and no restricted name
-is told on the way.
+"""A node finds a distant holder of what it wants, without revealing a restricted name.
 
-Method: a cell too large for a mesh. One peer holds a namespace, everybody else's store refuses it,
-and a reader's few neighbours are not the holder. Each rule has its twin: without it, the reader
-goes without, or the name leaks.
+The cell is too large for a full mesh. One peer holds a namespace, the other stores refuse it, and
+the holder is not the reader's neighbour. Each rule has a control without it, in which the reader
+finds nothing or the name leaks.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ SPARSE = DisseminationConfig(
     cell=ViewConfig(active_max=2, own_choice_min=1, mesh_max=0, outlook_count=0)
 )
 FULL = PeerConfig(dissemination=SPARSE, quota=QuotaConfig(namespace_bytes_max=1))
-"""A peer that takes nothing."""
+"""A peer that stores nothing."""
 
 
 BRIEF = replace(
@@ -58,7 +57,7 @@ BRIEF = replace(
     republish_jitter_us=SECOND_US,
     sweep_interval_us=SECOND_US,
 )
-"""Hours as minutes."""
+"""Shortens the intervals from hours to minutes."""
 
 
 def wanting(*prefixes: str) -> PeerConfig:
@@ -110,7 +109,7 @@ def peer_of(node: Node) -> bytes:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_who_wants_a_namespace_finds_its_holder_though_no_neighbour_has_it(
+def test_a_reader_finds_a_holder_that_is_not_its_neighbour(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
@@ -125,7 +124,7 @@ def test_who_wants_a_namespace_finds_its_holder_though_no_neighbour_has_it(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_an_agents_question_about_a_namespace_not_held_here_brings_it(
+def test_a_recall_of_a_namespace_that_is_not_held_fetches_it(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
@@ -152,7 +151,7 @@ def test_a_missing_body_is_fetched_from_a_provider_of_its_namespace(
 
 
 def datagrams_of(world: World, monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
-    """Everything that the peers of a world say in datagrams from now on."""
+    """Records every datagram that the peers send from now on."""
     said: list[bytes] = []
     perform = world._perform_one
 
@@ -192,7 +191,7 @@ def test_a_restricted_name_is_neither_provided_nor_sought_in_the_global_dht(
     world.recall(one, agent, "whatever", prefix="commons/patients/b")
     world.run(60)
     assert count_held(one, "commons/patients/a") == 1
-    assert names_told(said, "commons/notes"), "what everybody may know is told"
+    assert names_told(said, "commons/notes"), "an unrestricted name is published"
     assert names_told(said, "commons")
     for name in ("commons/patients", "commons/patients/a", "commons/patients/b", "commons/wards/x"):
         assert names_told(said, name) == is_twin, name
@@ -219,7 +218,7 @@ def pair(config: ProviderConfig | None = None) -> tuple[World, Node, Node, Signe
 
 
 @pytest.mark.slow
-def test_a_record_is_signed_anew_before_it_ends_and_ends_with_its_signer() -> None:
+def test_a_provider_record_is_renewed_before_it_expires_and_expires_with_its_signer() -> None:
     world, one, two, agent = pair(ProviderConfig(life_us=6 * MINUTE_US))
     world.remember(one, agent, "otters", namespace=SPACE)
     world.run(30)
@@ -233,10 +232,10 @@ def test_a_record_is_signed_anew_before_it_ends_and_ends_with_its_signer() -> No
     assert later.not_after > first.not_after
     world.stop(one)
     world.run(6 * 60)
-    assert record_at(two, SPACE) is None, "nobody keeps alive who has gone"
+    assert record_at(two, SPACE) is None, "nobody republishes the record of a stopped node"
 
 
-def test_what_is_held_no_more_is_withdrawn_and_its_record_ends() -> None:
+def test_the_provider_record_of_a_namespace_that_is_no_longer_held_expires() -> None:
     world, one, two, agent = pair(ProviderConfig(life_us=3 * MINUTE_US))
     request = world.remember(one, agent, "otters", namespace=SPACE)
     world.run(30)
@@ -265,7 +264,7 @@ def test_names_beyond_the_bound_are_divided_among_the_peers_that_hold_them() -> 
     )
     other._core = replace(two.peer.core, reader=one.store)
     assert len(other._chosen()) == 6
-    assert set(other._chosen()) != set(provided), "another peer takes another choice"
+    assert set(other._chosen()) != set(provided), "another peer publishes other names"
 
 
 def test_a_record_counts_from_its_first_publication_after_a_restart() -> None:
@@ -299,7 +298,7 @@ def test_nothing_is_signed_before_this_peer_is_in_the_dht() -> None:
 
 
 def read_of(providers: Providers, at_us: int, *found: FoundRecord) -> list[PeerId]:
-    """Whom a node looks for once it read these records of what an agent asked about."""
+    """The peers that a node looks up after reading these provider records."""
     now = Now(MonotonicUs(at_us), WallUs(at_us))
     providers.asked_about("commons/seals", now)
     told = providers.ticked(now, is_joined=True)
@@ -329,7 +328,7 @@ def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None
     assert peer in read_of(providers, 0, *liars, honest)
 
 
-def test_who_was_found_and_did_not_help_comes_after_who_was_not() -> None:
+def test_a_provider_that_did_not_help_ranks_after_an_untried_one() -> None:
     _, _, reader, _ = pair()
     config = ProviderConfig()
     providers = Providers(

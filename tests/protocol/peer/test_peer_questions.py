@@ -1,4 +1,4 @@
-"""What a peer asks others for while deltas wait."""
+"""The requests that a peer sends while deltas wait."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _questions(effects: Sequence[ev.Effect]) -> int:
     return sum(label_of_untrusted(payload) == WantRecords.LABEL for payload in frames)
 
 
-def test_a_missing_record_is_asked_for_once_and_not_once_a_delta() -> None:
+def test_a_missing_record_is_requested_once_and_not_once_per_delta() -> None:
     federation = found("acme", "bell")
     world = World(federation)
     nodes = [world.add(org, f"{org}-1", is_issuer=True) for org in ("acme", "bell")]

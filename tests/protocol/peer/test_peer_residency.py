@@ -1,7 +1,6 @@
-"""Goal: what was bound to regions stays bound, though the law changed since, and its name leads to
-nothing that everybody hears.
+"""Signed regions still apply after the settings change, and a restricted name never leaks.
 
-Method: whole peers; everything that one of them says is searched for texts, ids and names.
+The tests use full peers, and search all their traffic for texts, ids and names.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ BOUND = CapabilityRules({SPACE: ("eu",)})
 
 
 def said_in(world: World, monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
-    """Everything that the peers of a world say from now on."""
+    """Records everything that the peers send from now on."""
     said: list[bytes] = []
     perform = world._perform_one
 
@@ -72,7 +71,7 @@ def alone(law: CapabilityRules) -> tuple[World, Node, Signed[AgentRecord]]:
     return world, node, agent
 
 
-def test_what_was_signed_for_regions_stays_there_when_the_rule_is_gone(
+def test_signed_regions_still_apply_when_the_setting_is_removed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world, one, agent = alone(BOUND)
@@ -88,10 +87,10 @@ def test_what_was_signed_for_regions_stays_there_when_the_rule_is_gone(
     assert one.peer.core.own.peer in two.peer.core.connected
     for mark in (SECRET.encode(), id[:8], later[:8], SPACE.encode(), name_digest(SPACE)):
         assert not any(mark in payload for payload in said), mark
-    assert recalled(world, one, agent) == 1, "here it may be"
+    assert recalled(world, one, agent) == 1, "this region may hold it"
 
 
-def test_what_was_signed_for_regions_stays_there_though_the_name_was_free_before_the_rule(
+def test_signed_regions_apply_although_the_namespace_was_unrestricted_before(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world, one, agent = alone(CapabilityRules())
@@ -112,7 +111,7 @@ def test_what_was_signed_for_regions_stays_there_though_the_name_was_free_before
         assert not any(mark in payload for payload in said), mark
 
 
-def test_nothing_above_a_restricted_name_is_provided_for_its_sake(
+def test_a_restricted_name_does_not_cause_its_parents_to_be_published(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world, one, agent = alone(BOUND)
@@ -126,11 +125,13 @@ def test_nothing_above_a_restricted_name_is_provided_for_its_sake(
 
 
 @pytest.mark.parametrize("interest", [(SPACE,), ("acme/notes", SPACE)])
-def test_a_restricted_wish_is_no_token_for_super_peers(interest: tuple[str, ...]) -> None:
-    """Super-peers of other regions hear the sum of such tokens."""
+def test_a_restricted_interest_is_not_summarised_for_super_peers(interest: tuple[str, ...]) -> None:
+    """Super-peers of other regions receive the union of such summaries."""
     world = World(found("acme", threshold=1))
     node = world.add("acme", "one", law=BOUND, config=PeerConfig(interest=interest))
-    assert node.peer.hierarchy._interests == InterestTold(1, ()), "everything tells nothing"
+    assert node.peer.hierarchy._interests == InterestTold(1, ()), (
+        "an interest in everything reveals no name"
+    )
 
 
 def test_what_this_region_may_not_hold_leaves_no_id_in_the_log() -> None:
@@ -150,7 +151,7 @@ def test_what_this_region_may_not_hold_leaves_no_id_in_the_log() -> None:
     assert foreign.id.hex()[:16] not in lines.getvalue()
 
 
-def test_a_rule_that_came_later_ends_recall_where_a_copy_lies_outside() -> None:
+def test_a_later_setting_stops_recall_from_a_copy_outside_its_regions() -> None:
     world, one, agent = alone(CapabilityRules())
     written(world, one, agent, SECRET)
     assert recalled(world, one, agent) == 1
@@ -163,7 +164,7 @@ def test_a_rule_that_came_later_ends_recall_where_a_copy_lies_outside() -> None:
     assert recalled(world, one, agent) == 0
 
 
-def test_a_node_that_moved_to_another_region_hears_no_more_whatever_record_is_shown() -> None:
+def test_a_node_that_moved_to_another_region_gets_nothing_whichever_record_is_shown() -> None:
     world, one, agent = alone(BOUND)
     two = world.add("bell", "two", is_issuer=True, law=BOUND)
     world.join_all(one, two)
@@ -182,10 +183,10 @@ def test_a_node_that_moved_to_another_region_hears_no_more_whatever_record_is_sh
     assert not two.store.has(later)
 
 
-def test_who_is_revoked_takes_no_restricted_id_to_others_in_its_seal(
+def test_the_seal_of_a_revoked_agent_reveals_no_restricted_id(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """And what it wrote stays good, also for who hears of both only later."""
+    """Its earlier deltas stay valid, also on a peer that learns of both later."""
     world, one, agent = alone(BOUND)
     two = world.add("bell", "two", region="us", is_issuer=True, law=BOUND)
     said = said_in(world, monkeypatch)

@@ -1,4 +1,4 @@
-"""What a quiet hive says: little, and all of it again as soon as something happens."""
+"""An idle federation sends little, and becomes active again as soon as something happens."""
 
 from __future__ import annotations
 
@@ -26,21 +26,20 @@ ORGS = ("acme", "bell", "corp")
 
 
 def is_frame(effect: ev.Effect) -> TypeGuard[ev.SendFrame | ev.SendDatagram]:
-    """Whether it is heard like a frame: on a stream, or as small talk."""
+    """Whether an event carries a frame, on a stream or in a datagram."""
     is_talk = isinstance(effect, ev.SendDatagram) and effect.kind == ev.SMALL_TALK
     return is_talk or isinstance(effect, ev.SendFrame)
 
 
 class Overheard(World):
-    """A world that counts frames, small talk too, by label, sender and receiver, and can lose
-    some of them."""
+    """Counts frames, also those in datagrams, by label, sender and receiver, and can drop some."""
 
     def __init__(self) -> None:
         super().__init__(found(*ORGS))
         self.heard: Counter[tuple[str, PeerId, PeerId]] = Counter()
         self.lost: dict[tuple[str, PeerId, PeerId], None] = {}
         self.frame_count = 0
-        """Those that need a stream."""
+        """The frames that need a stream."""
         self.loses: Callable[[ev.Effect], bool] = lambda effect: False
 
     def _perform_one(self, node: Node, effect: ev.Effect) -> None:
@@ -56,7 +55,7 @@ class Overheard(World):
         super()._perform_one(node, effect)
 
     def count(self, label: str, receiver: Node | None = None) -> int:
-        """Frames of a label, to one node where it is given."""
+        """The frames with a label; only those to one node if it is given."""
         id = receiver.peer.core.own.peer if receiver else None
         return sum(
             count for key, count in self.heard.items() if key[0] == label and id in (None, key[2])
@@ -66,7 +65,7 @@ class Overheard(World):
 def mesh(
     node_count: int, *agents: str, world: Overheard | None = None
 ) -> tuple[Overheard, list[Node]]:
-    """Nodes of three organisations that all have streams to each other, long settled."""
+    """Nodes of three organisations in a full mesh that has been idle for a long time."""
     world = Overheard() if world is None else world
     held = [world.federation.orgs[ORGS[0]].agent(name) for name in agents]
     nodes = [
@@ -86,14 +85,14 @@ def test_statements_are_heard_from_three_neighbours_and_not_from_six() -> None:
         own = node.peer.core.own.peer
         tellers = [key for key in world.heard if key[0] == Records.LABEL and key[2] == own]
         assert 2 <= len(tellers) <= 3, (
-            "whoever is first with one of three issuers, and two at least"
+            "the first sender for each of three issuers, and at least two"
         )
         assert 5 <= world.count(Records.LABEL, node) <= 5 * 6
         assert node.peer.core.freshness.age_us(world.now(node)) <= 12 * SECOND_US
 
 
 @pytest.mark.slow
-def test_tellers_that_fall_silent_are_replaced_before_knowledge_is_stale() -> None:
+def test_silent_statement_sources_are_replaced_before_the_node_is_stale() -> None:
     world, nodes = mesh(7)
     world.run(20)
     victim = nodes[-1]
@@ -108,7 +107,7 @@ def test_tellers_that_fall_silent_are_replaced_before_knowledge_is_stale() -> No
 
 
 @pytest.mark.slow
-def test_replicas_that_agree_are_compared_ever_more_seldom_until_something_changes() -> None:
+def test_comparisons_of_equal_replicas_back_off_until_something_changes() -> None:
     world, nodes = mesh(3, "scribe")
     world.run(300)
     world.heard.clear()
@@ -122,7 +121,7 @@ def test_replicas_that_agree_are_compared_ever_more_seldom_until_something_chang
 
 
 @pytest.mark.slow
-def test_a_quiet_hive_needs_no_streams_and_stays_fresh() -> None:
+def test_an_idle_federation_needs_no_streams_and_stays_fresh() -> None:
     world, nodes = mesh(7)
     world.run(120)
     world.frame_count = 0
@@ -136,8 +135,8 @@ def test_a_quiet_hive_needs_no_streams_and_stays_fresh() -> None:
 
 
 @pytest.mark.slow
-def test_an_issuer_that_falls_silent_has_nobody_open_a_stream() -> None:
-    """Everybody misses its word in the same moment: what each then did would be a storm."""
+def test_a_silent_issuer_causes_no_stream_to_open() -> None:
+    """All nodes miss its statement at the same moment, so streams would come as a storm."""
     world, nodes = mesh(7)
     world.run(120)
     ((_, issuer),) = nodes[0].peer.freshness_gossip.duties(world.now(nodes[0]))
@@ -163,7 +162,7 @@ def test_where_no_datagram_arrives_statements_are_asked_for_over_streams() -> No
         assert nodes[-1].peer.core.freshness.is_fresh(world.now(nodes[-1]))
 
 
-def test_small_talk_of_a_peer_without_link_is_not_heard() -> None:
+def test_a_frame_by_datagram_without_a_link_is_refused() -> None:
     world, (here, there, _) = mesh(3)
     sender = there.peer.core.own.peer
     records = there.peer.core.trust.records_of(FreshnessRecord)
@@ -179,7 +178,7 @@ def test_small_talk_of_a_peer_without_link_is_not_heard() -> None:
 
 
 class Censored(Overheard):
-    """Some nodes tell one other the statements of a single issuer, and withhold the rest."""
+    """Some nodes forward only one issuer's statements to a victim, and withhold the rest."""
 
     censors: tuple[PeerId, ...] = ()
     victim: PeerId | None = None
@@ -205,10 +204,10 @@ class Censored(Overheard):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_tellers_that_withhold_an_issuer_starve_nobody(
+def test_neighbours_that_withhold_an_issuers_statements_make_no_node_stale(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    if is_twin:  # any news at all counts as the whole wave
+    if is_twin:  # any new statement counts as the whole round
         later = 15 * SECOND_US
         monkeypatch.setattr(
             FreshnessGossip,
@@ -230,8 +229,8 @@ def test_tellers_that_withhold_an_issuer_starve_nobody(
     assert all(fresh) != is_twin
 
 
-def test_who_asks_by_datagram_whether_replicas_agree_is_answered_without_a_stream() -> None:
-    """Also by a node that is not at rest itself: each such answer would cost a handshake."""
+def test_a_replica_check_by_datagram_is_answered_without_a_stream() -> None:
+    """Even by a busy node, because each answer on a stream would cost a handshake."""
     world, (one, other) = mesh(2)
     probes: list[ev.SendDatagram] = []
 

@@ -1,4 +1,4 @@
-"""Whole peers against a hostile author, a revocation, a rotation, and records they never saw."""
+"""Full peers against a hostile author, a revocation, a rotation and unknown records."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ SPACE = "commons/notes"
 
 
 def told(node: Node, request: int) -> Delta:
-    """The first delta that a request was told of, as its node keeps it."""
+    """The first delta of a request's answer, as its node stores it."""
     answer = node.answers[request]
     assert isinstance(answer, Authored)
     held = node.store.delta(answer.ids[0])
@@ -36,7 +36,7 @@ def told(node: Node, request: int) -> Delta:
 
 
 def inject(world: World, node: Node, sender: Node, *deltas: Delta) -> None:
-    """A hostile sender says these to one node and to nobody else."""
+    """A hostile sender delivers these to one node only."""
     payload = Deltas(tuple(delta.to_bytes() for delta in deltas)).to_body()
     frame = ev.FrameReceived(sender.peer.core.own.peer, payload)
     world._put(0, node.peer.core.own.peer, frame)
@@ -55,7 +55,7 @@ def forked() -> tuple[World, Federation, list[Node], Signed[AgentRecord], list[D
     return world, federation, nodes, agents[1], [*stem, *one, *other]
 
 
-def test_a_fork_is_proven_told_and_quarantined_everywhere_strictly_before_it() -> None:
+def test_a_fork_is_proven_and_its_log_is_cut_before_it_on_every_peer() -> None:
     _, _, nodes, agent, deltas = forked()
     for node in (nodes[0], nodes[2]):
         assert len(node.store.forks()) == 1
@@ -76,7 +76,7 @@ def test_honest_relayers_of_a_fork_keep_their_budget() -> None:
 
 
 def rotated(federation: Federation, org: str, agent: Signed[AgentRecord], *good: Delta):  # type: ignore[no-untyped-def]
-    """The agent's next generation, sealing what was good."""
+    """The agent's next generation, with a seal of its valid deltas."""
     held = federation.orgs[org]
     name = agent.record.name
     seal = [SealEntry(d.header.chain, d.header.sequence, d.id) for d in good[-1:]]
@@ -129,7 +129,7 @@ def test_a_rotated_agent_continues_its_log_and_is_no_forker() -> None:
     assert not any(node.store.forks() for node in nodes)
 
 
-def test_a_revocation_bites_everywhere_connected_within_twice_the_time_of_a_write() -> None:
+def test_a_revocation_reaches_all_connected_peers_within_twice_the_time_of_a_write() -> None:
     """More nodes than a mesh has, so that both travel in several hops."""
     world, federation, nodes, agents = three()
     more = [world.add(org, f"{org}-{n}") for n in range(2, 5) for org in federation.orgs]
@@ -179,7 +179,7 @@ def test_a_peer_that_cannot_hear_a_revocation_refuses_to_write() -> None:
     assert len(set(world.digests())) == 1
 
 
-def test_a_clock_that_jumps_is_named_at_once_and_forgiven_when_it_is_right_again() -> None:
+def test_a_clock_jump_is_reported_at_once_and_cleared_when_the_clock_is_right_again() -> None:
     world, _, nodes, agents = three()
     world.run(30)
     nodes[1].skew_us = 600 * SECOND_US
@@ -196,8 +196,8 @@ def test_a_clock_that_jumps_is_named_at_once_and_forgiven_when_it_is_right_again
     assert isinstance(nodes[1].answers[request], Authored)
 
 
-def test_issuers_whose_clocks_were_ahead_for_a_minute_are_heard_once_they_are_right() -> None:
-    """Else the federation writes nothing until that time has come, be it a year."""
+def test_issuers_whose_clocks_were_ahead_for_a_minute_count_again_once_they_are_right() -> None:
+    """Otherwise the federation could not write until that time, even if it is a year away."""
     world, _, nodes, agents = three()
     for ahead_us in (3_600 * SECOND_US, 0):
         for node in nodes[:2]:
@@ -250,8 +250,8 @@ def test_a_late_joiner_verifies_expired_leaves_at_the_time_they_were_used() -> N
     assert len(set(world.digests())) == 1
 
 
-def test_a_world_whose_peers_do_not_check_signatures_takes_a_forgery_on() -> None:
-    """The mutant must be caught by what the product refuses, or the scenario proves nothing."""
+def test_peers_that_do_not_check_signatures_accept_and_forward_a_forgery() -> None:
+    """A control: without the check the forgery succeeds, so the scenario does test it."""
     lax = tuple(step for step in STEPS if step.name != "author's signature")
     for steps, is_taken in ((STEPS, False), (lax, True)):
         federation = found("acme", "bell", threshold=1)
@@ -270,8 +270,10 @@ def test_a_world_whose_peers_do_not_check_signatures_takes_a_forgery_on() -> Non
         assert nodes[0].store.has(forged.id) is is_taken
 
 
-def test_a_node_of_another_org_cannot_forge_an_author_by_a_receipt_of_its_own() -> None:
-    """A batch proof that leads nowhere leaves the receipt to verify, which is no author's word."""
+def test_a_node_of_another_org_cannot_forge_an_author_with_its_own_receipt() -> None:
+    """With an invalid batch proof only the receipt is left to verify, and the author did not sign
+    it.
+    """
     world, federation, nodes, agents = three()
     forger = pen(federation, agents[0], federation.orgs["bell"].node("bell-1", EU))
     delta = forger.write(namespace=SPACE, admitted_at_ms=AT_MS)

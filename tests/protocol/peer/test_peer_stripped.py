@@ -1,4 +1,4 @@
-"""Who brings others' memories twisted or without their bodies withholds none of them."""
+"""A peer cannot withhold others' memories by sending them corrupted or without their bodies."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ def forged(delta: Delta) -> Delta:
 @pytest.mark.slow
 @pytest.mark.parametrize("is_known", [False, True], ids=["records unknown", "records known"])
 @pytest.mark.parametrize("twist", [without_body, forged])
-def test_who_pushes_a_twisted_memory_first_keeps_nobody_from_asking_others_for_it(
+def test_a_corrupted_push_does_not_stop_a_peer_from_fetching_the_memory_elsewhere(
     twist: Callable[[Delta], Delta], is_known: bool
 ) -> None:
-    """The author cannot reach the reader: it hears of the memory from a third, and asks for it."""
+    """The author cannot reach the reader, which learns of the memory from a third node."""
     federation = found("acme", "bell", "corp", "evil", threshold=1)
     world, agent = World(federation), federation.orgs["acme"].agent("ann")
     author = world.add("acme", "author", agents=(agent,), is_issuer=True)
@@ -58,8 +58,8 @@ def test_who_pushes_a_twisted_memory_first_keeps_nobody_from_asking_others_for_i
     world.run_until(lambda: delta in held(reader), 2)
 
 
-def test_a_newcomer_that_was_given_headers_only_has_their_bodies_soon() -> None:
-    """Whoever gives it the history without a word of it delays it by moments and not by hours."""
+def test_a_new_node_that_received_only_headers_soon_fetches_their_bodies() -> None:
+    """A peer that sends the history without bodies delays it by moments, not hours."""
     federation = found("acme", "bell", threshold=1)
     world, agent = World(federation), federation.orgs["acme"].agent("ann")
     author = world.add("acme", "author", agents=(agent,), is_issuer=True)

@@ -1,4 +1,4 @@
-"""Fork proofs that peers tell: what is not yet understood waits, and each in its own share."""
+"""Fork proofs from peers: one with unknown signers waits, and each sender has its own queue."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tests.protocol.peer.peer_world import three
 
 
 def forked(count: int) -> tuple[Federation, Signed[AgentRecord], list[ForkProof]]:
-    """An agent that forked so many of its logs, each at its beginning."""
+    """An agent that forked `count` of its logs at their first delta."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("erin", not_before_ms=AT_MS - HOUR_MS)
@@ -44,7 +44,7 @@ def told(*proofs: ForkProof) -> list[Forks]:
     ]
 
 
-def test_a_proof_told_before_its_leaf_is_known_waits_for_the_record() -> None:
+def test_a_proof_that_arrives_before_its_leaf_record_waits_for_it() -> None:
     federation, agent, proofs = forked(1)
     world, node = observer(federation)
     tell(world, node, told(*proofs))
@@ -63,8 +63,8 @@ def test_a_flood_of_proofs_by_unknown_leaves_displaces_only_its_senders_own() ->
     assert kept == {proof.id for proof in (proofs[0], *proofs[2:])}
 
 
-def test_a_fork_of_a_log_that_is_not_held_has_no_other_namespace_compared_anew() -> None:
-    """Thousands of them, each two signatures, kept a peer at reading all that it holds."""
+def test_a_fork_of_an_absent_log_does_not_invalidate_other_namespaces() -> None:
+    """Otherwise thousands of cheap proofs would make a peer reread its whole store."""
     federation, agent, proofs = forked(1)
     world, node = observer(federation)
     writer = federation.orgs["acme"].node("acme-1", EU, AT_MS - HOUR_MS)
@@ -84,10 +84,10 @@ def test_a_fork_of_a_log_that_is_not_held_has_no_other_namespace_compared_anew()
 @pytest.mark.parametrize(
     ("length", "common", "new_length"), [(1, 0, 1), (3, 0, 1), (3, 1, 2), (3, 1, 4), (2, 0, 3)]
 )
-def test_of_two_generations_at_one_position_the_later_stands_also_without_a_seal(
+def test_the_later_generation_wins_a_position_even_without_a_seal(
     length: int, common: int, new_length: int
 ) -> None:
-    """Else a withheld seal, or a stolen former key, would keep peers apart for ever."""
+    """Otherwise a withheld seal or a stolen old key would keep replicas different for ever."""
     world, federation, nodes, _ = three()
     bell = federation.orgs["bell"]
     former, writer = bell.agent("mallory"), bell.node("bell-9", EU)

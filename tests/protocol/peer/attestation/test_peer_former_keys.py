@@ -1,4 +1,4 @@
-"""What the thief of a key that was rotated away can do to the log of whom it was stolen from."""
+"""What the thief of a rotated key can do to its owner's log."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tests.protocol.peer.peer_history import (
 
 
 def rotated() -> tuple[Federation, list[Record], list[Delta], list[Delta], ForkProof]:
-    """Records, the log of erin's first key and of its second, and a fork by who stole the first."""
+    """The records, erin's log under her first and second key, and a fork made with the first."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     erin, writer = acme.agent("erin", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
@@ -53,7 +53,7 @@ def rotated() -> tuple[Federation, list[Record], list[Delta], list[Delta], ForkP
     return federation, records, former, later, fork_proof(one, other)
 
 
-def test_a_fork_by_a_key_that_was_rotated_away_takes_nothing_that_its_successor_wrote() -> None:
+def test_a_fork_by_a_rotated_key_removes_nothing_that_its_successor_wrote() -> None:
     federation, records, former, later, proof = rotated()
     told = [Deltas((each.to_bytes(),)) for each in (*former, *later)]
     accusation = Forks((proof.to_bytes(),))
@@ -66,8 +66,8 @@ def test_a_fork_by_a_key_that_was_rotated_away_takes_nothing_that_its_successor_
     assert list(digests.values()) == [[True] * 4]
 
 
-def test_who_writes_anew_what_a_seal_took_is_no_forker_whatever_comes_first() -> None:
-    """A stolen session wrote, its end cut the log, and the agent went on from there."""
+def test_rewriting_positions_that_a_seal_removed_is_no_fork_in_any_order() -> None:
+    """A stolen session wrote, its revocation cut the log, and the agent continued from the cut."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
@@ -108,10 +108,8 @@ def test_who_writes_anew_what_a_seal_took_is_no_forker_whatever_comes_first() ->
             assert not each.peer.core.quarantine.has_author(Inception(ann.record.inception), 0)
 
 
-def test_an_agent_that_goes_on_at_a_node_with_a_new_key_is_no_forker_to_who_hears_of_it_late() -> (
-    None
-):
-    """The seal of a node took what was written through its former key; its agents kept theirs."""
+def test_continuing_after_a_node_key_rotation_is_no_fork_to_a_peer_that_learns_of_it_late() -> None:
+    """The node's seal removed what was written under its old key. Its agents kept their keys."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
@@ -145,8 +143,8 @@ def test_an_agent_that_goes_on_at_a_node_with_a_new_key_is_no_forker_to_who_hear
         assert not node.store.forks()
 
 
-def test_a_later_generation_that_continues_nothing_held_cuts_nothing() -> None:
-    """Else its author could have peers drop and fetch a long log again and again."""
+def test_a_later_generation_that_continues_no_stored_delta_cuts_nothing() -> None:
+    """Otherwise its author could make peers drop and refetch a long log repeatedly."""
     federation, records, former, later, _ = rotated()
     world, node = observer(federation)
     tell(world, node, [*records[:3], *(Deltas((each.to_bytes(),)) for each in former)])
@@ -159,10 +157,8 @@ def test_a_later_generation_that_continues_nothing_held_cuts_nothing() -> None:
     assert [node.store.delta(each.id) is not None for each in former] == [True, True]
 
 
-def test_what_two_peers_brought_before_its_record_takes_the_place_of_what_a_former_key_wrote() -> (
-    None
-):
-    """Both wait together: the first has the log cut, and the second goes on from there."""
+def test_a_delta_that_two_peers_sent_before_its_record_replaces_the_old_keys_delta() -> None:
+    """Both copies wait together: the first causes the cut, and the second continues from it."""
     federation, records, former, *_ = rotated()
     world, node = observer(federation)
     known, renewed = records[:2], records[2]

@@ -1,4 +1,4 @@
-"""Goal: records that were renewed while a node was away reach it once it is back."""
+"""Records that were renewed while a node was offline reach it when it returns."""
 
 from __future__ import annotations
 
@@ -29,8 +29,9 @@ LATER_MS = START_US // MILLISECOND_US + 60_000
 def successor(
     old: Signed[RootRecord], present: str, revealed: str, issuers: tuple[bytes, ...] = ()
 ) -> Signed[RootRecord]:
-    """R(k+1), signed by all present keys and all that they committed to; `issuers` state
-    freshness from then on, where any are named."""
+    """The next root, signed by all current and all committed keys. `issuers` replace the freshness
+    issuers.
+    """
     following = "next-" + revealed
     made = next_root(
         old,
@@ -46,7 +47,7 @@ def successor(
 
 
 def renewals(federation: Federation) -> tuple[Signed[Any], ...]:
-    """The root's successor and its successor, under which corp and its issuer are renewed."""
+    """Two successive new roots, with corp and its issuer renewed under the second."""
     first = successor(federation.root, "root", "root-next")
     second = successor(first, "root-next", "next-root-next")
     corp = federation.orgs["corp"]
@@ -58,7 +59,7 @@ def renewals(federation: Federation) -> tuple[Signed[Any], ...]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 2, 3, 4])
-def test_what_was_renewed_above_a_node_while_it_was_away_is_told_when_it_is_back(
+def test_a_returning_node_is_sent_the_renewed_records_of_its_chain(
     count: int,
 ) -> None:
     world, federation, (acme, bell, corp), _ = three()
@@ -74,8 +75,8 @@ def test_what_was_renewed_above_a_node_while_it_was_away_is_told_when_it_is_back
     assert all(corp.peer.core.trust.signed(each.id) for each in made)
 
 
-def test_who_has_not_heard_of_the_roots_successor_is_not_blamed_for_what_it_passes_on() -> None:
-    """Whoever stalls a stream for a while decides who hears of it when."""
+def test_a_peer_that_missed_a_root_rotation_is_not_blamed_for_what_it_forwards() -> None:
+    """An attacker who stalls a stream decides when each peer learns of the rotation."""
     federation = found(*NAMES)
     acme, bell, corp = federation.orgs.values()
     made = successor(federation.root, "root", "root-next", (acme.issuer.record.inception,))

@@ -1,4 +1,4 @@
-"""Revocations that several signed, at whole peers: told, kept, and in force after a restart."""
+"""Threshold revocations on full peers: forwarded, stored, and in force after a restart."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.protocol.peer.peer_world import Node, World, three
 def ended(
     federation: Federation, signer: RecordId, subject: bytes, *names: str
 ) -> Signed[RevocationRecord]:
-    """The end of bell or of something of it, under the keys of these names."""
+    """A revocation of bell, or of one of its records, signed with these keys."""
     return sign_record(
         make_revocation(
             federation=FederationId(federation.id),
@@ -41,7 +41,7 @@ def ended(
 
 
 def ends(federation: Federation) -> dict[str, Signed[RevocationRecord]]:
-    """What keepers and holders may end, by what it is."""
+    """The subjects that an organisation's keys and the root's holders may revoke, by kind."""
     bell = federation.orgs["bell"]
     org = bell.record.record.inception
     return {
@@ -58,7 +58,7 @@ def ends(federation: Federation) -> dict[str, Signed[RevocationRecord]]:
 
 
 @pytest.mark.parametrize("what", ends(found("acme", "bell", "corp")))
-def test_what_several_ended_is_ended_at_every_peer_and_after_a_restart(what: str) -> None:
+def test_a_threshold_revocation_holds_on_every_peer_and_after_a_restart(what: str) -> None:
     world, federation, nodes, agents = three()
     request = world.remember(nodes[1], agents[1], "before")
     world.run(1)
@@ -78,8 +78,8 @@ def test_what_several_ended_is_ended_at_every_peer_and_after_a_restart(what: str
     assert isinstance(nodes[0].answers[request], Authored)
 
 
-def test_who_passes_on_the_last_word_of_an_issuer_that_was_ended_is_not_blamed_for_it() -> None:
-    """A node that restarts holds the revocation and not the statement, which all others keep."""
+def test_forwarding_the_last_statement_of_a_revoked_issuer_is_not_blamed() -> None:
+    """A restarted node has the revocation but not the statement, which the others still have."""
     world, federation, nodes, _ = three()
     world.ask(nodes[0], AdmitRecords((ends(federation)["issuer"].to_bytes(),)))
     world.run(30)
@@ -97,7 +97,7 @@ def _heads(node: Node):  # type: ignore[no-untyped-def]
     return [head for name in node.store.namespaces() for head in node.store.heads(name)]
 
 
-def test_fewer_than_m_and_strangers_end_nobody_at_any_peer() -> None:
+def test_too_few_signers_or_strangers_revoke_nobody() -> None:
     world, federation, nodes, agents = three()
     bell, acme = federation.orgs["bell"], federation.orgs["acme"]
     org = bell.record.record.inception
@@ -133,7 +133,7 @@ def ends_of_nobody(federation: Federation, count: int) -> list[bytes]:
     return [sign_record(each.record, bell.issuer_key).to_bytes() for each in records]
 
 
-def test_more_revocations_than_are_kept_of_one_org_stop_nobody_elses_writes() -> None:
+def test_one_org_exceeding_its_revocation_limit_does_not_stop_other_orgs_writes() -> None:
     federation = found("acme", "bell", "corp")
     world = World(federation)
     config = PeerConfig(trust=TrustConfig(revocation_count_max=8))
@@ -156,7 +156,7 @@ def test_more_revocations_than_are_kept_of_one_org_stop_nobody_elses_writes() ->
         assert isinstance(node.answers[request], Authored)
 
 
-def test_roots_that_one_issuer_states_by_the_dozen_crowd_out_none_of_another() -> None:
+def test_many_revocation_roots_from_one_issuer_displace_none_of_another() -> None:
     world, federation, nodes, _ = three()
     world.ask(nodes[0], AdmitRecords(tuple(ends_of_nobody(federation, 100))))
     world.run(1)
@@ -171,7 +171,7 @@ def test_roots_that_one_issuer_states_by_the_dozen_crowd_out_none_of_another() -
     assert not core.freshness.lacks(heard[honest].root)
 
 
-def test_the_word_of_a_node_beyond_its_orgs_quota_stops_nobody_elses_writes() -> None:
+def test_a_revocation_by_a_node_beyond_its_orgs_quota_does_not_stop_other_orgs_writes() -> None:
     federation = found("acme", "bell", "corp", node_quota=1)
     world, bell = World(federation), federation.orgs["bell"]
     agents = [federation.orgs[org].agent(f"{org}-agent") for org in ("acme", "corp")]
@@ -192,7 +192,7 @@ def test_the_word_of_a_node_beyond_its_orgs_quota_stops_nobody_elses_writes() ->
 
 
 def test_what_a_node_revoked_stays_revoked_after_a_restart() -> None:
-    """Its revocation rests on its record, and nothing else that is held here does."""
+    """The node's record must be stored for its revocation, although nothing else needs it."""
     world, federation, nodes, _ = three()
     signer = deputy(federation.orgs["bell"], "bell-2")
     end = ended(federation, signer.id, bytes(32), "bell-2")
@@ -219,8 +219,8 @@ def deputy(org: Org, name: str) -> Signed[NodeRecord]:
     )
 
 
-def test_a_revocation_that_is_still_on_its_way_stops_nobodys_writes() -> None:
-    """Its issuer states it first: the word before that counts on, for as long as it is fresh."""
+def test_a_revocation_in_transit_stops_no_writes() -> None:
+    """The issuer's new statement arrives first. Its previous one counts while it is fresh."""
     world, _, nodes, _ = three()
     node = nodes[0]
     core, now = node.peer.core, world.now(node)

@@ -1,4 +1,4 @@
-"""Bounded maps: never more than they may hold, and the newest stay."""
+"""Bounded maps never exceed their limit, and keep the newest entries."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ STEPS = st.lists(st.one_of(st.integers(0, 400), st.lists(st.integers(0, 400), ma
 
 
 @given(st.integers(1, 200), STEPS)
-def test_the_newest_stay_and_a_full_map_drops_few_more_than_it_must(
+def test_a_full_map_keeps_the_newest_and_evicts_few_extra(
     count_max: int, steps: list[int | list[int]]
 ) -> None:
     held, order = BoundedMap[int, None](count_max), list[int]()

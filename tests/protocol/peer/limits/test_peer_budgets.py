@@ -1,4 +1,4 @@
-"""Budgets: what a peer, its organisation and its subnet may cost, and how faults are paid for."""
+"""Rate limits of a peer, its organisation and its subnet, and the penalties for faults."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def peer(number: int) -> PeerId:
 
 
 def place(budgets: Budgets, who: PeerId, org: Inception, subnet: str) -> None:
-    """From now on the peer pays with these."""
+    """Assigns the peer to an organisation and a subnet."""
     homes = getattr(budgets.home_of, "__self__", None)
     if not isinstance(homes, dict):
         homes = dict[PeerId, Home]()
@@ -49,11 +49,11 @@ def at(seconds: float) -> MonotonicUs:
 
 
 def paid(budgets: Budgets, who: PeerId, now: MonotonicUs, count: int = 100) -> int:
-    """How many costs of 100 bytes are paid out of so many."""
+    """How many of these charges of 100 bytes succeed."""
     return sum(budgets.pay(who, 100, 0, now) is None for _ in range(count))
 
 
-def test_each_kind_of_token_bounds_its_kind_and_refills_with_time() -> None:
+def test_each_kind_of_token_limits_its_own_cost_and_refills() -> None:
     for cost, most in (((100, 0, 0), 10), ((0, 1, 0), 10), ((0, 0, 1), 5)):
         budgets = Budgets(POOR)
         size, checks, asks = cost
@@ -84,7 +84,7 @@ def test_many_organisations_in_one_subnet_cost_no_more_than_its_share() -> None:
     assert total == 10 * POOR.subnet_multiple
 
 
-def test_answers_are_paid_by_their_bytes_and_debt_makes_asks_wait() -> None:
+def test_replies_are_charged_by_size_and_debt_delays_requests() -> None:
     budgets = Budgets(POOR)
     assert budgets.pay(peer(1), 10, 1, at(1), requests=1) is None
     budgets.served(peer(1), 5_000, at(1))
@@ -93,7 +93,7 @@ def test_answers_are_paid_by_their_bytes_and_debt_makes_asks_wait() -> None:
     assert budgets.pay(peer(1), 10, 1, at(7), requests=1) is None
 
 
-def test_faults_shun_a_peer_for_a_while_and_time_forgives() -> None:
+def test_faults_shun_a_peer_for_a_limited_time() -> None:
     budgets = Budgets(BudgetConfig())
     for _ in range(30):
         budgets.blame(peer(1), at(1))
@@ -107,7 +107,7 @@ def test_faults_shun_a_peer_for_a_while_and_time_forgives() -> None:
     assert budgets.health(peer(1)) == FULL_HEALTH
 
 
-def test_health_and_tokens_come_back_to_who_is_never_quiet_too() -> None:
+def test_health_and_tokens_recover_while_a_peer_stays_active() -> None:
     budgets = Budgets(BudgetConfig(requests_per_second=50))
     for _ in range(10):
         budgets.blame(peer(1), at(1))
@@ -140,7 +140,7 @@ def test_one_bad_peer_does_not_starve_its_organisation_or_subnet() -> None:
     assert budgets.health(peer(2)) == FULL_HEALTH
 
 
-def test_who_returns_after_being_dropped_from_memory_was_in_full_health() -> None:
+def test_only_a_peer_in_full_health_is_evicted_from_the_accounts() -> None:
     budgets = Budgets(BudgetConfig(peer_count_max=8))
     for _ in range(30):
         budgets.blame(peer(0), at(1))
@@ -150,7 +150,7 @@ def test_who_returns_after_being_dropped_from_memory_was_in_full_health() -> Non
     assert budgets.account_count <= 8 + 1 + 8
 
 
-def test_only_whoever_spends_was_at_fault_or_is_in_debt_has_an_account() -> None:
+def test_only_a_peer_that_spent_or_was_blamed_has_an_account() -> None:
     budgets = Budgets(POOR)
     for number in range(50):
         org = ACME if number else BELL
@@ -179,7 +179,7 @@ def test_only_whoever_spends_was_at_fault_or_is_in_debt_has_an_account() -> None
         max_size=80,
     )
 )
-def test_no_history_of_costs_gives_more_than_burst_and_refill(
+def test_no_sequence_of_charges_exceeds_burst_plus_refill(
     history: list[tuple[int, str, int, int]],
 ) -> None:
     budgets = Budgets(BudgetConfig(peer_count_max=64, **_without_presets()))
@@ -207,7 +207,7 @@ def _without_presets() -> dict[str, int]:
     return {"bytes_per_second": 1_000, "burst_seconds": 1, "org_multiple": 2}
 
 
-# Whole peers.
+# Full peers.
 
 
 def pair(config: PeerConfig | None = None) -> tuple[World, Node, Node]:
@@ -219,7 +219,7 @@ def pair(config: PeerConfig | None = None) -> tuple[World, Node, Node]:
     return world, one, other
 
 
-def test_who_sends_junk_loses_its_stream_and_is_let_in_again_later() -> None:
+def test_a_peer_that_sends_junk_loses_its_stream_and_is_admitted_again_later() -> None:
     world, one, other = pair()
     mine, theirs = one.peer.core.own.peer, other.peer.core.own.peer
     assert theirs in one.peer.core.connected
@@ -235,7 +235,7 @@ def test_who_sends_junk_loses_its_stream_and_is_let_in_again_later() -> None:
     assert theirs in one.peer.core.connected
 
 
-def test_who_is_shunned_is_still_a_member_and_is_served_nothing() -> None:
+def test_a_shunned_peer_stays_a_member_and_is_served_nothing() -> None:
     world, one, other = pair()
     mine, theirs = one.peer.core.own.peer, other.peer.core.own.peer
     for _ in range(40):
@@ -258,7 +258,7 @@ def test_datagrams_that_do_not_decode_cost_their_sender() -> None:
 
 
 @pytest.mark.parametrize("asked", ["record", "statements"])
-def test_a_peer_that_draws_answers_without_end_is_asked_to_wait(asked: str) -> None:
+def test_a_peer_that_requests_too_many_reply_bytes_is_refused(asked: str) -> None:
     config = PeerConfig(budget=BudgetConfig(served_bytes_per_second=2_000, burst_seconds=1))
     world, one, other = pair(config)
     theirs = other.peer.core.own.peer
@@ -271,7 +271,7 @@ def test_a_peer_that_draws_answers_without_end_is_asked_to_wait(asked: str) -> N
     assert 0 < sent < 10_000
 
 
-def test_a_frame_without_any_delta_is_paid_for_too() -> None:
+def test_an_empty_deltas_frame_is_charged() -> None:
     world, one, other = pair(PeerConfig(budget=BudgetConfig(verifications_per_second=20)))
     frame = ev.FrameReceived(other.peer.core.own.peer, Deltas(()).to_body())
     told = [each for _ in range(200) for each in one.peer.handle(frame, world.now(one))]
@@ -280,10 +280,10 @@ def test_a_frame_without_any_delta_is_paid_for_too() -> None:
 
 
 @pytest.mark.parametrize("lacks_record", [False, True])
-def test_whose_stream_was_cut_while_its_deltas_waited_is_not_blamed_for_them(
+def test_a_peer_whose_stream_broke_while_its_deltas_waited_is_not_blamed(
     lacks_record: bool,
 ) -> None:
-    """Whoever is on the path chooses when a stream ends, and had honest peers shunned by it."""
+    """Otherwise an attacker on the path could get honest peers shunned by cutting streams."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", US, AT_MS - HOUR_MS)
@@ -298,7 +298,7 @@ def test_whose_stream_was_cut_while_its_deltas_waited_is_not_blamed_for_them(
     assert node.store.delta(others[-1].id)
 
 
-def test_who_shows_the_record_of_another_does_not_choose_with_whom_it_pays() -> None:
+def test_showing_another_nodes_record_does_not_change_that_nodes_subnet_account() -> None:
     federation = found("acme", "bell", threshold=1)
     shown = federation.orgs["bell"].node("bell-1", US, AT_MS - HOUR_MS)
     world, node = observer(federation)
@@ -314,8 +314,8 @@ def test_who_shows_the_record_of_another_does_not_choose_with_whom_it_pays() -> 
     )
 
 
-def test_who_imports_what_is_refused_may_import_on() -> None:
-    """Else nothing came in for a while after a bundle of another region."""
+def test_a_refused_import_does_not_block_later_imports() -> None:
+    """For example, a bundle from another region."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", US, AT_MS - HOUR_MS)

@@ -1,4 +1,4 @@
-"""What one peer may cost another in work: asks pay by their length, and none is a lever."""
+"""The work that one peer can cause is charged by its size, and no request amplifies it."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from tests.protocol.peer.peer_world import World
 
 
 @pytest.mark.slow
-def test_long_lists_of_ids_cost_a_peer_by_their_length() -> None:
+def test_id_lists_are_charged_by_length() -> None:
     world, node = observer(history().federation)
     frame = RevocationList((bytes(32),) * REVOCATION_COUNT_MAX).to_body()
     refused = []
@@ -42,7 +42,7 @@ def test_long_lists_of_ids_cost_a_peer_by_their_length() -> None:
     assert {each.refusal.reason for each in refused} == {refusals.OVER_BUDGET}
 
 
-def test_revocations_are_listed_to_nobody_who_holds_the_same() -> None:
+def test_a_peer_with_the_same_revocations_gets_no_list() -> None:
     told = history()
     world, node = observer(told.federation)
     tell(world, node, told.messages)
@@ -61,7 +61,7 @@ def test_revocations_are_listed_to_nobody_who_holds_the_same() -> None:
     assert other == [RevocationList(trust.revocation_ids()).to_body()]
 
 
-def test_lists_that_no_issuer_stated_crowd_out_no_root_that_one_did() -> None:
+def test_unsigned_revocation_lists_displace_no_root_that_an_issuer_stated() -> None:
     told = history()
     world, node = observer(told.federation)
     tell(world, node, told.messages)
@@ -102,8 +102,8 @@ def test_forged_peer_records_cost_their_sender_its_budget() -> None:
     assert known.record is None
 
 
-def test_a_revocation_costs_no_more_for_all_nodes_that_were_revoked_before() -> None:
-    """Each of them was sought among the records of all nodes, which grow by two a day and node."""
+def test_the_cost_of_a_revocation_does_not_grow_with_earlier_revoked_nodes() -> None:
+    """There are two node records per node and day, so a search per revoked node would be slow."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     members = [acme.node(f"acme-{number}", EU, AT_MS - HOUR_MS) for number in range(60)]
@@ -118,7 +118,7 @@ def test_a_revocation_costs_no_more_for_all_nodes_that_were_revoked_before() -> 
 
 
 def calls_of(work: Callable[[], object]) -> int:
-    """How many functions some work calls: the same on every machine."""
+    """How many function calls some work makes. Unlike time, that is the same on every machine."""
     count = 0
 
     def note(frame: object, event: str, argument: object) -> None:

@@ -1,7 +1,7 @@
-"""Attack: one organisation fills a waiting room, so that what others brought is thrown out.
+"""One organisation fills a waiting queue to evict the entries of others.
 
-Each attack runs against the room as it is, where it displaces only its own, and against its twin
-in which everybody counts as one organisation: there it succeeds.
+Each attack runs twice: against the real queue, where it evicts only its own entries, and against a
+control in which all peers count as one organisation, where it succeeds.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ def hostile_peer(n: int) -> PeerId:
     return PeerId(n.to_bytes(20, "big"))
 
 
-# The rooms.
+# The queues.
 
 
 @IS_SHARED
 @pytest.mark.parametrize("kind", ["record", "position", "time", "bytes"])
-def test_many_peers_of_one_organisation_displace_nothing_that_another_brought(
+def test_many_peers_of_one_organisation_displace_nothing_that_another_sent(
     kind: str, is_shared: bool
 ) -> None:
     def org_of(peer: PeerId | None) -> bytes:
@@ -97,7 +97,7 @@ def record_sync(peer, config):
 
 
 def _below(node: Signed, name: str) -> Signed:  # type: ignore[type-arg]
-    """A session of the node, that waits for it."""
+    """A session record that cannot be verified without the node's record."""
     from hive.trust.issuing import issue_session
 
     return issue_session(
@@ -105,7 +105,7 @@ def _below(node: Signed, name: str) -> Signed:  # type: ignore[type-arg]
     )
 
 
-def test_an_orphan_under_a_forged_signature_displaces_none_and_costs_only_who_brought_it() -> None:
+def test_a_forged_orphan_displaces_none_and_costs_only_its_sender() -> None:
     federation = found("acme", "bell")
     _, node = observer(federation)
     core = node.peer.core
@@ -128,7 +128,7 @@ def test_an_orphan_under_a_forged_signature_displaces_none_and_costs_only_who_br
 
 
 def forks(count: int) -> list[ForkProof]:
-    """One fork each of so many authors."""
+    """One fork for each of `count` authors."""
     federation = found("acme")
     acme = federation.orgs["acme"]
     writer = acme.node("acme-1", EU)
@@ -152,16 +152,16 @@ def test_a_hostile_organisation_cannot_fill_memory_with_forks_of_many_authors() 
     assert quarantine.add(proofs[-1], 0, HONEST)
 
 
-# The map that they share.
+# The shared map.
 
 PUTS = st.lists(st.tuples(st.integers(0, 4), st.integers(0, 30), st.integers(0, 40)), max_size=120)
 
 
 @given(puts=PUTS, count_max=st.integers(1, 12), bytes_max=st.integers(1, 120))
-def test_who_stays_below_an_equal_share_loses_nothing(
+def test_an_owner_below_an_equal_share_loses_nothing(
     puts: list[tuple[int, int, int]], count_max: int, bytes_max: int
 ) -> None:
-    """Against a naive model: kept entries, and no loss for whom the largest share is another's."""
+    """Compared with a simple model, in which only the owner of the largest share loses entries."""
     room: SharedMap[int, int] = SharedMap(count_max, bytes_max)
     model: dict[int, tuple[int, int]] = {}
     for org, name, size in puts:

@@ -1,4 +1,4 @@
-"""What sealed datagrams cost their senders: forgeries dearly, honest nodes next to nothing."""
+"""What sealed datagrams cost their senders: forgeries a lot, honest traffic almost nothing."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ FORGED = bytes(64)
 
 
 class CountingWorld(World):
-    """Counts the signatures that each node checks, and notes how low any account ever fell."""
+    """Counts the signatures that each node checks, and records the lowest level of any account."""
 
     def __init__(self, federation: Federation) -> None:
         super().__init__(federation)
@@ -51,7 +51,7 @@ class CountingWorld(World):
         super()._perform_one(node, effect)
 
     def health(self) -> set[int]:
-        """The health that peers have in each other's eyes."""
+        """The health that each peer has in the accounts of the others."""
         return {
             node.peer.core.budgets.health(peer)
             for node in self.nodes.values()
@@ -87,7 +87,7 @@ def deliver(
     world._put(at_us, id_of(to), ev.DatagramOpened(id_of(sender), kind, payload))
 
 
-def test_forged_statements_cost_who_brings_them_and_who_is_alive_stays_answered() -> None:
+def test_forged_statements_cost_their_sender_and_honest_probes_are_still_answered() -> None:
     world, (victim, liar, other) = met()
     before = world.checks["acme-0"]
     for number in range(2_000):
@@ -109,7 +109,7 @@ def test_forged_statements_cost_who_brings_them_and_who_is_alive_stays_answered(
     assert {standing(victim, liar), standing(victim, other)} == {Standing.ALIVE}
 
 
-def test_who_has_a_link_rest_and_wake_without_end_costs_one_handshake_a_second() -> None:
+def test_repeatedly_waking_an_idle_link_causes_one_handshake_a_second() -> None:
     world, (victim, waker, _) = met()
     asked = ev.DatagramOpened(id_of(waker), ev.STREAM_WANTED, b"")
     opened = 0
@@ -156,7 +156,7 @@ def test_dht_finds_are_answered_within_a_budget_of_requests_and_of_served_bytes(
     assert 0 < sent < 1_000
 
 
-def test_small_talk_past_a_link_that_is_not_there_is_paid_for() -> None:
+def test_a_frame_by_datagram_without_a_link_is_charged() -> None:
     world, (victim, liar, _) = met()
     victim.peer.handle(ev.StreamClosed(id_of(liar)), world.now(victim))
     talk = ev.DatagramOpened(id_of(liar), ev.SMALL_TALK, bytes(1_000))
@@ -166,7 +166,7 @@ def test_small_talk_past_a_link_that_is_not_there_is_paid_for() -> None:
 
 
 def accused(world: World, accuser: Node, subject: Node) -> bytes:
-    """A genuine accusation of somebody who lives."""
+    """A correctly signed suspicion of a live member."""
     scope = subject.peer.hierarchy.cell._cell.scope
     incarnation = subject.peer.hierarchy.cell.incarnation
     said = Statement.of(scope, id_of(accuser), id_of(subject), Standing.SUSPECT, incarnation)
@@ -174,7 +174,7 @@ def accused(world: World, accuser: Node, subject: Node) -> bytes:
     return Gossip((Signed.of(said, signature),)).to_body()
 
 
-def test_without_any_budget_left_a_refutation_is_still_heard_and_nobody_dies() -> None:
+def test_a_refutation_is_accepted_from_a_peer_without_budget() -> None:
     world, nodes = met()
     for node in nodes:
         node.peer.core.budgets = Budgets(BudgetConfig(verifications_per_second=1, burst_seconds=1))
@@ -189,7 +189,7 @@ def test_without_any_budget_left_a_refutation_is_still_heard_and_nobody_dies() -
     assert not [each for each in news if each.state == "dead"]
 
 
-def test_who_passes_on_what_was_signed_under_a_rotated_key_is_not_at_fault() -> None:
+def test_forwarding_a_statement_under_a_rotated_key_is_no_fault() -> None:
     world, nodes = met(each=3)
     behind, rotated, accuser, *_ = nodes
     view = behind.peer.hierarchy.cell.view
@@ -217,7 +217,7 @@ def test_an_honest_cell_idle_or_busy_stays_far_within_its_budgets() -> None:
     assert world.health() == {FULL_HEALTH}
 
 
-def test_whoever_names_made_up_members_without_end_leaves_lookups_to_others() -> None:
+def test_inventing_members_does_not_use_up_the_lookups_of_others() -> None:
     world, (victim, liar, other) = met()
     discovery, config = victim.peer.directories.main.discovery, DiscoveryConfig.for_lan()
     for number in range(300):

@@ -1,4 +1,4 @@
-"""Own writes and what peers send do not wait for each other."""
+"""Local writes and deltas from peers do not wait for each other."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class SlowVerifier(World):
             super()._perform_one(node, effect)
 
 
-def test_an_own_write_does_not_wait_for_signatures_that_peers_brought() -> None:
+def test_a_local_write_does_not_wait_for_the_verification_of_peers_deltas() -> None:
     federation = found("acme", "bell")
     here, there = federation.orgs["acme"].agent("ada"), federation.orgs["bell"].agent("ben")
     world = SlowVerifier(federation)

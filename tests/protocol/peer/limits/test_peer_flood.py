@@ -1,8 +1,8 @@
-"""A flood of junk at ten times its sender's budget delays an honest peer twofold at most, and
-a flood of valid deltas the writes of another organisation.
+"""A flood at most doubles the delay of honest work.
 
-One node has a processor that takes the same time for every event, and takes them in the order of
-the shipped inbox; delays are virtual, so they are the same on every machine.
+Junk at ten times its sender's budget is measured against an honest peer, and valid deltas against
+another organisation's writes. One node takes the same virtual time for every event, in the order of
+the real inbox, so the delays are the same on every machine.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ from tests.protocol.peer.peer_history import COMMONS, log, pen, tell
 from tests.protocol.peer.peer_world import LATENCY_US, Node, World
 
 EVENT_US = 100
-"""What an event costs: one of a flood of ten budgets comes every 50."""
+"""The time that one event takes. A flood of ten times the budget sends one every 50 µs."""
 WRITES = 100
 FLOOD_DELTAS = 2_000
 TURN = ev.Unreachable(None, ev.Endpoint("", 0))
-"""Stands for the end of an event's time; nobody else says it here."""
+"""Marks the end of an event's processing time. Nothing else sends this event here."""
 
 
 class Waiting(Protocol):
-    """An order of events."""
+    """A queueing discipline."""
 
     def __len__(self) -> int: ...
 
@@ -45,7 +45,7 @@ class Waiting(Protocol):
 
 
 class FirstCome:
-    """The order that a flood wins."""
+    """First in, first out, under which the flood succeeds."""
 
     def __init__(self) -> None:
         self._events: deque[ev.Event] = deque()
@@ -90,7 +90,7 @@ class BusyWorld(World):
             self._put(EVENT_US, node.peer.core.own.peer, TURN)
 
     def _perform_one(self, node: Node, effect: ev.Effect) -> None:
-        """From the moment at which a delta comes in to its being durable; links take their time."""
+        """From a delta's arrival until it is durable, including the latency of links."""
         if isinstance(effect, ev.Admitted):
             for id in (id for run in effect.runs for id in run.ids):
                 if node is not self.busy:
@@ -103,7 +103,7 @@ class BusyWorld(World):
 
 
 def flood(world: World, liar: PeerId, victim: PeerId, seconds: int) -> None:
-    """Finds, ten times as many as the requests that it may make."""
+    """Sends DHT finds at ten times the request budget."""
     per_second = 10 * BudgetConfig().requests_per_second
     for number in range(seconds * per_second):
         at_us = number * SECOND_US // per_second
@@ -112,7 +112,7 @@ def flood(world: World, liar: PeerId, victim: PeerId, seconds: int) -> None:
 
 
 def slowest_us(inbox: Waiting, *, is_flooded: bool) -> tuple[int, int]:
-    """The 99th percentile of delays of an honest writer, and how much waited at most."""
+    """The 99th percentile of an honest writer's delays, and the longest queue."""
     world = BusyWorld(found("acme", "bell", "corp", threshold=1), inbox)
     agent = world.federation.orgs["corp"].agent("ann")
     victim, liar = world.add("acme", "acme-1", is_issuer=True), world.add("bell", "bell-1")
@@ -133,7 +133,7 @@ def slowest_us(inbox: Waiting, *, is_flooded: bool) -> tuple[int, int]:
 
 
 @pytest.mark.slow
-def test_junk_at_ten_times_its_budget_delays_an_honest_peer_twofold_at_most() -> None:
+def test_junk_at_ten_times_its_budget_at_most_doubles_an_honest_peers_delay() -> None:
     quiet_us, _ = slowest_us(Inbox(), is_flooded=False)
     flooded_us, waiting = slowest_us(Inbox(), is_flooded=True)
     print(f"\np99 of an honest write: {quiet_us} us in quiet, {flooded_us} us under junk")
@@ -144,10 +144,10 @@ def test_junk_at_ten_times_its_budget_delays_an_honest_peer_twofold_at_most() ->
 
 
 def slowest_own_us(inbox: Waiting, flood_count: int) -> int:
-    """The 99th percentile from asking to the answer, while valid deltas come one an event's time.
+    """The 99th percentile of write latency while one valid delta arrives per event time.
 
-    Each makes several events, so they pile up. What a signature and a disk cost is left to
-    `hive bench flood`: this holds the order, in the inbox and in the peer.
+    Each delta causes several events, so they queue up. This checks the order in the inbox and in
+    the peer; `hive bench flood` measures the cost of signatures and the disk.
     """
     world = BusyWorld(found("acme", "bell", threshold=1), inbox)
     acme, bell = world.federation.orgs.values()
@@ -176,7 +176,7 @@ def slowest_own_us(inbox: Waiting, flood_count: int) -> int:
 
 
 @pytest.mark.slow
-def test_valid_deltas_of_one_organisation_delay_the_writes_of_another_twofold_at_most() -> None:
+def test_valid_deltas_of_one_organisation_at_most_double_the_write_latency_of_another() -> None:
     quiet_us, flooded_us = slowest_own_us(Inbox(), 0), slowest_own_us(Inbox(), FLOOD_DELTAS)
     print(f"\np99 of an own write: {quiet_us} us in quiet, {flooded_us} us under valid deltas")
     assert flooded_us <= 2 * quiet_us

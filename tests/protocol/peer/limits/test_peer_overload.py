@@ -1,4 +1,4 @@
-"""Who is too busy to answer is asked ever less often, or it would stay busy with questions."""
+"""Retries to an unresponsive peer back off, so that they do not keep it overloaded."""
 
 from __future__ import annotations
 
@@ -22,8 +22,7 @@ def id_of(node: Node) -> PeerId:
 
 
 class Busy(World):
-    """Whatever one node says in datagrams of some kinds is lost. It is counted by minute, and of
-    discovery by whom it asks about."""
+    """Drops some kinds of one node's datagrams, and counts them by minute and by lookup target."""
 
     def __init__(self, federation: Federation) -> None:
         super().__init__(federation)
@@ -46,13 +45,13 @@ class Busy(World):
         self.said[self.now_us // 60_000_000, about] += 1
 
     def count(self, about: bytes = b"") -> list[int]:
-        """What was said in each minute, of discovery about somebody."""
+        """The datagrams sent in each minute; for discovery, those about one peer."""
         return [self.said[minute, about] for minute in range(MINUTES)]
 
 
 @pytest.fixture(scope="module")
 def deaf() -> tuple[Busy, Node, Node]:
-    """Three in a cell, of whom one never met the third and is not heard in discovery."""
+    """A cell of three. One never met the third, and its discovery datagrams are lost."""
     world = Busy(found("acme", "bell", "corp"))
     one, other, hidden = (world.add(org, f"{org}-1") for org in ("acme", "bell", "corp"))
     world.partition([one], [hidden])
@@ -62,22 +61,22 @@ def deaf() -> tuple[Busy, Node, Node]:
     return world, one, hidden
 
 
-def test_a_peer_of_whom_gossip_speaks_on_is_sought_ever_less_often(deaf) -> None:
+def test_lookups_of_a_peer_that_gossip_keeps_naming_back_off(deaf) -> None:
     world, _, hidden = deaf
     asked = world.count(id_of(hidden))
     assert asked[0] > 0
     assert sum(asked[5:]) <= 20
 
 
-def test_whoever_gets_no_answer_enters_discovery_anew_ever_less_often(deaf) -> None:
+def test_rejoining_discovery_backs_off_without_answers(deaf) -> None:
     world, one, _ = deaf
     asked = world.count(id_of(one))
     assert asked[0] > 0
     assert sum(asked[5:]) <= 20
 
 
-def test_who_does_not_say_where_it_listens_is_asked_ever_less_often() -> None:
-    """Its answers are lost, as those are that come too late."""
+def test_requests_for_a_missing_peer_record_back_off() -> None:
+    """Its answers are lost, which has the same effect as answering too late."""
     world = Busy(found("acme", "bell"))
     one, other = (world.add(org, f"{org}-1") for org in ("acme", "bell"))
     world.unheard, world.kinds = other, (ev.INTRODUCTION,)
@@ -88,8 +87,8 @@ def test_who_does_not_say_where_it_listens_is_asked_ever_less_often() -> None:
     assert 0 < sum(answered[5:]) <= 10
 
 
-def test_who_reaches_nobody_greets_its_seeds_ever_less_often() -> None:
-    """They may be too busy to let it in: each greeting costs them a handshake."""
+def test_greetings_to_unresponsive_seeds_back_off() -> None:
+    """The seeds may be overloaded, and each greeting costs them a handshake."""
     node = World(found("acme")).add("acme", "acme-1")
     seed = ev.Endpoint("198.51.100.7", 9)
     greetings = node.peer.neighbours.bootstrap

@@ -1,4 +1,4 @@
-"""Quotas: who takes how much of the store, fair under pressure, kept over a restart."""
+"""Storage quotas: counted per organisation, fair when the store fills, and kept over a restart."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def alone(quota: QuotaConfig, bytes_max: int = 1 << 30) -> tuple[World, Node, Si
 
 
 def written(world: World, node: Node, agent: Signed[AgentRecord], count: int) -> list[str]:
-    """What became of so many memories of 1,000 letters, one after the other."""
+    """The outcomes of writing `count` memories of 1,000 characters, one after the other."""
     outcomes = []
     for number in range(count):
         request = world.remember(node, agent, f"{number:04}".ljust(1_000, "x"))
@@ -59,14 +59,14 @@ def written(world: World, node: Node, agent: Signed[AgentRecord], count: int) ->
     return outcomes
 
 
-def test_a_namespace_takes_so_many_bytes_of_one_organisation() -> None:
+def test_a_namespace_limits_the_bytes_of_one_organisation() -> None:
     world, node, agent = alone(QuotaConfig(namespace_bytes_max=10_000))
     outcomes = written(world, node, agent, 12)
     assert outcomes[:5] == [""] * 5
     assert outcomes[-1] == "over_quota"
 
 
-def test_who_is_beyond_its_share_of_a_filling_store_is_refused_and_others_are_not() -> None:
+def test_a_filling_store_refuses_only_the_organisation_above_its_share() -> None:
     shares = StorageQuotas(QuotaConfig(reserved_permille=250), lambda leaf: None)
     world, node, agent = alone(QuotaConfig())
     written(world, node, agent, 1)
@@ -82,7 +82,7 @@ def test_who_is_beyond_its_share_of_a_filling_store_is_refused_and_others_are_no
     while not shares.exceeded_limit(bell, run):
         shares.charge(bell, run)
     assert shares.totals()[1][1].bytes_count >= shares.guaranteed_bytes - 1_000
-    assert shares.guaranteed_bytes == 6_250, "as much again is for forgets"
+    assert shares.guaranteed_bytes == 6_250, "forgets have a share of the same size"
 
 
 def test_an_organisation_alone_has_the_whole_store() -> None:
@@ -91,7 +91,7 @@ def test_an_organisation_alone_has_the_whole_store() -> None:
     assert shares.guaranteed_bytes == 100_000
 
 
-def test_forgetting_gives_room_back_and_needs_none() -> None:
+def test_forgetting_frees_space_and_needs_none() -> None:
     world, node, agent = alone(QuotaConfig(namespace_bytes_max=10_000))
     written(world, node, agent, 12)
     (head,) = node.store.heads("commons/notes")
@@ -102,7 +102,7 @@ def test_forgetting_gives_room_back_and_needs_none() -> None:
     assert written(world, node, agent, 1) == [""]
 
 
-def test_nobody_fills_a_store_by_forgetting() -> None:
+def test_forgets_cannot_fill_a_store() -> None:
     world, node, agent = alone(QuotaConfig(namespace_bytes_max=10_000))
     for number in range(12):
         world.forget(node, agent, *(DeltaId(bytes([number, n]) * 16) for n in range(8)))
@@ -110,10 +110,10 @@ def test_nobody_fills_a_store_by_forgetting() -> None:
     ((_, count),) = node.peer.core.quotas.totals()
     assert 5_000 < count.bytes_count == count.forget_bytes <= 10_000
     assert len(node.store.summaries("commons/notes", Hlc(0), Hlc(HLC_MAX), 99)) < 12
-    assert written(world, node, agent, 1) == [""], "what is for memories is still there"
+    assert written(world, node, agent, 1) == [""], "the share for memories is untouched"
 
 
-def test_counts_after_a_restart_are_those_before() -> None:
+def test_usage_is_the_same_after_a_restart() -> None:
     world, node, agent = alone(QuotaConfig(snapshot_every_count=4))
     written(world, node, agent, 10)
     shares = node.peer.core.quotas
@@ -128,8 +128,8 @@ def test_counts_after_a_restart_are_those_before() -> None:
     assert [(org, vars_of(count)) for org, count in afresh.totals()] == before
 
 
-def test_room_that_was_given_back_before_a_restart_stays_given_back() -> None:
-    """What is forgotten lies before the row up to which the kept counts go."""
+def test_freed_space_stays_free_after_a_restart() -> None:
+    """The forgotten deltas lie before the row of the last quota checkpoint."""
     world, node, agent = alone(QuotaConfig(snapshot_every_count=10))
     written(world, node, agent, 10)
     (head,) = node.store.heads("commons/notes")
@@ -165,8 +165,8 @@ def test_a_body_that_came_late_and_a_log_that_was_cut_are_counted_once_after_a_r
     assert node.peer.core.quotas.totals()[0][1].bytes_count == 0
 
 
-def test_namespaces_of_which_nothing_is_left_take_no_place() -> None:
-    """Else a stolen key that is ended keeps its organisation from beginning any other for ever."""
+def test_an_emptied_namespace_does_not_count_against_the_quota() -> None:
+    """Otherwise a stolen and revoked key would block its organisation's new namespaces for ever."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, eve = (acme.agent(name, not_before_ms=AT_MS - HOUR_MS) for name in ("ann", "eve"))
@@ -185,10 +185,10 @@ def test_namespaces_of_which_nothing_is_left_take_no_place() -> None:
     assert node.store.namespaces() == ("acme/notes",)
 
 
-def test_writes_that_the_disk_refuses_are_counted_anew_once_and_not_each_time(
+def test_failed_writes_cause_one_recount_and_not_one_each(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """A full store refuses all that peers bring, and would do nothing else but count."""
+    """A full store fails every write, and would otherwise do nothing but recount."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
@@ -212,7 +212,7 @@ def test_writes_that_the_disk_refuses_are_counted_anew_once_and_not_each_time(
 
 
 @pytest.mark.parametrize("order", ["at once", "forget first", "target first"])
-def test_what_is_forgotten_takes_no_room_in_whatever_order_it_comes(order: str) -> None:
+def test_forgotten_bodies_take_no_space_in_any_order_of_arrival(order: str) -> None:
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, bob = (acme.agent(name, not_before_ms=AT_MS - HOUR_MS) for name in ("ann", "bob"))
@@ -239,7 +239,7 @@ def vars_of(count: object) -> tuple[int, ...]:
     )
 
 
-def test_what_a_peer_brings_is_bounded_by_the_quota_too_and_the_peer_is_not_blamed() -> None:
+def test_the_quota_applies_to_deltas_from_a_peer_without_blaming_it() -> None:
     federation = found("acme", "bell", threshold=1)
     world = World(federation)
     agent = federation.orgs["acme"].agent("ann")
@@ -256,7 +256,7 @@ def test_what_a_peer_brings_is_bounded_by_the_quota_too_and_the_peer_is_not_blam
     assert reader.peer.core.budgets.health(writer.peer.core.own.peer) == 1_000
 
 
-def test_who_passes_on_a_node_beyond_its_orgs_quota_is_not_blamed_for_it() -> None:
+def test_forwarding_a_node_beyond_its_orgs_quota_is_not_blamed() -> None:
     federation = found("acme", "bell", "corp", threshold=1, node_quota=1)
     world = World(federation)
     acme, corp = world.add("acme", "acme-1"), world.add("corp", "corp-1", is_issuer=True)
@@ -275,7 +275,7 @@ def test_who_passes_on_a_node_beyond_its_orgs_quota_is_not_blamed_for_it() -> No
     assert acme.peer.core.budgets.health(corp.peer.core.own.peer) == 1_000
 
 
-def test_bodies_that_come_behind_their_headers_are_bounded_by_the_quota_too() -> None:
+def test_the_quota_applies_to_bodies_that_follow_their_headers() -> None:
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
@@ -294,8 +294,8 @@ def test_bodies_that_come_behind_their_headers_are_bounded_by_the_quota_too() ->
     assert node.peer.core.budgets.health(PEERS[0]) == 1_000
 
 
-def test_voids_that_become_live_are_bounded_by_the_quota_too() -> None:
-    """Else a node of the organisation signs two receipts, of which the first makes a void."""
+def test_the_quota_applies_to_voids_that_become_live() -> None:
+    """Otherwise a node could sign two receipts, the first of which makes the delta void."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
@@ -323,8 +323,8 @@ def test_voids_that_become_live_are_bounded_by_the_quota_too() -> None:
     assert again.totals() == node.peer.core.quotas.totals()
 
 
-def test_a_body_that_is_brought_many_times_at_once_is_counted_once() -> None:
-    """Else any peer could use up the quota of an author's organisation."""
+def test_a_body_that_is_sent_many_times_at_once_is_counted_once() -> None:
+    """Otherwise any peer could use up the quota of an author's organisation."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
@@ -341,8 +341,8 @@ def test_a_body_that_is_brought_many_times_at_once_is_counted_once() -> None:
     assert count.bytes_count == size_of(delta)
 
 
-def test_a_memory_that_is_forgotten_many_times_at_once_gives_its_room_back_once() -> None:
-    """Else an organisation would forget one memory to write a thousand beyond its quota."""
+def test_a_memory_that_is_forgotten_many_times_at_once_is_refunded_once() -> None:
+    """Otherwise an organisation could exceed its quota by forgetting one memory repeatedly."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("ann", not_before_ms=AT_MS - HOUR_MS)
@@ -359,7 +359,7 @@ def test_a_memory_that_is_forgotten_many_times_at_once_gives_its_room_back_once(
     assert count.bytes_count == sum(map(size_of, (*deltas, *forgets))) - len(deltas[0].body)
 
 
-def test_a_log_that_is_cut_twice_at_once_gives_its_room_back_once() -> None:
+def test_a_log_that_is_cut_twice_at_once_is_refunded_once() -> None:
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, eve = (acme.agent(name, not_before_ms=AT_MS - HOUR_MS) for name in ("ann", "eve"))
@@ -378,8 +378,8 @@ def test_a_log_that_is_cut_twice_at_once_gives_its_room_back_once() -> None:
     assert (count.bytes_count, count.logs) == (sum(map(size_of, kept)), 1)
 
 
-def test_what_is_cut_on_its_way_to_the_disk_gives_its_room_back() -> None:
-    """A log and its fork in one frame: the disk had nothing yet that could be counted back."""
+def test_deltas_that_are_cut_before_they_are_durable_are_refunded() -> None:
+    """One frame has a log and its fork, so the disk has nothing yet from which to refund."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     agent = acme.agent("eve", not_before_ms=AT_MS - HOUR_MS)
@@ -396,8 +396,8 @@ def test_what_is_cut_on_its_way_to_the_disk_gives_its_room_back() -> None:
 
 
 @pytest.mark.parametrize("is_one_frame", [False, True])
-def test_a_namespace_takes_so_many_logs_of_one_organisation(is_one_frame: bool) -> None:
-    """The logs it has go on, and other namespaces and organisations count apart."""
+def test_a_namespace_limits_the_logs_of_one_organisation(is_one_frame: bool) -> None:
+    """Existing logs continue. Other namespaces and organisations are counted separately."""
     federation = found("acme", "bell", threshold=1)
     config = PeerConfig(quota=QuotaConfig(namespace_logs_max=2))
     world, node = observer(federation, config=config)
@@ -420,7 +420,7 @@ def test_a_namespace_takes_so_many_logs_of_one_organisation(is_one_frame: bool) 
     assert node.peer.core.budgets.health(PEERS[0]) == 1_000
 
 
-def test_own_agents_that_begin_at_once_get_no_more_logs_than_the_quota() -> None:
+def test_local_agents_that_start_at_once_get_no_more_logs_than_the_quota() -> None:
     world = World(found("acme", "bell", threshold=1))
     agents = [world.federation.orgs["acme"].agent(name) for name in ("ann", "bob", "eve")]
     config = PeerConfig(quota=QuotaConfig(namespace_logs_max=2))

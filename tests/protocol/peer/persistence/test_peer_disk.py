@@ -1,4 +1,4 @@
-"""Peers whose disk or keys fail for a while: nothing is claimed that is not there (P8)."""
+"""Peers whose disk or keys fail for a while acknowledge nothing that is not durable (P8)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.protocol.peer.peer_world import Node, World
 
 
 class Watched(World):
-    """Counts the stores of each event and news of issuers, and lets keys refuse to sign."""
+    """Counts each event's stores and the issuer changes, and lets keys refuse to sign."""
 
     stores_max = issuers_changed = 0
     is_mute = False
@@ -67,8 +67,8 @@ def test_a_record_that_the_disk_refused_is_declined_and_stored_when_the_disk_is_
     assert node.answers[again] == RecordsTaken(("admitted",))
 
 
-def test_a_new_issuer_is_trusted_also_while_the_disk_refuses_its_record() -> None:
-    """It is news only once: TLS would refuse all whom it vouches for until something else is."""
+def test_a_new_issuer_is_trusted_even_while_the_disk_refuses_its_record() -> None:
+    """The change is reported only once. If it were dropped, TLS would refuse the issuer's nodes."""
     world, node, _ = alone()
     acme = world.federation.orgs["acme"]
     signers = [acme.key_of("test/acme-org")]
@@ -80,7 +80,7 @@ def test_a_new_issuer_is_trusted_also_while_the_disk_refuses_its_record() -> Non
     assert world.issuers_changed == 1
 
 
-def test_a_command_of_many_drafts_never_names_as_written_what_is_not_durable() -> None:
+def test_a_failed_command_lists_only_its_durable_deltas_as_written() -> None:
     world, node, agent = alone()
     node.store_fails = True
     request = world.remember(node, agent, *(f"text {number}" for number in range(150)))
@@ -97,7 +97,7 @@ def test_a_command_of_many_drafts_never_names_as_written_what_is_not_durable() -
     assert [each and each.delta.header.sequence for each in held] == list(range(1, 151))
 
 
-def test_authors_who_write_at_once_are_answered_each_for_what_the_disk_has() -> None:
+def test_concurrent_authors_are_each_answered_by_what_is_durable() -> None:
     federation = found("acme")
     agents = [federation.orgs["acme"].agent(f"agent-{number}") for number in range(8)]
     world = Watched(federation)
@@ -133,7 +133,7 @@ def test_a_key_that_does_not_sign_declines_the_write_and_blocks_nothing() -> Non
     assert isinstance(node.answers[request], Authored)
 
 
-def test_one_event_is_one_store() -> None:
+def test_one_event_causes_one_store() -> None:
     federation = found("acme", "bell", threshold=1)
     world = Watched(federation)
     agents = [federation.orgs[name].agent(f"{name}-agent") for name in federation.orgs]
@@ -167,7 +167,7 @@ def proofs() -> list[ForkProof]:
     return [fork_proof(a, b) for a, b in zip(stem, rivals, strict=True)][::-1]
 
 
-def test_only_a_proof_that_moves_the_exclusion_down_is_kept(proofs: list[ForkProof]) -> None:
+def test_only_a_proof_of_an_earlier_fork_is_kept(proofs: list[ForkProof]) -> None:
     quarantine = Quarantine()
     assert [quarantine.add(proof, 0, ACME) for proof in proofs] == [True] * 4
     assert not any(quarantine.add(proof, 0, ACME) for proof in proofs)
@@ -183,7 +183,7 @@ def test_a_hostile_author_cannot_fill_memory_with_forks(proofs: list[ForkProof])
     assert quarantine.version == PROOFS_OF_AUTHOR_MAX
 
 
-def test_a_body_that_the_disk_changed_is_told_and_not_answered() -> None:
+def test_a_corrupted_body_is_reported_and_not_recalled() -> None:
     world, node, agent = alone()
     request = world.remember(node, agent, "otters hold hands", "otters hold stones")
     world.run(2)
@@ -203,7 +203,7 @@ def test_a_body_that_the_disk_changed_is_told_and_not_answered() -> None:
 
 
 def flip(node: Node, id: DeltaId) -> None:
-    """One bit of the salt of a stored body, where it lies."""
+    """Flips one bit of a stored body's salt."""
     held = node.store.delta(id)
     assert held is not None
     body = bytearray(held.delta.body)
@@ -211,8 +211,8 @@ def flip(node: Node, id: DeltaId) -> None:
     node.store._rows[held.row] = replace(held, delta=replace(held.delta, body=bytes(body)))
 
 
-def test_a_body_that_the_disk_changed_goes_to_nobody_and_its_log_goes_on() -> None:
-    """With it every peer would refuse the delta and all behind it, and whoever brings it."""
+def test_a_corrupted_body_is_not_sent_and_its_log_still_replicates() -> None:
+    """Peers would refuse that delta and its successors, and blame the sender."""
     world, node, agent = alone()
     request = world.remember(node, agent, "otters hold hands")
     world.run(2)

@@ -1,4 +1,4 @@
-"""Erasure receipts between whole peers: who hears of them (P7, P15), and which ones count."""
+"""Erasure receipts between full peers: who may learn of them (P7, P15), and which ones count."""
 
 import pytest
 
@@ -54,7 +54,7 @@ def test_a_node_that_may_not_hold_the_namespace_learns_nothing(place):
     assert scene.heard == [ErasureReport(scene.id, Progress.NOT_STORED)]
 
 
-def test_a_live_memory_gets_no_receipt_and_that_of_another_does_not_count():
+def test_a_live_memory_gets_no_receipt_and_a_receipt_for_another_does_not_count():
     scene = Scene()
     assert scene.ask(scene.twin, scene.kept).state == "not_forgotten"
     real, holder = scene.ask(scene.twin, scene.id), scene.twin.peer.erasure

@@ -1,7 +1,7 @@
-"""Goal: memories end by signed time and law, replicas stay equal, and no wrong clock ends anything.
+"""Memories expire by signed time and retention. Replicas stay equal, even with a wrong clock.
 
-Method: whole peers, some under a law that gives a namespace a life. What ends is compared with what
-stays; each rule has its twin, which loses a memory too soon, keeps one too long, or asks for ever.
+The tests use full peers, some with a retention setting. Each rule has a control without it, which
+erases too early, keeps too long or keeps asking for a body.
 """
 
 from __future__ import annotations
@@ -68,17 +68,17 @@ def recalled(world: World, node: Node, agent: Signed[AgentRecord]) -> int:
     return len(answer.hits)
 
 
-def test_bodies_end_at_their_signed_time_and_life_and_digests_never_differ() -> None:
+def test_bodies_expire_after_their_retention_and_digests_never_differ() -> None:
     world, one, two, agent = pair(BRIEF, BRIEF, skew_us=-3 * SECOND_US)
     ids = written(world, one, agent, 10)
     world.run(9)
     kept: list[tuple[int, int]] = []
     for _ in range(2 * LIFE_S):
         world.run(1)
-        assert len(set(world.digests())) == 1, "clocks apart, bodies here and not there"
+        assert len(set(world.digests())) == 1, "with different clocks, only one peer has the bodies"
         kept.append((bodies(one, ids), bodies(two, ids)))
     assert kept[0] == (10, 10)
-    assert kept == sorted(kept, reverse=True), "what left does not come back"
+    assert kept == sorted(kept, reverse=True), "an expired body does not return"
     assert any(here != there for here, there in kept)
     assert bodies(one, ids) == bodies(two, ids) == 0
     for node in (one, two):
@@ -88,7 +88,7 @@ def test_bodies_end_at_their_signed_time_and_life_and_digests_never_differ() -> 
         assert states == [State.LIVE] * 10
 
 
-def test_recall_leaves_out_what_ended_before_its_body_is_swept() -> None:
+def test_recall_omits_an_expired_memory_before_its_body_is_swept() -> None:
     late = PeerConfig(expiry=ExpiryConfig(sweep_interval_us=10**12))
     federation = found("acme", threshold=1)
     world = World(federation)
@@ -102,8 +102,8 @@ def test_recall_leaves_out_what_ended_before_its_body_is_swept() -> None:
     assert recalled(world, node, agent) == 0
 
 
-def test_what_ended_takes_no_place_of_what_lives() -> None:
-    """A law that gives many old memories an end leaves a sweep much to do."""
+def test_expired_memories_do_not_displace_live_ones_from_a_recall() -> None:
+    """A new retention setting expires many old memories at once, and the sweep takes a while."""
     late = PeerConfig(expiry=ExpiryConfig(sweep_interval_us=10**12))
     federation = found("acme", threshold=1)
     world = World(federation)
@@ -116,8 +116,8 @@ def test_what_ended_takes_no_place_of_what_lives() -> None:
     assert recalled(world, node, agent) == 3
 
 
-def test_many_memories_of_one_moment_keep_no_other_of_it_behind_its_end() -> None:
-    """An organisation dates as many as it has agents to the moment of somebody else's."""
+def test_many_memories_with_one_timestamp_do_not_keep_another_from_expiring() -> None:
+    """An organisation can date one memory per agent to the timestamp of somebody else's."""
     federation = found("acme", "bell", threshold=1)
     acme, world = federation.orgs["acme"], World(federation)
     agents = [acme.agent(f"agent-{number}") for number in range(30)]
@@ -139,10 +139,10 @@ def test_many_memories_of_one_moment_keep_no_other_of_it_behind_its_end() -> Non
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_what_a_peer_brings_after_its_end_is_not_kept(
+def test_a_body_that_arrives_after_its_expiry_is_not_stored(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One peer keeps for ever; who joins after the end verifies the log and takes no body."""
+    """One peer has no retention. A late joiner verifies the log and stores no body."""
     if is_twin:
         monkeypatch.setattr(Expiry, "settle", lambda self, writes: writes)
         monkeypatch.setattr(Expiry, "sweep", lambda self, now: ())
@@ -154,7 +154,7 @@ def test_what_a_peer_brings_after_its_end_is_not_kept(
     world.join_all(one, late)
     world.run(20)
     assert len(set(world.digests())) == 1
-    assert bodies(one, ids) == bodies(two, ids) == 6, "others keep what their law keeps"
+    assert bodies(one, ids) == bodies(two, ids) == 6, "peers with other settings keep the bodies"
     assert bodies(late, ids) == (6 if is_twin else 0)
     assert late.store.missing_bodies(10) == ()
     ((_, share),) = late.peer.core.quotas.totals()
@@ -163,7 +163,7 @@ def test_what_a_peer_brings_after_its_end_is_not_kept(
     assert share.bytes_count == full.bytes_count - (0 if is_twin else sum(sizes))
 
 
-def test_a_header_whose_body_nobody_keeps_is_expired_and_not_asked_for_for_ever() -> None:
+def test_a_body_that_no_peer_keeps_is_not_requested_for_ever() -> None:
     world, one, _, agent = pair(BRIEF, BRIEF)
     ids = written(world, one, agent, 3)
     world.run(LIFE_S + 10)
@@ -173,10 +173,10 @@ def test_a_header_whose_body_nobody_keeps_is_expired_and_not_asked_for_for_ever(
     world.run(20)
     assert len(set(world.digests())) == 1
     assert late.store.missing_bodies(10) == ()
-    assert sorted(patient.store.missing_bodies(10)) == sorted(ids), "by its law they do not end"
+    assert sorted(patient.store.missing_bodies(10)) == sorted(ids), "it has no retention"
 
 
-def test_forgets_have_no_end_and_bind_whoever_joins_later() -> None:
+def test_forgets_never_expire_and_bind_late_joiners() -> None:
     world, one, _, agent = pair(BRIEF, BRIEF)
     (target, _) = written(world, one, agent, 2)
     world.forget(one, agent, target)
@@ -191,7 +191,7 @@ def test_forgets_have_no_end_and_bind_whoever_joins_later() -> None:
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_a_clock_that_is_wrong_ends_nothing(is_twin: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_wrong_clock_expires_nothing(is_twin: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """The second peer's clock is a day ahead, and the issuers' statements show it."""
     if is_twin:
         monkeypatch.setattr(Expiry, "_is_clock_good", lambda self, now: True)
@@ -204,8 +204,8 @@ def test_a_clock_that_is_wrong_ends_nothing(is_twin: bool, monkeypatch: pytest.M
     assert bodies(two, ids) == (0 if is_twin else 3)
 
 
-def test_what_came_after_its_end_while_the_clock_was_in_doubt_leaves_once_it_is_not() -> None:
-    """Sweeps had passed its time on the axis already, and never looked there again."""
+def test_a_body_stored_while_the_clock_was_doubted_expires_once_it_is_trusted() -> None:
+    """The sweep had already passed its timestamp, so it must start again."""
     world, one, two, agent = pair(CapabilityRules(), BRIEF)
     bob = world.federation.orgs["acme"].agent("bob")
     far = world.add("acme", "far", agents=(bob,), is_issuer=True)
@@ -224,7 +224,7 @@ def test_what_came_after_its_end_while_the_clock_was_in_doubt_leaves_once_it_is_
     assert bodies(two, old) == 0
 
 
-def test_quotas_give_back_what_ended_and_count_the_same_after_a_restart() -> None:
+def test_quotas_refund_expired_bodies_and_agree_after_a_restart() -> None:
     world, one, _, agent = pair(BRIEF, BRIEF)
     written(world, one, agent, 8)
     ((org, before),) = one.peer.core.quotas.totals()
@@ -237,7 +237,7 @@ def test_quotas_give_back_what_ended_and_count_the_same_after_a_restart() -> Non
     assert dict(one.peer.core.quotas.totals())[org].bytes_count == kept
 
 
-def test_what_a_failing_disk_did_not_let_go_leaves_once_it_works_again() -> None:
+def test_a_sweep_that_the_disk_refused_is_repeated() -> None:
     world, one, _, agent = pair(BRIEF, BRIEF)
     ids = written(world, one, agent, 3)
     world.run(LIFE_S - 3)
@@ -249,7 +249,7 @@ def test_what_a_failing_disk_did_not_let_go_leaves_once_it_works_again() -> None
     assert bodies(one, ids) == 0
 
 
-def test_of_nested_prefixes_the_shortest_life_counts_and_other_names_have_none() -> None:
+def test_the_shortest_retention_of_nested_prefixes_applies() -> None:
     law = CapabilityRules(lives_ms={"acme": 50, "acme/chat": 20, "acme/chat/kept": 90})
     assert law.life_ms("acme/notes") == 50
     assert law.life_ms("acme/chat") == law.life_ms("acme/chat/kept") == 20
@@ -260,17 +260,17 @@ def test_of_nested_prefixes_the_shortest_life_counts_and_other_names_have_none()
     ("residency", "lives_ms"),
     [({"acme": ("eu",), "acme/x": ("us",)}, {}), ({"acme": ()}, {}), ({}, {"acme": 0})],
 )
-def test_rules_that_say_nothing_or_leave_nobody_are_refused(
+def test_empty_or_contradictory_settings_are_refused(
     residency: dict[str, tuple[str, ...]], lives_ms: dict[str, int]
 ) -> None:
-    """Regions that contradict each other would otherwise read as "everybody may hold it"."""
+    """Contradictory regions would otherwise mean that every region may hold the namespace."""
     with pytest.raises(ConfigError) as caught:
         CapabilityRules(residency, lives_ms)
     assert caught.value.hint
 
 
-def test_a_body_that_is_brought_again_after_its_end_is_passed_on_to_nobody() -> None:
-    """Else any peer could have old memories sent round for ever, and no quota would count them."""
+def test_a_body_that_is_resent_after_its_expiry_is_not_forwarded() -> None:
+    """Otherwise any peer could circulate old memories for ever, outside every quota."""
     world, one, _, agent = pair(CapabilityRules(), CapabilityRules())
     ids = written(world, one, agent, 3)
     forgetful = replace(PROMPT, ingress=IngressConfig(seen_count_max=1))
@@ -287,8 +287,8 @@ def test_a_body_that_is_brought_again_after_its_end_is_passed_on_to_nobody() -> 
     assert brief.peer.core.quotas.totals()[0][1].bytes_count == before
 
 
-def test_what_had_ended_before_it_came_is_passed_on_without_its_text() -> None:
-    """Who was away for months brings it, or a bundle that is imported."""
+def test_a_delta_that_arrives_expired_is_forwarded_without_its_body() -> None:
+    """It can come from a node that was offline for months, or from an imported bundle."""
     world, one, _, agent = pair(CapabilityRules(), CapabilityRules())
     ids = written(world, one, agent, 3)
     world.run(LIFE_S)
@@ -302,11 +302,10 @@ def test_what_had_ended_before_it_came_is_passed_on_without_its_text() -> None:
     assert not any(b"otter" in payload for payload in told)
 
 
-def test_a_sweep_looks_at_so_many_in_all_and_comes_to_every_namespace(
+def test_a_sweep_is_bounded_and_reaches_every_namespace(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """After a restart it begins anew everywhere: with thousands of names at once it would hold up
-    everything else."""
+    """After a restart every namespace is swept again. Thousands at once would block the peer."""
     life = CapabilityRules(lives_ms={"commons": LIFE_S * 1_000})
     patient = PeerConfig(expiry=ExpiryConfig(sweep_interval_us=10**12, looked_at_max=4))
     federation = found("acme", threshold=1)

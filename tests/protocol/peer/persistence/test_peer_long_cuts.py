@@ -1,4 +1,4 @@
-"""A log that is cut counts as cut at once, and the disk takes it out bit by bit."""
+"""A cut takes effect at once, and the deltas are removed from the disk in batches."""
 
 from __future__ import annotations
 
@@ -38,18 +38,18 @@ from tests.protocol.peer.peer_history import (
 from tests.protocol.peer.peer_world import Node, World
 
 GOOD = 2
-"""Deltas that the seal leaves."""
+"""The number of deltas that the seal keeps."""
 LOG_LENGTHS = (3 * CUT_BATCH_COUNT + 7, *(20 for _ in range(30)))
 
 
 class Slowly(MemoryStore):
-    """Counts what each store takes out."""
+    """Counts the deltas that each store removes."""
 
     def __init__(self) -> None:
         super().__init__()
         self.cut_counts: list[int] = []
         self.cut_last: dict[Digest, None] = {}
-        """The logs of which the newest store took something."""
+        """The logs from which the newest store removed something."""
         self.refused: Truncate | None = None
         """The first store of this cut is refused."""
 
@@ -70,7 +70,7 @@ class Slowly(MemoryStore):
 
 @dataclass
 class Scene:
-    """An observer that holds a long log of ann and many short ones, and the end of her key."""
+    """An observer with one long log of ann and many short ones, and the revocation of her key."""
 
     federation: Federation
     world: World
@@ -84,12 +84,12 @@ class Scene:
         return Records((self.rotation.revocation.to_bytes(), self.rotation.record.to_bytes()))
 
     def revoke(self) -> None:
-        """The observer hears of it, and has done nothing since."""
+        """Delivers the revocation to the observer, and nothing after it."""
         frame = ev.FrameReceived(PEERS[0], self.revocation.to_body())
         self.world._deliver(self.node, frame)
 
     def ends(self, node: Node | None = None) -> set[int]:
-        """Where the logs end for whoever asks the peer."""
+        """The lengths of the logs as the peer reports them."""
         pending = (node or self.node).peer.core.pending
         heads = [pending.head(deltas[0].header.chain) for deltas in self.logs]
         return {head.sequence if head else 0 for head in heads}
@@ -133,7 +133,7 @@ def scene() -> Scene:
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_no_store_cuts_more_than_a_bit(
+def test_no_store_removes_more_than_one_batch(
     scene: Scene, is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
@@ -147,7 +147,7 @@ def test_no_store_cuts_more_than_a_bit(
     assert (max(scene.store.cut_counts) > CUT_BATCH_COUNT) is is_twin
 
 
-def test_a_cut_goes_on_after_a_restart(scene: Scene) -> None:
+def test_a_cut_continues_after_a_restart(scene: Scene) -> None:
     scene.revoke()
     assert scene.ends_on_disk() != {GOOD}
     world, _ = observer(scene.federation)
@@ -160,7 +160,7 @@ def test_a_cut_goes_on_after_a_restart(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize("has_begun", [False, True])
-def test_a_cut_goes_on_when_the_disk_does(scene: Scene, has_begun: bool) -> None:
+def test_a_cut_continues_when_the_disk_recovers(scene: Scene, has_begun: bool) -> None:
     scene.node.store_fails = not has_begun
     scene.revoke()
     scene.node.store_fails = True
@@ -172,7 +172,7 @@ def test_a_cut_goes_on_when_the_disk_does(scene: Scene, has_begun: bool) -> None
     assert scene.ends_on_disk() == {GOOD}
 
 
-def test_whoever_goes_on_with_a_log_waits_for_the_end_of_its_cut(scene: Scene) -> None:
+def test_new_deltas_of_a_log_wait_for_its_cut_to_finish(scene: Scene) -> None:
     federation, longest = scene.federation, scene.logs[0]
     node = federation.orgs["acme"].node("acme-1", EU, AT_MS - HOUR_MS)
     new = Pen(federation, scene.rotation.record, node, key("ann-next"), key("acme-1"))
@@ -189,10 +189,10 @@ def test_whoever_goes_on_with_a_log_waits_for_the_end_of_its_cut(scene: Scene) -
 
 
 @pytest.mark.parametrize("refused_end", [GOOD, 39], ids=["last bit", "bit before"])
-def test_a_cut_that_the_disk_refused_takes_nothing_that_was_written_since(
+def test_a_retried_cut_removes_nothing_that_was_written_since(
     scene: Scene, refused_end: int
 ) -> None:
-    """Other writes come to the disk before the peer looks after what it owes."""
+    """Other writes reach the disk before the peer retries the cut."""
     acme, longest = scene.federation.orgs["acme"], scene.logs[0]
     node, bob = acme.node("acme-1", EU, AT_MS - HOUR_MS), acme.agent("bob", AT_MS - HOUR_MS)
     new = Pen(scene.federation, scene.rotation.record, node, key("ann-next"), key("acme-1"))
@@ -213,8 +213,8 @@ def test_a_cut_that_the_disk_refused_takes_nothing_that_was_written_since(
     assert head.delta == renewed[-1].id
 
 
-def test_a_cut_that_a_busy_disk_refuses_before_an_earlier_one_is_done_is_not_forgotten() -> None:
-    """What was written between the two may reach beyond the later end."""
+def test_a_cut_that_fails_before_an_earlier_one_is_durable_is_still_retried() -> None:
+    """Deltas written between the two cuts may lie beyond the second."""
     chain, under_way = Digest(b"c" * 32), log_cuts.LogCuts(MemoryStore())
     for token, end in ((Token(1), 3), (Token(2), 5)):
         under_way.decide(chain, end)
@@ -225,7 +225,7 @@ def test_a_cut_that_a_busy_disk_refuses_before_an_earlier_one_is_done_is_not_for
     assert under_way.next_batch() == (Truncate(chain, 5),)
 
 
-def test_nobody_recalls_what_was_cut_while_the_disk_still_has_it() -> None:
+def test_cut_deltas_are_not_recalled_while_they_are_still_on_disk() -> None:
     federation = found("acme")
     acme = federation.orgs["acme"]
     ann, bob = (acme.agent(name) for name in ("ann", "bob"))
@@ -245,14 +245,14 @@ def test_nobody_recalls_what_was_cut_while_the_disk_still_has_it() -> None:
     assert [hit.held.delta.header.author for hit in answer.hits] == [bob.record.inception]
 
 
-def test_no_log_stays_closed_while_a_longer_one_is_cut(scene: Scene) -> None:
-    """Else whoever has a million deltas cut keeps others from going on with theirs."""
+def test_a_short_log_reopens_while_a_longer_one_is_being_cut(scene: Scene) -> None:
+    """Otherwise the cut of a million deltas would block other authors."""
     scene.revoke()
     scene.world.run(1)
     assert [*scene.store.cut_last] == [scene.logs[0][0].header.chain]
 
 
-def test_nothing_is_noted_once_all_is_cut(scene: Scene) -> None:
+def test_no_progress_note_remains_after_all_cuts(scene: Scene) -> None:
     scene.revoke()
     noted: Any = scene.store.meta(CUTS_META)
     scene.world.run(1)

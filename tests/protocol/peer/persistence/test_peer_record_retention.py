@@ -1,4 +1,4 @@
-"""Records of other organisations are stored with what rests on them, and not before."""
+"""Other organisations' records are stored only together with the deltas that need them."""
 
 from __future__ import annotations
 
@@ -48,10 +48,10 @@ def knows(node: Node, *records: RecordId) -> list[bool]:
 
 
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
-def test_whoever_signs_records_without_end_fills_no_store(
+def test_signing_many_records_does_not_fill_a_store(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each is valid and small, and no quota counts what is no delta."""
+    """Each is valid and small, and quotas count only what comes with a delta."""
     if is_twin:
         monkeypatch.setattr(RecordRetention, "_is_kept_at_once", lambda self, signed: True)
     federation = found("acme", "bell", threshold=1)
@@ -64,8 +64,8 @@ def test_whoever_signs_records_without_end_fills_no_store(
     assert len(list(node.store.records())) == before + (50 if is_twin else 0)
 
 
-def test_a_delta_brings_all_that_it_rests_on_and_a_restart_knows_it() -> None:
-    """A session of the second generation of an agent: its signers, and the key before."""
+def test_a_delta_is_stored_with_its_whole_chain() -> None:
+    """A session of an agent's second generation needs its signers and the previous key."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     erin, writer = acme.agent("erin", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
@@ -93,7 +93,7 @@ def test_a_delta_brings_all_that_it_rests_on_and_a_restart_knows_it() -> None:
     assert knows(again, *(each.id for each in used), unused.id) == [True] * 4 + [False]
 
 
-def test_a_fork_proof_brings_the_record_that_it_names() -> None:
+def test_a_fork_proof_is_stored_with_the_record_that_it_names() -> None:
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
@@ -105,8 +105,8 @@ def test_a_fork_proof_brings_the_record_that_it_names() -> None:
     assert knows(restarted(federation, node), ann.id) == [True]
 
 
-def test_records_count_for_whoever_signed_them_also_after_a_restart() -> None:
-    """Else a new one with each delta takes many times what the quota counts."""
+def test_records_count_against_their_signers_quota_after_a_restart_too() -> None:
+    """Otherwise a new record with each delta would take many times the counted space."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     writer, org = acme.node("acme-1", EU, AT_MS - HOUR_MS), Inception(acme.record.record.inception)
@@ -119,14 +119,14 @@ def test_records_count_for_whoever_signed_them_also_after_a_restart() -> None:
     for each in (node, restarted(federation, node)):
         shares = each.peer.core.quotas
         share = dict(shares.totals())[org].bytes_count + 5_000
-        store = 16 * share  # a quarter of it, for two organisations, and as much again for forgets
+        store = 16 * share  # a quarter each for two organisations, and the same again for forgets
         shares.observe(Usage(store, store + 1), 2)
         assert shares.guaranteed_bytes == share
         assert "per organisation" in shares.exceeded_limit(org, run_alone(said))
 
 
-def test_a_record_that_the_disk_refused_is_stored_with_the_next_delta_that_rests_on_it() -> None:
-    """Who is killed right after that would hold a delta whose author nobody knows any more."""
+def test_a_record_that_the_disk_refused_is_stored_with_the_next_delta_that_needs_it() -> None:
+    """Otherwise a node killed just then would hold a delta with an unknown author."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     ann, writer = acme.agent("ann", AT_MS - HOUR_MS), acme.node("acme-1", EU, AT_MS - HOUR_MS)
@@ -137,7 +137,7 @@ def test_a_record_that_the_disk_refused_is_stored_with_the_next_delta_that_rests
     for _ in range(20):
         tell(world, node, [Deltas((said.to_bytes(),))])
     assert not node.peer.write_queue._retries, (
-        "who is refused brings them again, however long it takes"
+        "they are not retried, because a resent delta adds them again"
     )
     node.store_fails = False
     tell(world, node, [Deltas((said.to_bytes(),))])

@@ -1,4 +1,4 @@
-"""What a revocation or fork took away is not brought back by a store that is older than it."""
+"""Restoring an older backup does not undo the cuts of revocations and forks."""
 
 from __future__ import annotations
 

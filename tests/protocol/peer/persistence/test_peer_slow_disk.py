@@ -1,4 +1,4 @@
-"""A disk that is behind and refuses one write of several: only what rests on that one is lost."""
+"""A slow disk fails one of several queued writes. Only what depends on that one is lost."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.protocol.peer.peer_world import Node, World
 
 
 class Behind(World):
-    """Writes wait until they are carried out one by one, or refused."""
+    """Writes queue until the test commits or fails them, one at a time."""
 
     is_behind = False
     is_refusing_at_receipt = False
@@ -39,13 +39,13 @@ class Behind(World):
         super()._perform_one(node, effect)
 
     def carry_out(self, node: Node, *, is_refused: bool = False) -> None:
-        """The write that waits longest."""
+        """Takes the oldest queued write."""
         node.store_fails = is_refused
         super()._perform(node, self.waiting.popleft())
         node.store_fails = False
 
     def catch_up(self, node: Node) -> None:
-        """Everything that waits, and what follows from it."""
+        """Commits all queued writes, and those that follow from them."""
         while self.waiting:
             self.carry_out(node)
             self.run(0.01)
@@ -67,7 +67,7 @@ def sequences(node: Node, answer: Answer) -> list[int]:
     return [each.delta.header.sequence for each in held if each is not None]
 
 
-def test_a_write_that_the_disk_refused_takes_no_other_log_back() -> None:
+def test_a_failed_write_does_not_affect_another_log() -> None:
     world, node, (ann, bob) = behind("ann", "bob")
     requests = []
     for agent in (ann, bob):
@@ -83,7 +83,7 @@ def test_a_write_that_the_disk_refused_takes_no_other_log_back() -> None:
     assert sequences(node, first) + sequences(node, second) == [1, 2]
 
 
-def test_who_writes_behind_a_refused_write_of_the_same_log_is_written_in_its_place() -> None:
+def test_a_write_after_a_failed_one_in_the_same_log_takes_its_position() -> None:
     world, node, (ann,) = behind("ann")
     long = world.remember(node, ann, *(f"text {number}" for number in range(65)))
     short = world.remember(node, ann, "short")

@@ -1,4 +1,4 @@
-"""What a revocation cuts: each log before its first bad position, and at the price of its tail."""
+"""A revocation cuts each log at its first bad position, and reads only the tail to do so."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def stocked() -> tuple[Federation, World, Node, dict[str, list[Delta]], Any]:
 def ended(
     federation: Federation, subject: bytes, logs: dict[str, list[Delta]], keep: int
 ) -> Signed[RevocationRecord]:
-    """The end of a subject by acme's keeper; of every log all but the last `keep` stays."""
+    """A revocation by acme's keys that removes the last `keep` deltas of every log."""
     acme = federation.orgs["acme"]
     seal = []
     for deltas in logs.values():
@@ -116,7 +116,7 @@ REACHED = {
 
 @pytest.mark.parametrize("keep", [0, 1])
 @pytest.mark.parametrize("subject", REACHED)
-def test_each_subject_takes_its_own_logs_as_far_as_the_seal_says_and_no_others(
+def test_a_revocation_cuts_only_its_subjects_logs_and_only_beyond_the_seal(
     subject: str, keep: int
 ) -> None:
     """`keep` 1 seals each log one before its head; 0 leaves nothing good."""
@@ -130,7 +130,7 @@ def test_each_subject_takes_its_own_logs_as_far_as_the_seal_says_and_no_others(
         assert left == ((whole - 1 if keep else 0) if name in REACHED[subject] else whole)
 
 
-def test_the_end_of_an_agent_reads_its_log_from_where_the_seal_ends_and_no_other() -> None:
+def test_revoking_an_agent_reads_only_the_tail_of_its_log() -> None:
     federation, _, node, logs, who = stocked()
     core = node.peer.core
     core.reader = counted = Counted(core.reader)  # type: ignore[assignment]
@@ -140,7 +140,7 @@ def test_the_end_of_an_agent_reads_its_log_from_where_the_seal_ends_and_no_other
     assert counted.count <= 6
 
 
-def test_the_end_of_an_organisation_reads_one_delta_of_every_log_and_the_tails_of_its_own() -> None:
+def test_revoking_an_organisation_reads_one_delta_of_every_log_and_the_tails_of_its_own() -> None:
     federation, _, node, logs, who = stocked()
     core = node.peer.core
     core.reader = counted = Counted(core.reader)  # type: ignore[assignment]
@@ -150,7 +150,7 @@ def test_the_end_of_an_organisation_reads_one_delta_of_every_log_and_the_tails_o
     assert counted.count <= len(logs) + 3 * 2
 
 
-def test_the_end_of_another_organisation_reads_one_delta_of_each_log_of_others() -> None:
+def test_revoking_another_organisation_reads_one_delta_of_each_unaffected_log() -> None:
     federation, _, node, logs, _ = stocked()
     core, corp = node.peer.core, federation.orgs["bell"]
     core.reader = counted = Counted(core.reader)  # type: ignore[assignment]
@@ -162,8 +162,8 @@ def test_the_end_of_another_organisation_reads_one_delta_of_each_log_of_others()
     assert counted.count <= len(logs) + 2
 
 
-def test_an_issuers_word_on_its_organisation_ends_nothing_and_reads_no_log() -> None:
-    """Each costs one signature: thousands kept every peer with many logs from answering."""
+def test_an_issuers_revocation_of_its_own_organisation_cuts_and_reads_nothing() -> None:
+    """Each costs only one signature, so thousands could keep a peer with many logs busy."""
     federation, _, node, logs, who = stocked()
     core, issuer = node.peer.core, federation.orgs["acme"].issuer
     core.reader = counted = Counted(core.reader)  # type: ignore[assignment]
@@ -174,8 +174,8 @@ def test_an_issuers_word_on_its_organisation_ends_nothing_and_reads_no_log() -> 
     assert counted.count == 0
 
 
-def test_who_dropped_an_expired_record_cuts_what_it_signed_as_everybody_does() -> None:
-    """Leaves make room for newer ones, and a revocation may reach far back."""
+def test_a_peer_that_evicted_an_expired_record_still_cuts_what_it_signed() -> None:
+    """Leaf records are evicted for newer ones, and a revocation may reach far back."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     old, writer = acme.agent("old"), acme.node("acme-old", EU)

@@ -1,4 +1,4 @@
-"""A local write leaves the node only once it is durable: its position may be used again (P8)."""
+"""A local write leaves the node only when durable, because a crash frees its position (P8)."""
 
 import pytest
 
