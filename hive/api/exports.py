@@ -131,7 +131,7 @@ def _below(reader: StoreReader, namespace: str | None) -> list[str]:
     """The namespaces below one: they may be meant for others, and are exported by their names."""
     if namespace is None:
         return []
-    return [name for name in reader.namespaces() if name.startswith(f"{namespace}/")]
+    return list(reader.namespaces(namespace, namespace)) if namespace else []
 
 
 async def _bundle(node: Node, deltas: Sequence[Delta]) -> bytes:

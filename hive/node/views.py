@@ -30,7 +30,6 @@ from hive.node.labels import NodeLabels
 from hive.protocol.core import Core
 from hive.protocol.membership.place import Place
 from hive.protocol.ports import StoreReader, binding_forgets, is_dropped
-from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.trust.envelope import Signed
 from hive.trust.issuing import names_of
@@ -123,8 +122,7 @@ def newest(
 
     It reads only the ends of the logs.
     """
-    names = [n for n in reader.namespaces() if namespace is None or covers_namespace(namespace, n)]
-    return newest_in(reader, names, wanted, count, before)
+    return newest_in(reader, reader.namespaces(namespace or ""), wanted, count, before)
 
 
 def newest_in(

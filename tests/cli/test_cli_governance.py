@@ -104,3 +104,20 @@ def test_as_of_answers_become_final_and_leave_out_a_backdated_write(laptop, monk
         page, found = hive.call("list", as_of=as_of), hive.recall("otter", as_of=as_of)
         assert [each["id"] for each in page["memories"] + found["hits"]] == [on_time["id"]] * 2
         assert (page["final"], found["final"], found["exact"]) == (True, True, True)
+
+
+def test_the_anchors_of_idle_agents_still_count_after_a_restart(laptop, monkeypatch):
+    real, items = clocks.read, [{"name": "ada"}]
+    with connect(laptop.home) as hive:
+        hive.call("agent_issue_many", items=items)
+        hive.call("remember", text="an otter", agent="ada")
+        assert hive.call("status")["replication"][0]["at_risk"] == 1
+    as_of = real().wall_us // 1_000 + 1
+    laptop.ask("governance", "enable")
+    monkeypatch.setattr(
+        clocks, "read", lambda: replace(now := real(), wall_us=now.wall_us + 15 * 10**6)
+    )
+    for _ in range(2):
+        with connect(laptop.home) as hive:
+            eventually(lambda: hive.call("list", as_of=as_of)["final"])
+            assert hive.call("status")["replication"][0]["at_risk"] == 1

@@ -13,6 +13,7 @@ from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 
 SAMPLE_INTERVAL_S: Final = 5
+ROWS_PER_TURN: Final = 32
 
 
 async def sample_lag(driver: Driver) -> None:
@@ -45,5 +46,6 @@ async def replication_status(driver: Driver) -> list[dict[str, Any]]:
                 "at_risk": at_risk,
             }
         )
-        await trio.lowlevel.checkpoint()
+        if len(rows) % ROWS_PER_TURN == 0:
+            await trio.lowlevel.checkpoint()
     return rows

@@ -209,9 +209,8 @@ class AggregateHolder(Component):
             return self._decline(trial.ticket, "policy_changed")
         namespaces = tuple(
             name
-            for name in core.reader.namespaces()
-            if covers_namespace(prefix, name)
-            and core.access.may_hold(core.own.peer, name)
+            for name in core.reader.namespaces(prefix)
+            if core.access.may_hold(core.own.peer, name)
             and self._permits(job, trial.agent, name, now)
         )
         job.computing_since_us = now.monotonic_us

@@ -181,7 +181,10 @@ class Finality:
         return position[0]
 
     def _chain(self, record: bytes) -> Chain | None:
-        chain = self._core.trust.chain_of(RecordId(record))
+        trust, id = self._core.trust, RecordId(record)
+        if trust.signed(id) is None:
+            trust.load(id, 0)  # an idle agent's record is only on disk
+        chain = trust.chain_of(id)
         if chain is None and len(self.wanted) < WANTED_COUNT_MAX:
             self.wanted[RecordId(record)] = None
         return chain

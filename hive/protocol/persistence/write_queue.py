@@ -360,7 +360,10 @@ class WriteQueue(Component):
         if self._is_miscounted:
             self._is_miscounted = False
             self.core.quotas.recover(self.core.reader)
-        return self.core.quotas.snapshot(self.core.reader)
+        writes = self.core.quotas.snapshot(self.core.reader)
+        if writes and self.core.reader.meta(REGIONS_META) is None:  # see `load`
+            return *writes, self.core.access.rules.signed_regions_write()
+        return writes
 
     def flush_retries(self) -> Effects:
         """Retries the writes that a failed store left undone."""

@@ -24,6 +24,7 @@ from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta, Truncate
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.handed_over import unsaved_note
+from hive.protocol.state.namespace_scan import namespaces_under
 from hive.protocol.state.write_gate import handed_over_meta
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
@@ -118,7 +119,13 @@ class Handover(Component):
     def review(self, now: Now) -> None:
         """Finds the stored namespaces that have to leave."""
         before, self.transfers = self.transfers, {}
-        for name in filter(self._is_excluded, self.core.reader.namespaces()):
+        core = self.core
+        doubtful = (
+            prefix
+            for prefix in core.policies.prefixes
+            if self._is_excluded(prefix) or core.own.org not in core.access.holders.of(prefix)
+        )
+        for name in filter(self._is_excluded, namespaces_under(core.reader, doubtful)):
             epoch, known = self.core.policies.of(name).epochs[0], before.get(name)
             if known is None or known.epoch != epoch or known.holder is None:
                 known = Transfer(epoch, self._choose(name, None, now), now.monotonic_us)

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from hive.protocol.core import Core
 from hive.protocol.reach.messages import enclosing, parent_in
+from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import covers_namespace
 from hive.trust.chain import Chain
 from hive.wire.clock import Now
@@ -56,7 +57,7 @@ class ReadAccess:
             for prefix in sorted({*selection, *self._cuts(reader)})
         }
         stored: dict[str, list[str]] = {}
-        for name in self.core.reader.namespaces():
+        for name in namespaces_under(self.core.reader, filter(cuts.get, cuts)):
             stored.setdefault(enclosing(cuts, name), []).append(name)
         reasons: dict[str, str] = {}
         namespaces: list[str] = []

@@ -38,7 +38,7 @@ FULL_COUNT: Final = 100_000
 WALL_GOAL_S: Final = 20 * 60
 SHARING_STEP: Final = 100
 REVOKED_STEP: Final = 1_000
-COMPARE_PAUSE_S: Final = 1
+COMPARE_PAUSE_S: Final = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +158,8 @@ def _run(federation: Federation, agent_count: int) -> FleetReport:
         for_each(revoked, _revoke, "revoke", connection_count=1)
     with meter.phase("converge"):
         status = _converge(federation, agents, len(revoked))
-        entry_count = largest.call("governance_status")["index"]
+        with load.operator(largest) as client:
+            entry_count = client.call("governance_status")["index"]
     return FleetReport(
         agent_count=len(agents),
         sharing_count=len(agents[::SHARING_STEP]) + len(others),
@@ -228,6 +229,12 @@ def _revoke(connection: Connection, agent: Agent) -> None:
     raise StateError(f"{agent.name} could still write after its revocation")
 
 
+def _row_count(member: Member) -> str:
+    with load.operator(member) as client:
+        lines: list[str] = client.call("exposition")["text"].splitlines()
+    return next(each for each in lines if each.startswith("hive_store_rows_total "))
+
+
 def _converge(
     federation: Federation, agents: Sequence[Agent], revoked_count: int
 ) -> dict[str, Any]:
@@ -237,7 +244,14 @@ def _converge(
         with load.operator(member) as client:
             return client.call("status")
 
-    give_up_at, members = time.perf_counter() + PATIENCE_S, federation.members
+    def has_all_rows(member: Member) -> bool:
+        """A hint that is much cheaper than a status."""
+        pair = (each for each in members if each.org == member.org)
+        return len({_row_count(each) for each in pair}) == 1
+
+    members = federation.members
+    federation.wait(has_all_rows, federation.writers, "to catch up", PATIENCE_S, COMPARE_PAUSE_S)
+    give_up_at = time.perf_counter() + PATIENCE_S
     while True:
         with ThreadPoolExecutor(len(members)) as pool:
             found = list(pool.map(status, members))

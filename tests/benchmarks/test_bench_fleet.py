@@ -1,0 +1,24 @@
+"""The benchmarks of many agents on real node processes. Each raises if one of its checks fails."""
+
+import pytest
+
+from simulations.benchmarks.federation import fleet
+from simulations.benchmarks.single_node import scale
+
+pytestmark = pytest.mark.slow
+
+
+def test_two_thousand_agents_of_three_organisations_write_survive_a_kill_and_recall():
+    report = fleet.measure(agent_count=2_000)
+    assert (report.agent_count, report.revoked_count) == (2_000, 2)
+    assert report.largest_namespace_count == 667 + 1
+    assert report.sharing_count > 20
+    assert report.governance_entry_count > 1
+    assert "2,000 agents" in report.text()
+
+
+def test_the_scale_benchmark_measures_each_call_on_both_nodes():
+    report = scale.measure(namespace_count=20, agent_count=200, call_count=50, round_count=1)
+    assert report.agent_count == 200
+    assert all(min(pair) > 0 for pair in report.call_cpu_ms.values())
+    assert "start with 200 agents" in report.text()
