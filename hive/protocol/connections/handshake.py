@@ -323,7 +323,7 @@ class Handshakes:
         known = self.known.get(peer)
         if known is None:
             return []
-        # Otherwise its record is still overdue.
+        # A contact that was reached before but never sent its record stays overdue.
         if known.record is not None or not known.is_reached:
             known.missed_at = None
         known.is_reached, known.is_dead, known.endpoint = True, False, interned(endpoint)

@@ -113,7 +113,7 @@ class Anchoring(Application):
                 awaited.append(member)
         return awaited
 
-    # This node's part.
+    # This node's proposals.
 
     def is_closable(self, at_ms: int, now: Now) -> bool:
         """Whether `at_ms` is after the frontier but old enough for the frontier to pass it."""

@@ -252,7 +252,7 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
             bucket = self.buckets[index]
             is_full = len(bucket) >= self.config.k and node.peer not in bucket.nodes
             if is_full and self._may_split(bucket):
-                # Split first: where the shares add up to k, a full bucket admits nobody.
+                # Split before adding: the limits per organisation could refuse the contact here.
                 self.split_bucket(index)
                 continue
             if bucket.add_node(node):

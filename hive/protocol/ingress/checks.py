@@ -254,7 +254,7 @@ def leaf_covers(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def organisation_may_hold(judgement: Judgement, view: View) -> Verdict | None:
-    """P15 at the receiver. The sender is not blamed: protocol 4 sends everything to everybody."""
+    """This organisation may hold it (P15). Not the sender's fault: protocol 4 does not filter."""
     if view.access.is_holder(judgement.header.namespace):
         return None
     return Refusal(refusals.NOT_A_HOLDER)

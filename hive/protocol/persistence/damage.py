@@ -193,7 +193,7 @@ def _ids_in(reader: StoreReader, namespace: str, pause: Callable[[], None]) -> I
 def damaged_records(
     reader: StoreReader, federation: FederationId, pause: Callable[[], None] = lambda: None
 ) -> dict[RecordId, None]:
-    """An id does not cover the signatures, so each record is verified in a scratch trust state."""
+    """The stored records that are missing or fail verification in a scratch trust state."""
     trust, forged = TrustState(federation, TrustConfig(), reader.record), dict[RecordId, None]()
     inspector = Inspector(reader)
     trust.use_store(RecordArchive(reader), lambda key: False)

@@ -43,7 +43,7 @@ def may_expire(core: Core, leaf: Chain, region: str, at_ms: int, earlier: Header
 
 
 class Deadlines:
-    """The schedule of one store."""
+    """The expiry schedule of one store."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -162,7 +162,7 @@ class Deadlines:
                 continue
             if may_expire(core, leaf, writer.region, receipt.admitted_at_ms, earlier):
                 found[id] = held
-                # Else its own expiry covers them.
+                # A version that expires no later than this one erases its own predecessors.
                 if not 0 < expires_at_ms(earlier) <= expires_at_ms(header):
                     pending += replaced_by(earlier)
         return is_complete

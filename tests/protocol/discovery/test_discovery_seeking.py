@@ -119,7 +119,7 @@ def test_cancelling_a_search_answers_its_running_and_waiting_reads_and_no_others
     assert machine.is_reading(scene.teller.peer)
 
 
-def test_reads_for_peers_named_by_one_contact_run_two_at_a_time_and_delay_no_other(scene):
+def test_searches_are_limited_to_two_per_source_and_do_not_delay_other_reads(scene):
     world, newcomer = scene.world, scene.newcomer
     queries, running = newcomer.machine._queries, []
 
