@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+import sys
 
 import pytest
-from docs_pages import PAGES, ROOT, SLOW, Shell, script
+from docs_pages import PAGES, ROOT, SLOW, Shell, forking_hive, script
 
 CEREMONIES = ROOT / "docs" / "ceremonies.md"
 EXPECTED_OUTPUT = {
@@ -21,9 +22,20 @@ EXPECTED_OUTPUT = {
 }
 
 
+@pytest.fixture(scope="module")
+def programs():
+    if sys.platform != "linux":
+        yield []
+        return
+    with forking_hive() as folder:
+        yield [folder]
+
+
 @pytest.fixture
-def shell(tmp_path):
-    with Shell(tmp_path) as opened:
+def shell(tmp_path, programs, request):
+    """The README runs the installed command, so that its start-up is tested too."""
+    is_readme = request.node.name.endswith("[README]")
+    with Shell(tmp_path, *([] if is_readme else programs)) as opened:
         yield opened
 
 
