@@ -32,6 +32,7 @@ READS: Final = frozenset(
         "remembered",
         "search",
         "show",
+        "signing_prepare",
         "task_token",
         "taxonomy",
         "wait_durable",

@@ -140,7 +140,6 @@ class Indexer(StoreFollower):
         return self._is_started or bool(self._erased)
 
     async def _open(self) -> None:
-        self.start()
         try:
             await trio.to_thread.run_sync(lambda: self.projection)
         except OSError as error:
