@@ -364,7 +364,7 @@ class Agents:
 
     async def _renew_active(self, active: _Active) -> None:
         """Concurrent calls share one attempt."""
-        if active.renewing:
+        if active.renewing is not None:
             await active.renewing.wait()
             return
         record = self._current.get(active.row.inception)

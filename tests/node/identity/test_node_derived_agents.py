@@ -3,6 +3,7 @@
 import json
 
 import pytest
+import trio
 from node_world import HOUR_MS, federation, found, living, run, settled, until
 
 from hive import (
@@ -133,7 +134,11 @@ def test_only_the_agent_that_calls_is_renewed(home, skew):
     skew.ms += 9 * 24 * HOUR_MS
 
     async def use(one):
-        await writes(one, "u001")
+        granted = one.node.metrics.counts["renewals_granted"]
+        async with trio.open_nursery() as nursery:
+            for _ in range(3):
+                nursery.start_soon(writes, one, "u001")
+        assert one.node.metrics.counts["renewals_granted"] == granted + 1
         listed = (await one.call("agents", prefix="u"))["agents"]
         assert [each["valid"] for each in listed] == [False, True]
         assert await one.call("token_create", agent="u000")
