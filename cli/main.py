@@ -47,7 +47,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "bench",
     ),
     "Simulate": ("simulate",),
-    "Permissions and keys": ("agent", "token", "capabilities", "keys", "revoke"),
+    "Permissions and keys": ("agent", "token", "workload", "capabilities", "keys", "revoke"),
     "Federation": ("found", "org", "governance", "policy"),
     "Shell": ("completion",),
 }

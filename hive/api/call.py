@@ -110,12 +110,14 @@ class SharedState:
         self.editing = trio.Lock()
         """Serialises updates and forgets, so that neither misses a version being written."""
 
-    def require_valid(self, caller: Caller, now_ms: int) -> None:
+    def require_valid(self, node: Node, caller: Caller, now_ms: int) -> None:
         """Raises `Unauthenticated` if the credential, or its parent, expired or was revoked."""
         if 0 < caller.expires_at_ms <= now_ms:
             raise Unauthenticated("the token has expired", hint="get a new one from its source")
         if caller.token_hash:
             self.tokens.require(caller.token_hash)
+        if caller.rule and caller.rule not in node.workloads.rules.active:
+            raise Unauthenticated("the token's workload rule was removed", hint="sign in again")
 
 
 def agent_name(node: Node, agent: Inception) -> str:
@@ -175,7 +177,7 @@ class Call:
         """Checks the caller's token and record. An operation that waits calls it again."""
         self._now, self._chain = clocks.read(), None
         self.now_ms = self._now.wall_us // 1_000
-        self.shared.require_valid(self.caller, self.now_ms)
+        self.shared.require_valid(self.node, self.caller, self.now_ms)
         if self.sees_everything:
             return
         chain = self.chain

@@ -32,6 +32,7 @@ TOPICS: Final = (
     "admin.trust",
     "admin.orgs",
     "admin.tokens",
+    "credentials.workloads",
     "admin.governance",
     "policy.actions",
     "policy.policies",

@@ -51,12 +51,19 @@ class Api:
         found = self._shared.tokens.require(token_hash(token))
         return Caller(Inception(bytes.fromhex(found["inception"])), found["sha256"])
 
+    async def sign_in(self, token: str) -> Caller:
+        """Like `authenticate`, but also accepts a workload's JWT, which may create its agent."""
+        if token.count(".") != 2:
+            return self.authenticate(token)
+        found = await self.node.workloads.authenticate(token.strip())
+        return Caller(found.agent, expires_at_ms=found.expires_at_ms, rule=found.rule)
+
     def _task_caller(self, token: str) -> Caller:
         claims = self._shared.task_tokens.open(token)
         agent = Inception(bytes.fromhex(claims.agent))
         scope = TaskScope(claims.task, claims.prefix, claims.actions)
         caller = Caller(agent, claims.parent_hash, claims.expires_at_ms, claims.rule, scope)
-        self._shared.require_valid(caller, clocks.read().wall_us // 1_000)
+        self._shared.require_valid(self.node, caller, clocks.read().wall_us // 1_000)
         return caller
 
     def authorise(self, caller: Caller) -> None:

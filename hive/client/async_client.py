@@ -18,7 +18,7 @@ from hive.client.faults import closed, forked, silent
 from hive.client.graph import AsyncGraphMethods
 from hive.client.links import AsyncLink, require_signable
 from hive.client.pool import SocketPool
-from hive.client.requests import Credentials, is_url
+from hive.client.requests import Token, credentials_for, is_url
 from hive.errors import HiveError
 from hive.node.layout import control_socket
 
@@ -59,12 +59,12 @@ class AsyncClient(AsyncGraphMethods):
 
     def __init__(
         self,
-        home: Path | str | Mapping[str, str],
+        home: Path | str | Mapping[str, Token],
         passphrase: Passphrase | None = None,
         patience_s: float | None = None,
         *,
         opens_store: bool = True,
-        token: str | None = None,
+        token: Token | None = None,
         agent: str | None = None,
         ca_file: Path | str | None = None,
         key: Path | str | None = None,
@@ -73,7 +73,7 @@ class AsyncClient(AsyncGraphMethods):
             require_signable(home)
         self._key = key
         self._home, self._patience_s, self._ca_file = home, patience_s, ca_file
-        self._credentials = Credentials(token, agent)
+        self._token, self._credentials = token, credentials_for(home, token, agent)
         self._connect = partial(
             connect, home, passphrase, opens_store=opens_store, token=token, agent=agent
         )
@@ -110,7 +110,7 @@ class AsyncClient(AsyncGraphMethods):
         if is_url(self._home):
             from hive.client.http import AsyncHttpLink, http_options
 
-            url, token = str(self._home), self._credentials.token
+            url, token = str(self._home), self._token
             return AsyncHttpLink(http_options(url, token, self._patience_s, self._ca_file))
         client = await anyio.to_thread.run_sync(self._connect)
         if client.is_embedded:

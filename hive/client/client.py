@@ -17,7 +17,7 @@ from hive.client.graph import GraphMethods
 from hive.client.links import Link as Link
 from hive.client.links import require_signable
 from hive.client.remote import Remote
-from hive.client.requests import Credentials, is_url
+from hive.client.requests import Token, credentials_for, is_url
 from hive.errors import ConfigError, TransportError
 from hive.node.layout import CONFIG_FILE, absent, control_socket
 from hive.system import exists
@@ -158,12 +158,12 @@ class Client(GraphMethods):
 
 
 def connect(
-    home: Path | str | Mapping[str, str],
+    home: Path | str | Mapping[str, Token],
     passphrase: Passphrase | None = None,
     patience_s: float | None = None,
     *,
     opens_store: bool = True,
-    token: str | None = None,
+    token: Token | None = None,
     agent: str | None = None,
     ca_file: Path | str | None = None,
     key: Path | str | None = None,
@@ -173,7 +173,8 @@ def connect(
     A URL needs `token`; `ca_file` names a private certificate authority. With a home the caller is
     the operator, unless `token` or `agent` ("" for the home's own) restricts it to one agent.
 
-    For failover, pass a mapping from each node's URL to its token, in order of preference.
+    For failover, pass a mapping from each node's URL to its token, in order of preference. A
+    workload's JWT is valid on all of them; give a function that returns it, as it expires.
 
     `key` is the key file of an agent that signs its own writes; see `hive agent keygen`.
 
@@ -186,7 +187,7 @@ def connect(
     """
     if key is not None:
         require_signable(home)
-    link = _link(home, passphrase, patience_s, opens_store, Credentials(token, agent), ca_file)
+    link = _link(home, passphrase, patience_s, opens_store, token, agent, ca_file)
     if key is None:
         return Client(link)
     from hive.client.signing.links import SigningLink
@@ -195,13 +196,15 @@ def connect(
 
 
 def _link(
-    home: Path | str | Mapping[str, str],
+    home: Path | str | Mapping[str, Token],
     passphrase: Passphrase | None,
     patience_s: float | None,
     opens_store: bool,
-    credentials: Credentials,
+    token: Token | None,
+    agent: str | None,
     ca_file: Path | str | None,
 ) -> Link:
+    credentials = credentials_for(home, token, agent)
     if isinstance(home, Mapping):
         from hive.client.failover import FailoverLink, failover_options
         from hive.client.http import HttpLink
@@ -212,7 +215,7 @@ def _link(
     if is_url(home):
         from hive.client.http import HttpLink, http_options
 
-        return HttpLink(http_options(str(home), credentials.token, patience_s, ca_file))
+        return HttpLink(http_options(str(home), token, patience_s, ca_file))
     folder = Path(home)
     if not exists(folder / CONFIG_FILE):
         raise absent(folder / CONFIG_FILE)

@@ -12,6 +12,7 @@ from typing import Any, Final, Generic, TypeVar
 
 from hive.client.http import AsyncHttpLink, HttpLink, NotSent, http_options
 from hive.client.operations import READS
+from hive.client.requests import Token
 from hive.errors import ConfigError, HiveError, Refused, TransportError
 
 CUT_OFF: Final = ("no_lease", "not_fresh", "replication_lag")
@@ -21,7 +22,7 @@ L = TypeVar("L")
 
 
 def failover_options(
-    tokens: Mapping[str, str], patience_s: float | None, ca_file: Path | str | None
+    tokens: Mapping[str, Token], patience_s: float | None, ca_file: Path | str | None
 ) -> list[dict[str, Any]]:
     """The validated settings for each URL."""
     if not tokens:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,12 +15,14 @@ import httpx2
 from hive.api.errors import from_plain
 from hive.client.faults import closed
 from hive.client.remote import CONNECT_S, PATIENCE_S_MAX
-from hive.client.requests import to_json
+from hive.client.requests import Token, to_json
 from hive.errors import ConfigError, TransportError, Unauthenticated
 
 READ_S: Final = 300
 KEEP_ALIVE_S: Final = 2
 """Shorter than the server's idle timeout, so that no request races a closing connection."""
+_TOKEN: Final = re.compile(r"\w+|[\w-]+\.[\w-]+\.[\w-]*", re.ASCII)
+"""One of hive's own, or a JWT."""
 _WORD: Final = re.compile(r"\w+", re.ASCII)
 
 
@@ -60,7 +63,7 @@ class AsyncHttpLink:
 
 
 def http_options(
-    url: str, token: str | None, patience_s: float | None, ca_file: Path | str | None
+    url: str, token: Token | None, patience_s: float | None, ca_file: Path | str | None
 ) -> dict[str, Any]:
     """The validated settings of either link. Redirects are never followed."""
     hint = "write it like http://127.0.0.1:7480"
@@ -70,10 +73,7 @@ def http_options(
         raise ConfigError(f"invalid URL: {error}", hint=hint) from None
     if parsed.scheme not in ("http", "https") or not parsed.host or parsed.userinfo or parsed.query:
         raise ConfigError("the URL must be http or https, without user or query", hint=hint)
-    if not token or not _WORD.fullmatch(token.strip()):
-        raise Unauthenticated(
-            "a URL needs a valid token", hint="pass token=, from `hive token create --agent NAME`"
-        )
+    fixed = {} if callable(token) else {"Authorization": _bearer(token)}
     try:
         verify = ssl.create_default_context(cafile=ca_file) if ca_file else True
     except OSError as error:
@@ -82,13 +82,27 @@ def http_options(
     is_local = parsed.host in ("localhost", "::1") or parsed.host.startswith("127.")
     return {
         "base_url": parsed,
-        "headers": {"Authorization": f"Bearer {token.strip()}", "Content-Type": "application/json"},
+        "headers": {**fixed, "Content-Type": "application/json"},
+        "auth": partial(_with_current_token, token) if callable(token) else None,
         "timeout": httpx2.Timeout(wait_s, connect=min(wait_s, CONNECT_S)),
         "limits": httpx2.Limits(max_connections=32, keepalive_expiry=KEEP_ALIVE_S),
         "verify": verify,
         # A proxy from the environment would see the token of a plain HTTP request.
         "trust_env": parsed.scheme == "https" and not is_local,
     }
+
+
+def _bearer(token: object) -> str:
+    if not (isinstance(token, str) and _TOKEN.fullmatch(token.strip())):
+        raise Unauthenticated(
+            "a URL needs a valid token", hint="pass token=, from `hive token create --agent NAME`"
+        )
+    return f"Bearer {token.strip()}"
+
+
+def _with_current_token(token: Callable[[], str], request: httpx2.Request) -> httpx2.Request:
+    request.headers["Authorization"] = _bearer(token())
+    return request
 
 
 def _path(verb: str) -> str:

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from hive.api.errors import from_plain
 from hive.errors import ConfigError
+
+Token: TypeAlias = str | Callable[[], str]
+"""A bearer token. For a URL, also a function that is called for each request, as JWTs expire."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +26,13 @@ class Credentials:
     def __post_init__(self) -> None:
         if self.token is not None and self.agent is not None:
             raise ConfigError("a token already names its agent", hint="pass `token` or `agent`")
+
+
+def credentials_for(target: object, token: Token | None, agent: str | None) -> Credentials:
+    """The credentials for a home. Raises `ConfigError` for a combination that no link accepts."""
+    if callable(token) and not (isinstance(target, str) and is_url(target)):
+        raise ConfigError("only a URL takes a function as its token", hint="pass a string")
+    return Credentials("" if callable(token) else token, agent)
 
 
 AS_OPERATOR: Final = Credentials()

@@ -25,6 +25,8 @@ from hive.node.orgs.exchange import RequestExchange
 from hive.node.presets import datagram_config, link_config, stream_config
 from hive.node.runtime.replication_lag import sample_lag
 from hive.node.runtime.scrubber import Scrubber
+from hive.node.workloads.messages import WorkloadRequest
+from hive.node.workloads.service import Workloads
 from hive.protocol.commands import Join, Leave
 from hive.protocol.consensus.service import TransferLeadership
 from hive.transport.contexts import TlsContexts
@@ -36,6 +38,7 @@ from hive.transport.streams import TlsStreams
 from hive.transport.udp import UdpCarrier
 from hive.trust.tls import leaf_pem
 from hive.wire.randomness import Stream
+from hive.wire.schema import label_of_untrusted
 
 SEED_BYTES: Final = 32
 GOODBYE_S: Final = 1.5
@@ -53,6 +56,7 @@ class Listening(Renewing, Copy, Protocol):
     org_requests: RequestExchange
     copy_watch: CopyWatch
     scrubber: Scrubber
+    workloads: Workloads
 
 
 class Listener:
@@ -98,6 +102,7 @@ class Listener:
                 nursery.start_soon(sample_lag, driver)
                 nursery.start_soon(self._watch_address, links)
                 await self._bootstrap()
+                nursery.start_soon(node.workloads.run, bool(node.settings.http))
                 task_status.started()
                 await trio.sleep_forever()
         finally:
@@ -155,6 +160,12 @@ class Listener:
             receive_buffer_bytes=min(each.receive_buffer_bytes for each in carriers),
         )
 
+    async def _answer_request(self, untrusted: bytes) -> bytes:
+        """Anonymous requests other than enrolment and renewal. Empty closes the stream."""
+        if label_of_untrusted(untrusted) == WorkloadRequest.LABEL:
+            return await self._node.workloads.exchange.answer(untrusted)
+        return await self._node.org_requests.answer(untrusted)
+
     def _make_links(self) -> Links:
         node = self._node
         server = IssuerServer(
@@ -162,7 +173,7 @@ class Listener:
             node.store,
             node.admit,
             node.log,
-            node.org_requests.answer,
+            self._answer_request,
             node.head_collector,
         )
         config = link_config(node.settings)

@@ -68,6 +68,7 @@ from hive.node.runtime.indexer import Indexer, is_made_from
 from hive.node.runtime.questions import Questions
 from hive.node.runtime.scrubber import Scrubber
 from hive.node.signers import Signers
+from hive.node.workloads.service import Workloads
 from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
 from hive.protocol import events
@@ -199,6 +200,20 @@ class Node:
         self.addresses = AdvertisedAddresses(settings, core.own, signer, seeds, log)
         self.org_requests = RequestExchange(
             self.peer, RequestLedger(core, store, self.admit), signer, log
+        )
+        self.workloads = Workloads(
+            home=home.path,
+            store=store,
+            keyring=keyring,
+            signers=self.signers,
+            own=core.own,
+            issuer=self.issuer_service,
+            records=self.records,
+            agents=self.agents,
+            admit=self.admit,
+            org_addresses=self.org_peer_addresses,
+            spawn=lambda *task: self.nursery.start_soon(*task),
+            log=log,
         )
         self.stop = trio.Event()
         self.on_reload: list[Callable[[], None]] = []

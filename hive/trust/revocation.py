@@ -155,6 +155,10 @@ class RevocationIndex:
             return Sealed(entry.reason, entry.id)
         return None
 
+    def reasons_for(self, org: bytes, identity: bytes) -> list[str]:
+        """The reason of each revocation that names an identity, whoever signed it."""
+        return [entry.reason for entry in self._by_subject.get(identity, ()) if entry.org == org]
+
     def all_reaching(self, org: bytes, subjects: tuple[Subject, ...]) -> list[RecordId]:
         """Every revocation that ends any of the subjects."""
         return [entry.id for entry in self._reaching(org, subjects)]

@@ -33,7 +33,7 @@ from hive.trust.records import (
     RootRecord,
     SessionRecord,
 )
-from hive.trust.revocation import RevocationIndex
+from hive.trust.revocation import ROTATED, RevocationIndex
 from hive.trust.roots import RootHistory
 from hive.trust.shelf import Shelf
 from hive.trust.verdicts import (
@@ -453,6 +453,10 @@ class TrustState:
     def ended_by(self, chain: Chain) -> Sealed | None:
         """A revocation that ends any identity of the chain."""
         return self._revocations.first_reaching(chain.org, chain.subjects)
+
+    def is_ever_revoked(self, org: bytes, identity: bytes) -> bool:
+        """True if its organisation revoked any generation of it, other than by a rotation."""
+        return any(each != ROTATED for each in self._revocations.reasons_for(org, identity))
 
     def revocations_of(self, chain: Chain) -> list[RecordId]:
         """Every revocation that ends an identity of the chain."""

@@ -15,6 +15,7 @@ import resource
 import select
 import signal
 import sys
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -82,9 +83,18 @@ def be_a_node(wanted: dict[str, Any]) -> None:
     def ready(started: node.Node) -> None:
         say("ready", os.getpid())
 
+    async def servers(started: node.Node, *, task_status: trio.TaskStatus[None]) -> None:
+        async with trio.open_nursery() as nursery:
+            if started.settings.http:
+                from hive.server.http import listener
+
+                await nursery.start(listener.serve, started)
+            await nursery.start(control.serve, started)
+            task_status.started()
+
     async def main() -> None:
         secret = passphrase_of(wanted)
-        await node.up(home, home.settings(), secret, control=control.serve, ready=ready)
+        await node.up(home, home.settings(), secret, control=servers, ready=ready)
 
     trio.run(main)
 
@@ -141,6 +151,8 @@ def main() -> None:
             return
         *lines, pending = (pending + chunk).split(b"\n")
         for line in lines:
+            if json.loads(line).get("http"):  # slow to import, so once and only if needed
+                import_module("hive.server.http.listener")
             if os.fork() == 0:
                 signal.set_wakeup_fd(-1)
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)

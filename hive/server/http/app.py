@@ -15,14 +15,14 @@ from starlette.types import ASGIApp
 from hive.api.schema import ECHO_MAX
 from hive.api.service import Api
 from hive.errors import ConfigError, NotFound
-from hive.server.http import changes, monitoring, operations, reference
+from hive.server.http import changes, monitoring, oauth, operations, reference
 from hive.server.http.guard import Guard
 from hive.server.http.idempotency import IdempotencyKeys
 from hive.server.http.problems import Rejected, problem
 from hive.server.mcp.streamable import McpEndpoint
 
 PUBLIC: Final = ("", "docs", "openapi.json", "healthz", "readyz", ".well-known")
-"""First path segments that need no agent's token. OAuth discovery gets 404, not a challenge."""
+"""First path segments that need no agent's token."""
 
 
 @asynccontextmanager
@@ -41,6 +41,7 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
         app.add_route("/v1/{name}", operations.endpoint(api, keys), ["POST"])
         app.include_router(changes.router(api))
         app.include_router(monitoring.router(api))
+        app.include_router(oauth.router(api))
         app.include_router(reference.router())
         async with mcp.running():
             yield app

@@ -29,6 +29,7 @@ from hive.errors import (
 )
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
+from hive.server.http.oauth import challenge
 from hive.server.http.problems import Rejected, problem
 from hive.server.http.shedding import LoadShedder
 
@@ -86,7 +87,8 @@ class Guard:
             if isinstance(error, Rejected) and error.is_shed:
                 self._api.node.driver.metrics.counts["http_calls_shed"] += 1
                 scope["state"]["connection"].is_last_request = True
-            await exchange.fail(problem(error))
+            is_401 = isinstance(error, Unauthenticated)
+            await exchange.fail(problem(error, challenge(self._api, scope) if is_401 else None))
         except Exception as defect:  # noqa: BLE001 (reported to the client and the log)
             await exchange.fail(problem(internal_error(self._api.node.log, defect)))
 
@@ -104,7 +106,7 @@ class Guard:
     async def _authenticate(self, scope: Scope, headers: Headers) -> Caller:
         """Limits failures by address. A valid token always passes: clients may share a proxy."""
         try:
-            return self._api.authenticate(_bearer_token(headers))
+            return await self._api.sign_in(_bearer_token(headers))
         except Unauthenticated as error:
             if self._failures.take(scope["client"][0], int(trio.current_time() * 10**6)):
                 raise

@@ -1,0 +1,161 @@
+"""Operator operations that add, list and remove an organisation's workload rules."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Annotated, Any
+
+from hive.api.admin.agents import capabilities_of
+from hive.api.call import Call
+from hive.api.operation import operation
+from hive.api.results import Warned
+from hive.api.schema import ECHO_MAX, Range
+from hive.errors import ConfigError, NotFound
+from hive.node.workloads.rules import (
+    AGENT_COUNT_MAX,
+    AGENT_PLACEHOLDER,
+    ALGORITHMS,
+    AUDIENCE_COUNT_MAX,
+    Rule,
+    require_valid,
+    with_rule,
+)
+from hive.trust.capability import CAPABILITY_COUNT_MAX
+from hive.trust.issuing import names_of, narrowed
+from hive.trust.links import issuable_of
+
+
+class RuleInfo(Warned):
+    """A rule, and its state on this node."""
+
+    name: str
+    issuer: str
+    audiences: list[str]
+    subject: str
+    agent: str
+    capabilities: list[dict[str, Any]]
+    max_agents: int
+    keys: str
+    algorithms: list[str]
+    agents: Annotated[int, "Created under it, including revoked ones. The issuer has the total."]
+    key_count: Annotated[int, "The issuer's keys that this node has."]
+    key_error: Annotated[str, "Why they could not be read last time."]
+
+
+class RuleList(Warned):
+    """Oldest first."""
+
+    rules: list[RuleInfo]
+
+
+@operation()
+async def workload_add(
+    call: Call,
+    name: str,
+    issuer: Annotated[str, "An OIDC issuer's URL, or spiffe://TRUST_DOMAIN."],
+    audiences: Annotated[Sequence[str], Range(1, AUDIENCE_COUNT_MAX)],
+    subject: Annotated[str, "The `sub` claim, with at most one *."],
+    capabilities: Annotated[
+        Sequence[Mapping[str, Any]],
+        Range(1, CAPABILITY_COUNT_MAX),
+        "Each with prefix, actions, regions, assertions. {agent} in a prefix is the agent's name.",
+    ],
+    agent: Annotated[str, "The agents' names, with the subject's *. Default: NAME-* or NAME."] = "",
+    max_agents: Annotated[int, Range(1, AGENT_COUNT_MAX)] = 1_000,
+    keys: Annotated[str, "A JWKS URL, or a file on every node. Default: by discovery."] = "",
+    ca_file: Annotated[str, "A PEM file on every node, for a private certificate authority."] = "",
+    algorithms: Sequence[str] = (),
+) -> RuleInfo:
+    """Trust the JWTs of an OIDC issuer or SPIFFE trust domain on all the organisation's nodes."""
+    workloads = call.node.workloads
+    prefixes = [str(each.get("prefix", "")) for each in capabilities]
+    plain = [{**each, "prefix": ""} for each in capabilities]
+    rights = zip(capabilities_of(plain), prefixes, strict=True)
+    rule = Rule(
+        name=name,
+        issuer=issuer,
+        audiences=tuple(audiences),
+        subject=subject,
+        agent=agent or (f"{name}-*" if "*" in subject else name),
+        capabilities=tuple(replace(each, prefix=prefix) for each, prefix in rights),
+        agent_count_max=max_agents,
+        keys=keys,
+        ca_file=ca_file,
+        algorithms=tuple(dict.fromkeys(algorithms)) or ALGORITHMS,
+        is_removed=False,
+    )
+    require_valid(rule)
+    parent, _ = workloads.rules.require_issuer()
+    narrowed(issuable_of(parent.record), rule.capabilities_of(AGENT_PLACEHOLDER))
+    await workloads.sync()  # another node with the issuer's key may have newer rules
+    with_rule(workloads.rules.all, rule)
+    key_set = workloads.key_set(rule)
+    await key_set.refresh()
+    if not key_set.keys:
+        workloads.forget_keys(rule)
+        raise ConfigError(
+            f"the keys of {issuer} cannot be read: {key_set.failure or 'it has no usable key'}",
+            hint="check the issuer, `keys` and `ca_file`; a relative file is in the node's home",
+        )
+    await workloads.rules.change(lambda rules: with_rule(rules, rule))
+    if count := workloads.enrolment.count(rule):
+        call.warnings.append(f"{count} agents of this rule exist and keep their earlier rights")
+    return _info(call, rule)
+
+
+@operation(read_only=True)
+async def workload_list(call: Call) -> RuleList:
+    """List the organisation's workload rules, after asking its other nodes for newer ones."""
+    workloads, rules = call.node.workloads, call.node.workloads.rules
+    if not call.node.store.is_read_only:
+        await workloads.sync()
+    listed = [each for each in rules.all if not each.is_removed]
+    if workloads.sync_failure and not call.node.issuer_service.is_open:
+        call.warnings.append(f"the rules may be out of date: {workloads.sync_failure}")
+    if listed and not rules.active:
+        call.warnings.append(
+            "no rule is in force, because the key that signed them was revoked or their seed is "
+            "missing; check them, then add or remove one to sign them again"
+        )
+    return {"rules": [_info(call, each) for each in listed]}
+
+
+@operation(destructive=True)
+async def workload_remove(call: Call, name: str) -> RuleInfo:
+    """Stop accepting a rule's JWTs. Its agents and their memories stay."""
+    workloads = call.node.workloads
+    await workloads.sync()
+    found = next((x for x in workloads.rules.all if x.name == name and not x.is_removed), None)
+    if found is None:
+        raise NotFound(f"no workload rule {name[:ECHO_MAX]!r}", hint="see `hive workload list`")
+    info, removed = _info(call, found), replace(found, is_removed=True)
+    await workloads.rules.change(lambda rules: tuple(removed if x == found else x for x in rules))
+    workloads.forget_keys(found)
+    return info
+
+
+def _info(call: Call, rule: Rule) -> RuleInfo:
+    key_set = call.node.workloads.key_set(rule)
+    return {
+        "name": rule.name,
+        "issuer": rule.issuer,
+        "audiences": list(rule.audiences),
+        "subject": rule.subject,
+        "agent": rule.agent,
+        "capabilities": [
+            {
+                "prefix": each.prefix,
+                "actions": list(names_of(each.actions)),
+                "regions": list(each.regions),
+                "assertions": list(each.assertions),
+            }
+            for each in rule.capabilities
+        ],
+        "max_agents": rule.agent_count_max,
+        "keys": rule.keys,
+        "algorithms": list(rule.algorithms),
+        "agents": call.node.workloads.enrolment.count(rule),
+        "key_count": len(key_set.keys),
+        "key_error": key_set.failure,
+    }

@@ -1,0 +1,154 @@
+"""Finds or creates the agent of a verified subject.
+
+The issuer's node creates every agent, also for the other nodes, so its count is the rule's total.
+Only while it is unreachable does a node with `issue_agent` create one itself. A known agent takes
+none of the limits and locks here, so a flood of new subjects does not delay it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+
+import trio
+
+from hive.errors import HiveError, NotPermitted, ResourceError, TransportError
+from hive.node import clocks
+from hive.node.identity.agent_table import DERIVED
+from hive.node.identity.agents import Agents, NewAgent
+from hive.node.issuer.service import IssuerService
+from hive.node.logs import Log
+from hive.node.workloads.messages import WorkloadReply
+from hive.node.workloads.rule_store import RuleStore
+from hive.node.workloads.rules import RULE_COUNT_MAX, Rule
+from hive.protocol.limits.token_bucket import TokenBuckets
+from hive.trust.records import AgentRecord
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import Inception, RecordId
+
+NEW_PER_S: Final = 100
+NEW_BURST_COUNT: Final = 500
+WAITING_COUNT_MAX: Final = 64
+ASK_S: Final = 10
+PAUSE_US: Final = 5 * SECOND_US
+"""How long a full rule, or an unreachable issuer, is remembered instead of asked again."""
+_FULL: Final = "has reached its cap"
+
+
+class WorkloadEnrolment:
+    """The agents of one node's workloads."""
+
+    def __init__(
+        self,
+        rules: RuleStore,
+        agents: Agents,
+        issuer: IssuerService,
+        admit: Callable[[Sequence[bytes]], Awaitable[object]],
+        ask_issuer: Callable[[Rule, str], Awaitable[WorkloadReply]],
+        log: Log,
+    ) -> None:
+        self._rules, self._agents, self._issuer = rules, agents, issuer
+        self._admit, self._ask_issuer, self._log = admit, ask_issuer, log
+        self._rates = TokenBuckets[str](NEW_BURST_COUNT, SECOND_US // NEW_PER_S, RULE_COUNT_MAX)
+        self._creating = trio.Lock()
+        self._setbacks: dict[str, tuple[int, HiveError]] = {}
+        """By rule name: until when to repeat an answer of the issuer."""
+
+    def count(self, rule: Rule) -> int:
+        """The rule's agents that this node knows, including revoked ones."""
+        return self._agents.table.count(rule.origin)
+
+    def require_unrevoked(self, agent: Inception) -> None:
+        """Any revocation counts, also one from a node that signed another of its records."""
+        if self._issuer.trust.is_ever_revoked(self._issuer.org, agent):
+            raise NotPermitted(
+                "this workload's agent was revoked",
+                hint="a revoked subject is never accepted again: give the workload a new subject",
+            )
+
+    async def agent_of(self, rule: Rule, subject: str) -> Inception:
+        """Raises `NotPermitted`, or `ResourceError` if trying again may help."""
+        name = rule.agent_name(subject)
+        assert name is not None
+        for each in self._rules.all:  # under another rule, the subject had another name
+            if each.issuer == rule.issuer and (other := each.agent_name(subject)):
+                self.require_unrevoked(self._rules.inception_of(other))
+        agent = self._rules.inception_of(name)
+        if self._agents.record_of(agent) is None:
+            await self._create_once(rule, subject, name, agent)
+        await self._add_row(agent, name, rule.origin + subject)
+        return agent
+
+    async def record_of(self, rule: Rule, subject: str) -> RecordId:
+        """`agent_of` for another node of the organisation."""
+        record = self._agents.record_of(await self.agent_of(rule, subject))
+        assert record is not None
+        return record
+
+    async def _add_row(self, agent: Inception, name: str, origin: str) -> None:
+        """For a record that another node signed, or that came with replicated memories."""
+        row, record = self._agents.table.get(name), self._agents.record_of(agent)
+        signed = self._issuer.trust.signed(record) if record else None
+        if signed and isinstance(signed.record, AgentRecord) and row is None:
+            await self._agents.table.add([(signed.record, DERIVED, origin)])
+
+    async def _create_once(self, rule: Rule, subject: str, name: str, agent: Inception) -> None:
+        is_crowded = self._creating.statistics().tasks_waiting >= WAITING_COUNT_MAX
+        if is_crowded or not self._rates.take(rule.name, clocks.read().monotonic_us):
+            message = f"too many new subjects at once under rule {rule.name}"
+            raise ResourceError(message, hint="retry in a few seconds")
+        async with self._creating:
+            if self._agents.record_of(agent) is not None:
+                return
+            if self._agents.find(name):
+                hint = "the operator can give the rule other agent names"
+                raise NotPermitted(f"another agent is already named {name}", hint=hint)
+            if self._issuer.is_open or not await self._fetch(rule, subject, agent):
+                await self._create(rule, subject, name)
+
+    async def _create(self, rule: Rule, subject: str, name: str) -> None:
+        if self.count(rule) >= rule.agent_count_max:
+            raise NotPermitted(
+                f"rule {rule.name} {_FULL} of {rule.agent_count_max} agents",
+                hint="the operator can remove the rule and add it with a higher --max-agents",
+            )
+        origin = rule.origin + subject
+        new = NewAgent(name, rule.capabilities_of(name), origin=origin, is_shared=True)
+        await self._agents.create([new])
+        self._log.write("info", "workload_enrolled", rule=rule.name, agent=name)
+
+    async def _fetch(self, rule: Rule, subject: str, agent: Inception) -> bool:
+        """Gets the agent from the issuer. False if this node must create it instead."""
+        until_us, error = self._setbacks.get(rule.name, (0, None))
+        if error is None or until_us < clocks.read().monotonic_us:
+            error = await self._ask(rule, subject, agent)
+            if isinstance(error, ResourceError) or _FULL in str(error):
+                assert error is not None
+                self._setbacks[rule.name] = clocks.read().monotonic_us + PAUSE_US, error
+        if isinstance(error, _IssuerUnreachable) and self._issuer.deputy():
+            return False
+        if error:
+            raise type(error)(str(error), hint=error.hint)
+        return True
+
+    async def _ask(self, rule: Rule, subject: str, agent: Inception) -> HiveError | None:
+        try:
+            with trio.fail_after(ASK_S):
+                reply = await self._ask_issuer(rule, subject)
+        except (TransportError, trio.TooSlowError) as error:
+            self._log.write(
+                "warning", "workload_issuer_unreachable", reason=str(error) or "timeout"
+            )
+            return _IssuerUnreachable(
+                "this subject is new here, and no node with the issuer's key is reachable",
+                hint="retry; a node that was invited with `issue_agent` needs no issuer for this",
+            )
+        await self._admit(reply.records)
+        if self._agents.record_of(agent) is not None:
+            return None
+        kind = ResourceError if reply.may_retry or not reply.refusal else NotPermitted
+        return kind(reply.refusal or "the issuer sent no valid record", hint=reply.hint or "retry")
+
+
+class _IssuerUnreachable(ResourceError):
+    """Sent to clients as a `ResourceError`."""

@@ -1,0 +1,154 @@
+"""This node's copy of its organisation's workload rules, and the seed of their agents' keys.
+
+Every node derives the same key for the same agent name. A workload is therefore one identity on all
+of them: it can forget on one node what it wrote on another, and one revocation ends it everywhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import cached_property
+from typing import Final
+
+import trio
+
+from hive.custody.derived import SHARED_SEED
+from hive.custody.file import FileKeyring, StoredKey
+from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
+from hive.node import clocks, signing
+from hive.node.issuer.service import IssuerService
+from hive.node.signers import Signers
+from hive.node.workloads.messages import RuleSet
+from hive.node.workloads.rules import Rule
+from hive.protocol.ports import PutMeta, noted
+from hive.store.lmdb.store import LmdbStore
+from hive.trust.envelope import Signed
+from hive.trust.issuing import identity_of
+from hive.trust.keys import SEED_BYTES, SIGNATURE_BYTES, verify
+from hive.trust.records import AgentRecord, IssuerRecord
+from hive.trust.revocation import ROTATED
+from hive.wire.ids import Inception, RecordId, digest
+
+RULES_META: Final = "workload-rules"
+
+Rules = tuple[Rule, ...]
+
+
+class RuleStore:
+    """Only a node with the issuer's key changes the rules; the others adopt what it signed."""
+
+    def __init__(
+        self, store: LmdbStore, keyring: FileKeyring, signers: Signers, issuer: IssuerService
+    ) -> None:
+        self._store, self._keyring, self._signers, self._issuer = store, keyring, signers, issuer
+        self._changing = trio.Lock()
+
+    @cached_property
+    def signed(self) -> RuleSet | None:
+        return noted(self._store, RULES_META, RuleSet.from_body_untrusted)
+
+    @property
+    def seed(self) -> bytes:
+        """Empty if this node has none."""
+        return next(iter(self._signers.derived.shared), b"")
+
+    @property
+    def all(self) -> Rules:
+        """Including removed rules."""
+        return self.signed.rules if self.signed else ()
+
+    @cached_property
+    def _by_id(self) -> dict[str, Rule]:
+        return {each.id: each for each in self.all if not each.is_removed}
+
+    @property
+    def active(self) -> dict[str, Rule]:
+        """By id. No rule is active without the seed, or once the key that signed it is revoked."""
+        is_usable = self.signed and self.seed and self._ended(self.signed) in (None, ROTATED)
+        return self._by_id if is_usable else {}
+
+    @property
+    def version(self) -> int:
+        """0 if any valid set should replace this node's."""
+        return (
+            self.signed.version if self.signed and self.seed and not self._ended(self.signed) else 0
+        )
+
+    def inception_of(self, agent_name: str) -> Inception:
+        """The identity that a workload's agent has, or will have, on every node."""
+        derived = self._signers.derived
+        key, following = (derived.new(agent_name, at, is_shared=True).public for at in (0, 1))
+        return identity_of(AgentRecord, self._issuer.org, key, following.digest)
+
+    def require_issuer(self) -> tuple[Signed[IssuerRecord], StoredKey]:
+        if (found := self._issuer.issuer()) is None:
+            raise self._issuer.closed or NotPermitted(
+                "this node holds no valid issuer key",
+                hint="run this on the node that holds your organisation's issuer key",
+            )
+        return found
+
+    async def change(self, edit: Callable[[Rules], Rules]) -> None:
+        """Signs and stores the edited rules; raises `NotPermitted` without the issuer's key."""
+        async with self._changing:
+            (issuer, key), rules, before = self.require_issuer(), edit(self.all), self.signed
+            seed = self.seed or clocks.entropy(SEED_BYTES)
+            if before and before.seed_digest != _digest_of(seed):
+                hint = "recover it from a key backup, or start another node that has it"
+                raise StateError(f"the key {SHARED_SEED} is missing on this node", hint=hint)
+            version = max(signing.now_ms(), before.version + 1 if before else 0)
+            made = RuleSet(version, _digest_of(seed), rules, issuer.id, bytes(SIGNATURE_BYTES))
+            try:
+                made.to_body()
+            except MalformedFrame as error:
+                raise ConfigError(
+                    f"the rules are too large: {error}", hint="shorten them"
+                ) from None
+            signature = await signing.run(key.sign, RuleSet.LABEL, made.subject())
+            await self._save(replace(made, signature=signature), seed)
+
+    async def sign_again_after_rotation(self) -> None:
+        """Nodes adopt no rules from a key that was rotated away."""
+        if self.signed and self._ended(self.signed) == ROTATED and self._issuer.is_open:
+            await self.change(lambda rules: rules)
+
+    async def adopt(self, untrusted: RuleSet, seed: bytes) -> None:
+        """Keeps a newer set from this organisation's issuer; raises `NotPermitted` for another."""
+        chain = self._issuer.trust.chain_of(RecordId(untrusted.issuer_record))
+        if not (
+            chain
+            and (chain.kind, chain.org) == (IssuerRecord.LABEL, self._issuer.org)
+            and not self._ended(untrusted)
+            and verify(chain.key, RuleSet.LABEL, untrusted.subject(), untrusted.signature)
+            and _digest_of(seed) == untrusted.seed_digest
+        ):
+            raise NotPermitted("the workload rules are not signed by this organisation's issuer")
+        async with self._changing:
+            if self.seed not in (b"", seed):
+                raise NotPermitted(
+                    f"the issuer has another {SHARED_SEED} than this node",
+                    hint="recover the issuer's keys from a backup made after its first rule",
+                )
+            if untrusted.version > self.version:
+                await self._save(untrusted, seed)
+
+    def _ended(self, rules: RuleSet) -> str | None:
+        """Why the issuer key that signed them was revoked, if it was."""
+        trust = self._issuer.trust
+        chain = trust.chain_of(RecordId(rules.issuer_record))
+        ended = trust.ended_by(chain) if chain else None
+        return ended.reason if ended else None
+
+    async def _save(self, rules: RuleSet, seed: bytes) -> None:
+        if not self.seed:
+            self._keyring.create(SHARED_SEED, seed, seed)
+            self._signers.refresh()
+        with trio.CancelScope(shield=True):
+            await trio.to_thread.run_sync(self._store.apply, [PutMeta(RULES_META, rules.to_body())])
+        self.signed = rules
+        vars(self).pop("_by_id", None)
+
+
+def _digest_of(seed: bytes) -> bytes:
+    return digest("hive/workload-seed", seed)

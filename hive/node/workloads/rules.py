@@ -1,0 +1,192 @@
+"""A rule says whose JWTs an organisation accepts, and which agent each subject becomes.
+
+An agent's key is derived from its name, so the mapping from subjects to names must be one-to-one
+for ever. Two rules therefore never share a name prefix, and a removed rule keeps its prefix.
+"""
+
+from __future__ import annotations
+
+import base64
+import ipaddress
+import re
+from dataclasses import dataclass, replace
+from typing import Annotated, Final
+from urllib.parse import urlsplit
+
+from hive.errors import ConfigError, StateError
+from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
+from hive.trust.capability import CAPABILITY_COUNT_MAX, Capability
+from hive.wire.codec import Array, Flag, Integer, Text, encode
+from hive.wire.ids import digest
+from hive.wire.schema import Many, Part, part
+
+ALGORITHMS: Final = (
+    *("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
+    *("ES256", "ES384", "ES512", "EdDSA"),
+)
+"""Asymmetric only: with a shared secret, whoever can verify a token can also make one."""
+SPIFFE: Final = "spiffe://"
+AGENT_PLACEHOLDER: Final = "{agent}"
+RULE_COUNT_MAX: Final = 128
+"""Including removed rules."""
+AUDIENCE_COUNT_MAX: Final = 16
+AGENT_COUNT_MAX: Final = 1_000_000
+TEXT_BYTES_MAX: Final = 512
+NAME_LENGTH_MAX: Final = 57
+
+_RULE_NAME: Final = re.compile(r"[a-z0-9][a-z0-9_-]{0,30}")
+_AGENT: Final = re.compile(r"[a-z0-9][a-z0-9_-]{0,31}\*|[a-z0-9]([a-z0-9_-]{0,55}[a-z0-9])?")
+_PLAIN: Final = re.compile(r"[a-z0-9]+([_-][a-z0-9]+)*")
+_TRUST_DOMAIN: Final = re.compile(SPIFFE + r"[a-z0-9._-]+")
+_HASH_LENGTH: Final = 20
+
+_Text = Annotated[str, Text(TEXT_BYTES_MAX)]
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class Rule(Part):
+    """`subject` has at most one `*`; if so, `agent` ends in a `*` that stands for the same text.
+
+    `issuer` is an OIDC issuer or `spiffe://DOMAIN`. `keys` is a JWKS file or URL; if it is empty,
+    the issuer's discovery document names the URL.
+    """
+
+    name: _Text
+    issuer: _Text
+    audiences: Annotated[tuple[str, ...], Array(Text(TEXT_BYTES_MAX), AUDIENCE_COUNT_MAX)]
+    subject: _Text
+    agent: _Text
+    capabilities: Annotated[tuple[Capability, ...], Many(CAPABILITY_COUNT_MAX)]
+    agent_count_max: Annotated[int, Integer(1, AGENT_COUNT_MAX)]
+    keys: _Text
+    ca_file: _Text
+    algorithms: Annotated[tuple[str, ...], Array(Text(16), len(ALGORITHMS))]
+    is_removed: Annotated[bool, Flag()]
+
+    @property
+    def id(self) -> str:
+        return digest("hive/workload-rule", encode(self.to_plain())).hex()[:32]
+
+    @property
+    def is_spiffe(self) -> bool:
+        return self.issuer.startswith(SPIFFE)
+
+    @property
+    def origin(self) -> str:
+        """How the origins of its agents start, in the agent table."""
+        return f"workload {self.name}: "
+
+    def trusts(self, issuer: object, subject: str) -> bool:
+        """A JWT-SVID need not name an issuer: its subject names the trust domain."""
+        return subject.startswith(self.issuer + "/") if self.is_spiffe else issuer == self.issuer
+
+    def agent_name(self, subject: str) -> str | None:
+        """None if the subject does not match."""
+        before, star, after = self.subject.partition("*")
+        if not star:
+            return self.agent if subject == self.subject else None
+        is_long_enough = len(subject) > len(before) + len(after)
+        if not (is_long_enough and subject.startswith(before) and subject.endswith(after)):
+            return None
+        prefix, text = (
+            self.agent.removesuffix("*"),
+            subject[len(before) : len(subject) - len(after)],
+        )
+        if _PLAIN.fullmatch(text) and len(prefix + text) <= NAME_LENGTH_MAX:
+            return prefix + text
+        # Plain text has no "--", so it cannot imitate a hashed name.
+        hashed = base64.b32encode(digest("hive/workload-subject", text.encode())).decode().lower()
+        readable = prefix + re.sub("[^a-z0-9]+", "-", text.lower()).strip("-")
+        return f"{readable[: NAME_LENGTH_MAX - _HASH_LENGTH - 2]}--{hashed[:_HASH_LENGTH]}"
+
+    def capabilities_of(self, agent_name: str) -> tuple[Capability, ...]:
+        return tuple(
+            replace(each, prefix=each.prefix.replace(AGENT_PLACEHOLDER, agent_name))
+            for each in self.capabilities
+        )
+
+
+def is_protected_url(url: str, *, allow_loopback: bool = True) -> bool:
+    """HTTPS, or plain HTTP to this machine."""
+    try:
+        parts = urlsplit(url)
+        if not parts.hostname or parts.username is not None or parts.port == 0:
+            return False
+        if parts.scheme != "http" or not allow_loopback:
+            return parts.scheme == "https"
+        return parts.hostname == "localhost" or ipaddress.ip_address(parts.hostname).is_loopback
+    except ValueError:
+        return False
+
+
+def require_valid(rule: Rule) -> None:
+    """Raises `ConfigError`."""
+    for text in (rule.name, rule.issuer, rule.subject, rule.keys, rule.ca_file, *rule.audiences):
+        if not text.isprintable() or len(text.encode()) > TEXT_BYTES_MAX:
+            hint = f"use up to {TEXT_BYTES_MAX} bytes of printable text"
+            raise ConfigError(f"invalid value {text[:80]!r} in the rule", hint=hint)
+    if not _RULE_NAME.fullmatch(rule.name):
+        hint = "use up to 31 lower-case letters, digits, - and _"
+        raise ConfigError(f"invalid rule name {rule.name!r}", hint=hint)
+    _require_valid_source(rule)
+    if not (rule.audiences and all(rule.audiences)):
+        hint = "give the `aud` value that tokens for hive carry"
+        raise ConfigError("a rule needs an audience", hint=hint)
+    if not rule.algorithms or not set(rule.algorithms) <= set(ALGORITHMS):
+        raise ConfigError("unsupported algorithm", hint=f"use {', '.join(ALGORITHMS)}")
+    if not rule.subject or rule.subject.count("*") > 1:
+        hint = "give one subject, or a pattern with one *"
+        raise ConfigError(f"invalid subject {rule.subject!r}", hint=hint)
+    if not _AGENT.fullmatch(rule.agent) or ("*" in rule.agent) != ("*" in rule.subject):
+        raise ConfigError(
+            f"invalid agent name {rule.agent[:80]!r}",
+            hint="for a subject with a *, give up to 32 characters and a *, such as ci-*; "
+            "for a single subject, give a name",
+        )
+    if not rule.capabilities:
+        hint = f"give its agents rights, such as --allow acme/{AGENT_PLACEHOLDER}=remember,recall"
+        raise ConfigError("a rule needs a capability", hint=hint)
+    for each in rule.capabilities_of("a" * NAME_LENGTH_MAX):
+        if not is_namespace(each.prefix):
+            raise ConfigError(f"{each.prefix[:80]!r} is not a valid namespace", hint=GRAMMAR_HINT)
+
+
+def _require_valid_source(rule: Rule) -> None:
+    if rule.is_spiffe:
+        if not (_TRUST_DOMAIN.fullmatch(rule.issuer) and rule.keys):
+            hint = "give spiffe://DOMAIN without a path, and its bundle's file or URL in `keys`"
+            raise ConfigError(f"invalid trust domain {rule.issuer!r}, or no keys", hint=hint)
+        if not rule.subject.startswith(rule.issuer + "/"):
+            hint = f"start it with {rule.issuer}/"
+            raise ConfigError("the subject is outside the trust domain", hint=hint)
+    source = rule.keys or rule.issuer
+    if not rule.issuer or (("://" in source or not rule.keys) and not is_protected_url(source)):
+        raise ConfigError(
+            f"keys cannot be fetched safely from {source!r}",
+            hint="give an issuer with an https URL, or a JWKS file in `keys`",
+        )
+
+
+def with_rule(rules: tuple[Rule, ...], new: Rule) -> tuple[Rule, ...]:
+    """The rules after adding one. It replaces a removed rule that had the same mapping."""
+    mapping = new.issuer, new.subject, new.agent
+    kept = [x for x in rules if not (x.is_removed and (x.issuer, x.subject, x.agent) == mapping)]
+    for each in kept:
+        if each.name == new.name and not each.is_removed:
+            hint = f"choose another name, or run `hive workload remove {new.name}` first"
+            raise StateError(f"rule {new.name} already exists", hint=hint)
+        if _covers(each.agent, new.agent) or _covers(new.agent, each.agent):
+            raise ConfigError(
+                f"the agent names {new.agent} overlap with {each.agent} of the "
+                f"{'removed ' * each.is_removed}rule {each.name}",
+                hint="choose other agent names, so that no subject can take over another's agent",
+            )
+    if len(kept) >= RULE_COUNT_MAX:
+        hint = "remove a rule, and add it again with the same issuer, subject and agent names"
+        raise StateError(f"the limit is {RULE_COUNT_MAX} rules, including removed ones", hint=hint)
+    return *kept, new
+
+
+def _covers(pattern: str, other: str) -> bool:
+    return other.startswith(pattern[:-1]) if pattern.endswith("*") else other == pattern

@@ -1,0 +1,51 @@
+"""Protected-resource metadata (RFC 9728), from which an OAuth client learns where to sign in."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from fastapi import APIRouter, Request
+from starlette.datastructures import Headers
+from starlette.types import Scope
+
+from hive.api.service import Api
+from hive.errors import NotFound
+
+METADATA_PATH: Final = "/.well-known/oauth-protected-resource"
+
+
+def router(api: Api) -> APIRouter:
+    """The metadata of `/mcp` and of the whole API."""
+    routes, workloads = APIRouter(), api.node.workloads
+
+    @routes.get(METADATA_PATH)
+    @routes.get(METADATA_PATH + "/mcp")
+    async def metadata(request: Request) -> dict[str, Any]:
+        if not workloads.oidc_issuers:
+            await workloads.sync_if_due()
+        if not workloads.oidc_issuers:
+            hint = "use a token from `hive token create`, or see `hive workload add`"
+            raise NotFound("this node trusts no OIDC issuer", hint=hint)
+        return {
+            "resource": _origin(api, request.scope) + request.scope["path"][len(METADATA_PATH) :],
+            "authorization_servers": workloads.oidc_issuers,
+            "bearer_methods_supported": ["header"],
+            "resource_name": "hive",
+        }
+
+    return routes
+
+
+def challenge(api: Api, scope: Scope) -> dict[str, str] | None:
+    """The headers of a 401 response that points to the metadata, if there is any."""
+    if not api.node.workloads.oidc_issuers:
+        return None
+    resource = "/mcp" if scope["path"].rstrip("/") == "/mcp" else ""
+    url = _origin(api, scope) + METADATA_PATH + resource
+    return {"WWW-Authenticate": f'Bearer realm="hive", resource_metadata="{url}"'}
+
+
+def _origin(api: Api, scope: Scope) -> str:
+    """The guard has checked that the Host header is one of this node's names."""
+    scheme = "https" if api.node.settings.http_behind_proxy else scope["scheme"]
+    return f"{scheme}://{Headers(scope=scope)['host'].lower()}"

@@ -1,0 +1,104 @@
+"""One JWT on several nodes of an organisation, as real processes and in this one."""
+
+from dataclasses import replace
+
+import pytest
+from node_operator import ask, founded
+from node_world import address, eventually, federation, found, run
+from oidc_issuer import running_issuer
+
+from hive import HiveError, NotPermitted, ResourceError, connect
+from hive.errors import TransportError
+from hive.node import config
+from hive.node.home import Home
+from hive.node.issuer.client import exchange
+from hive.node.workloads import exchange as workload_exchange
+from hive.node.workloads.messages import WorkloadRequest
+
+
+def with_http(home):
+    config.write(home.config_file, replace(home.settings(), http=address()))
+    return f"http://{home.settings().http}"
+
+
+def patiently(call):
+    """Repeats a call until the node has what it needs from its peers."""
+
+    def attempt():
+        try:
+            return call()
+        except HiveError:
+            return None
+
+    return eventually(attempt, "the call succeeds")
+
+
+@pytest.mark.slow
+def test_one_jwt_survives_the_loss_of_the_issuer(start, tmp_path):
+    homes = {"first": founded(tmp_path, "first")}
+    urls = {"first": with_http(homes["first"])}
+    first = start(homes["first"], http=True)
+    for name, rights in (("plain", ()), ("deputy", ("--allow", "acme=all"))):
+        invite = ask(homes["first"], "invite", name, *rights)["invite"]
+        ask(homes.setdefault(name, Home(tmp_path / name)), "join", invite, "--listen", address())
+        urls[name] = with_http(homes[name])
+        start(homes[name], http=True)
+    with running_issuer() as issuer:
+
+        def on(node, subject, verb="destination", **arguments):
+            with connect(urls[node], token=issuer.token(subject)) as client:
+                return client.call(verb, **arguments)
+
+        with first.client() as operator:
+            operator.workload_add(**issuer.rule("ci", "acme", max_agents=2))
+            author = patiently(lambda: on("plain", "job:a"))["author"]
+            patiently(lambda: on("deputy", "job:revoked"))
+            with pytest.raises(NotPermitted, match="cap of 2"):
+                on("first", "job:third")
+            assert operator.workload_list()["rules"][0]["agents"] == 2
+            operator.revoke(name="ci-revoked")
+        for node in ("plain", "deputy"):
+            with connect(homes[node].path) as operator:
+                eventually(lambda: operator.status()["federation"]["revocations"], "it is known")
+        tokens = dict.fromkeys((urls["first"], urls["plain"]), issuer.token("job:a"))
+        with connect(tokens) as client:
+            id = patiently(lambda: client.remember("written before the failover"))["id"]
+            patiently(lambda: on("plain", "job:a", "get", id=id))
+            first.kill()
+            assert client.recall("failover")["hits"][0]["author"] == author
+            assert client.forget([id])["forgets"]  # `forget_own`: it is the same identity
+        for node in ("plain", "deputy"):
+            with pytest.raises(NotPermitted, match="revoked"):
+                on(node, "job:revoked")
+        with pytest.raises(ResourceError, match="no node with the issuer's key"):
+            on("plain", "job:new")
+        assert on("deputy", "job:new", "remember", text="without the issuer")["sequence"] == 1
+
+
+def test_rules_and_their_seed_stay_within_the_organisation(tmp_path, monkeypatch):
+    monkeypatch.setattr(workload_exchange, "DEADLINE_S", 60)
+    realm = found(tmp_path, ("acme", "bell"))
+    homes = realm.member("acme"), realm.member("bell")
+
+    async def main(issuer):
+        async with federation(*homes) as (acme, bell):
+            await acme.call("workload_add", **issuer.rule("ci", "acme"))
+            own, foreign = acme.node.workloads.rules, bell.node.workloads.rules
+            where = "{}:{}".format(*acme.node.tls_address)
+            with pytest.raises(TransportError, match="closed"):
+                await bell.node.workloads.exchange._ask(where)
+            unsigned = WorkloadRequest(acme.node.own.record, b"k" * 32, 0, "", "", bytes(64))
+            with pytest.raises(TransportError, match="closed"):
+                await exchange(where, unsigned.to_body())
+            altered = replace(own.signed, version=own.signed.version + 1)
+            for store, rules, seed in [
+                (foreign, own.signed, own.seed),
+                (own, altered, own.seed),
+                (own, own.signed, bytes(32)),
+            ]:
+                with pytest.raises(NotPermitted, match="not signed"):
+                    await store.adopt(rules, seed)
+            assert (foreign.signed, foreign.seed) == (None, b"")
+
+    with running_issuer() as issuer:
+        run(main, issuer)
