@@ -4,8 +4,8 @@
 unsigned deltas. The client checks and signs them, and `signing_commit` passes them to ingress.
 The node keeps nothing in between, so a client that never commits holds no lock.
 
-Some checks, such as `forget_any`, are made by operations and not by ingress. A commit therefore
-needs a ticket, which proves that this node prepared exactly these deltas for this agent.
+Operations check more than ingress does, such as whether the agent may read what it cites. A commit
+therefore needs a ticket, which proves that this node prepared exactly these deltas for this agent.
 """
 
 from __future__ import annotations

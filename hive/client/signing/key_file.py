@@ -85,7 +85,7 @@ class AgentKey:
         (version,) = self._database.execute("PRAGMA user_version").fetchone()
         if version != FORMAT:
             raise sqlite3.DatabaseError("it is not a key file of this version of hive")
-        seeds = self._database.execute("SELECT seed, next_seed FROM keys").fetchone() or (None,)
+        seeds = self._database.execute("SELECT seed, next_seed FROM keys").fetchone() or (b"",)
         if not all(isinstance(seed, bytes) and len(seed) == SEED_BYTES for seed in seeds):
             raise sqlite3.DatabaseError("its key is damaged")
         return [Ed25519Key(seed) for seed in seeds]

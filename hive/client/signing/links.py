@@ -43,7 +43,8 @@ class SigningLink:
         if not self._signer.is_needed(verb):
             return self._link.call(verb, arguments)
         with self._lock:
-            steps, answer = self._signer.steps(verb, arguments), None
+            steps = self._signer.steps(verb, arguments)
+            answer: Json | HiveError | None = None
             while isinstance(step := _resume(steps, answer), tuple):
                 try:
                     answer = self._link.call(*step)
@@ -67,7 +68,8 @@ class AsyncSigningLink:
         if not self._signer.is_needed(verb):
             return await self._link.call(verb, arguments)
         async with self._lock:
-            steps, answer = self._signer.steps(verb, arguments), None
+            steps = self._signer.steps(verb, arguments)
+            answer: Json | HiveError | None = None
             while isinstance(step := await anyio.to_thread.run_sync(_resume, steps, answer), tuple):
                 try:
                     answer = await self._link.call(*step)
