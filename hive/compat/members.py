@@ -63,6 +63,8 @@ def apply(module: ModuleType, member: str, target: str) -> None:
     owner: Any = reduce(getattr, parents, module)
     if keyword:
         function = vars(owner).get(name) or getattr(owner, name)
+        if isinstance(function, Renamed):  # wrap only the old name of a renamed method
+            function = getattr(owner, name)
         setattr(owner, name, _accepting(function, keyword, target))
     else:
         setattr(owner, name, Replaced(target) if ":" in target else Renamed(target))

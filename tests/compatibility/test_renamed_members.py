@@ -42,6 +42,8 @@ def test_old_method_works_on_the_instance_and_on_the_class(module):
     members.apply(module, "Box.swell", "grow")
     box = module.Box(1)
     assert box.swell(2) == module.Box.swell(box, 2) == 3
+    members.apply(module, "Box.swell(step)", "by")
+    assert box.swell(step=2) == 3
 
 
 def test_removed_member_is_served_from_another_module(module):
