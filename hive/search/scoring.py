@@ -50,6 +50,9 @@ FULL_LENGTH: Final = 40
 TRAILER_TERMS: Final = 3
 
 _BITS: Final = np.array([*(1 << bit for bit in range(MASK_BITS)), 0], dtype=np.int64)
+_POSITION_BITS: Final = 31
+_AMOUNT_BITS: Final = 21
+"""Holds the largest term frequency: 255 occurrences in a row of no length are 1,020,001."""
 _ONE: Final = np.int16(1)
 _NOTHING: Final = np.zeros(0, dtype=np.int64)
 
@@ -230,10 +233,11 @@ class Corpus:
         common_min = max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
         is_common = np.array([each > common_min for each in containing], np.bool_).take(numbers)
         if with_context and self.has_context and len(rare := (~is_common).nonzero()[0]):
-            columns = np.array(groups[0])
-            groups = [self._spread(*columns.take(rare, axis=1))]
+            groups = [
+                self._spread(numbers.take(rare), positions.take(rare), frequencies.take(rare))
+            ]
             if len(rare) < len(numbers):
-                groups.append(tuple(columns.compress(is_common, axis=1)))
+                groups.append((numbers[is_common], positions[is_common], frequencies[is_common]))
         shifted = np.array([weight << 12 for weight in weights], dtype=np.int64)
         for numbers, positions, frequencies in groups:
             # weight * frequency // (frequency + K1), with a dividend that `_quotients` accepts
@@ -374,14 +378,19 @@ class Corpus:
         shares = frequencies * self._config.context_percent // 100
         later, earlier = self._next.take(positions), self._previous.take(positions)
         reached = positions, later, earlier, self._next.take(later), self._previous.take(earlier)
-        keys = (np.array(reached) | numbers << 32).ravel()
         half = shares >> 1
-        amounts = np.concatenate((frequencies, shares, shares * 2 // 3, half, half))
-        order = keys.argsort()
-        keys = keys.take(order)
-        starts = run_bounds(keys)[:-1]
+        # Term, position and amount share one integer, because `sort` is much faster than `argsort`.
+        packed = np.array(reached)
+        packed |= numbers << _POSITION_BITS
+        packed <<= _AMOUNT_BITS
+        packed |= np.array((frequencies, shares, shares * 2 // 3, half, half))
+        packed = packed.ravel()
+        packed.sort()
+        starts = run_bounds(keys := packed >> _AMOUNT_BITS)[:-1]
+        packed &= (1 << _AMOUNT_BITS) - 1
         keys = keys.take(starts)
-        return keys >> 32, keys & 0xFFFFFFFF, np.add.reduceat(amounts.take(order), starts)
+        positions = keys & (1 << _POSITION_BITS) - 1
+        return keys >> _POSITION_BITS, positions, np.add.reduceat(packed, starts)
 
 
 def _quotients(dividends: Integers, divisors: Integers) -> Integers:

@@ -8,7 +8,7 @@ import pytest
 from hive.errors import ConfigError, StateError
 from simulations.benchmarks.federation import replication
 from simulations.benchmarks.federation.replication import Cost, ReplicationReport
-from simulations.benchmarks.single_node import startup
+from simulations.benchmarks.single_node import compare, startup
 
 
 @pytest.mark.slow
@@ -35,3 +35,22 @@ def test_a_folder_without_hypercore_is_refused(tmp_path):
 def test_a_baseline_that_recalls_nothing_gets_no_figure():
     with pytest.raises(StateError, match="true did not recall"):
         startup.measure(1, baseline=Path(shutil.which("true")))
+
+
+@pytest.mark.slow
+def test_compare_measures_every_row_and_checks_only_what_it_could_compare():
+    report = compare.measure(memories_count=20, call_count=5, client_count=2, round_count=1)
+    assert all(row.figures["hive"] > 0 for row in report.rows)
+    assert [row.name for row in report.rows if row.is_met is not None] == ["HTTP calls per CPU s"]
+    assert report.text().count("not checked") == len(report.rows) - 1
+    assert report.as_dict()["goal_met"]
+
+
+@pytest.mark.parametrize(("is_required", "is_met"), [(True, False), (False, True)])
+def test_only_a_missed_requirement_fails_the_comparison(is_required, is_met):
+    row = compare.Row(
+        "recall", {"hive": 8.0, "baseline": 10.0}, "baseline", "<=", 0.75, is_required
+    )
+    assert compare.CompareReport([row]).goal_met is is_met
+    assert row.text().split()[1:5] == ["8.00", "10.00", "-", "0.80"]
+    assert row.text().endswith("missed")

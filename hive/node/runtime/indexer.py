@@ -9,7 +9,6 @@ from __future__ import annotations
 import sys
 import threading
 from collections.abc import Callable, Sequence
-from contextlib import nullcontext
 from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Final, TypeVar
@@ -77,7 +76,7 @@ class Indexer(StoreFollower):
         super().__init__(reader, is_local=is_local)
         self.memories = MemoryCache()
         self._reranker = reranker
-        self._turn = trio.Lock()
+        self._turn = trio.CapacityLimiter(1)
         """The embedded index runs one query at a time. More threads would only fight for the GIL,
         with each other and with the event loop."""
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
@@ -362,11 +361,12 @@ class Indexer(StoreFollower):
         try:
             while not self.is_open or last - self.row > FEED_ROWS:
                 await self._step(self._add)
-            async with self._turn if self.is_local and not self._reranker else nullcontext():
-                if self.row >= last:
-                    return await trio.to_thread.run_sync(read, self.projection)
+            limiter = self._turn if self.is_local and not self._reranker else None
+            if self.row < last:
                 async with self._lock:  # a short backlog shares the query's thread switch
-                    return await trio.to_thread.run_sync(feed_and_read)
+                    if self.row < last:
+                        return await trio.to_thread.run_sync(feed_and_read, limiter=limiter)
+            return await trio.to_thread.run_sync(read, self.projection, limiter=limiter)
         except OSError as error:
             raise _unwritable(error) from error
 

@@ -27,9 +27,10 @@ from hive.search.embedders.static import StaticEmbedder
 
 from ..fixtures.homes import running
 from ..fixtures.program import cpu_s, resident_bytes
-from .recall import P95_GOAL_MS, Latency, memories
+from .recall import Latency, memories
 
 CHROMADB_PYTHON: Final = "HIVE_BENCH_CHROMADB_PYTHON"
+P95_GOAL_MS: Final = 10.0
 RATIO_GOAL: Final = 1.5
 RESIDENT_GOAL_BYTES: Final = 350 * 10**6
 BATCH_COUNT: Final = 1_000

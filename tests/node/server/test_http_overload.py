@@ -65,13 +65,13 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
 
 
 def test_idle_connections_of_agents_leave_room_for_a_new_client(tmp_path, monkeypatch):
-    monkeypatch.setattr(listener, "CONNECTION_COUNT_MAX", 4)
+    monkeypatch.setattr(listener, "CONNECTION_COUNT_MAX", 16)
     monkeypatch.setattr(listener, "IDLE_S", 600)
     with serving(tmp_path) as served, ExitStack() as stack:
-        for number in range(8):
+        for number in range(20):
             connection = stack.enter_context(served.raw(served.head("destination", 0)))
             assert status_on(connection) == 200
-            if number >= 3:
+            if number >= 12:
                 assert connection.recv(1) == b""
 
 
