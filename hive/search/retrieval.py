@@ -183,7 +183,8 @@ class Retrieval:
             for seed in seeds
         ]
         self.followed = [term | odd for each in names for term in each for odd in (0, 1)]
-        rows = corpus.rows_with(self.followed[::2], count_min=2)
+        if not (rows := corpus.rows_with(self.followed[::2], count_min=2)):
+            return
         rows = {
             name: each
             for name, each in rows.items()
@@ -281,7 +282,7 @@ class Retrieval:
         copies = self._copies(prints) if self._query.folds else {}
         columns = (corpus.orgs, corpus.stamps, corpus.stated, self._words.masks, self._is_ended)
         flags = (self._is_subject, self._is_dated)
-        rows = zip(*(each[positions].tolist() for each in (*columns, *flags)), strict=True)
+        rows = zip(*(each.take(positions).tolist() for each in (*columns, *flags)), strict=True)
         is_upcoming = (corpus.valid_from[positions] > question.at_ms).tolist()
         found = []
         for n, (org, hlc, stated, mask, is_ended, is_subject, is_dated) in enumerate(rows):

@@ -175,7 +175,7 @@ class Corpus:
         self, positions: list[int], vector: NDArray[np.int8] | None
     ) -> tuple[list[bytes], list[bytes], list[int]]:
         """The rows' ids, their word terms as bytes, and their similarities to the vector."""
-        rows = [self.locate(position) for position in positions]
+        rows = list(map(self.locate, positions))
         ids = [part.columns.delta_id(slot) for part, slot in rows]
         words = [part.columns.word_terms(slot) for part, slot in rows]
         if vector is None or not rows:

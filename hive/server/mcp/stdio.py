@@ -14,6 +14,7 @@ import json
 import os
 import re
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any, Final, Self
 
 import trio
@@ -158,11 +159,17 @@ class _Lines:
         self._unanswered.discard(id)
 
     async def _send(self, text: str) -> None:
-        async with self._writing:
-            try:
-                await self._stdout.send_all(text.encode())
-            except trio.BrokenResourceError:  # the client has exited
-                self._nursery.cancel_scope.cancel()
+        data = text.encode()
+        try:
+            if not self._writing.locked():  # saves two task switches if the pipe has room
+                with suppress(BlockingIOError):
+                    data = data[os.write(self._stdout.fileno(), data) :]
+                if not data:
+                    return
+            async with self._writing:
+                await self._stdout.send_all(data)
+        except (OSError, trio.BrokenResourceError):  # the client has exited
+            self._nursery.cancel_scope.cancel()
 
     async def flush(self) -> None:
         """Nothing is buffered."""

@@ -170,12 +170,14 @@ def _node_rows(
             for _ in range(round_count)
         ]
     handshake = {name: median(each[name] for each in rounds) for name in compared}
+    recall_cpu = {name: each.cpu_ms for name, each in recall.items()}
     http_rates = {name: 1_000 / used for name, used in http_ms.items()}
     return [
         Row("recall through MCP, p50 ms", _wall(recall), "baseline", "<=", MCP_RECALL_GOAL, True),
         Row("write through MCP, p50 ms", _wall(write), "baseline", "<=", 1, True),
         Row("HTTP call, CPU ms", http_ms, "baseline", "<=", HTTP_CPU_GOAL, True),
         Row("`hive mcp` handshake, s", handshake, "baseline", "<=", mcp.HANDSHAKE_GOAL, True),
+        Row("recall through MCP, CPU ms", recall_cpu, "baseline", "<=", MCP_RECALL_GOAL),
         Row("recall through the client, p50 ms", _wall(client), "chromadb", "<=", CHROMADB_GOAL),
         Row("HTTP calls per CPU s", http_rates, None, ">=", HTTP_CALLS_GOAL),
         Row("write through MCP, p50 ms", _wall(write), "baseline", "<=", MCP_WRITE_GOAL),
