@@ -60,7 +60,7 @@ def capabilities_of(plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...
 
 
 def _require_capability(plain: Mapping[str, Any]) -> None:
-    """Raises `ConfigError` where names, types or the prefix are not those of a capability."""
+    """Raises `ConfigError` for an unknown field, a wrong type or an invalid prefix."""
     lists = ("actions", "regions", "assertions")
     for name, value in plain.items():
         is_list = isinstance(value, list | tuple) and all(isinstance(v, str) for v in value)
@@ -75,7 +75,7 @@ def _require_capability(plain: Mapping[str, Any]) -> None:
 
 
 def _wanted(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
-    """What was asked for; nothing asked means every right that the issuer may give."""
+    """The requested capabilities; by default all that the issuer may give, without assertions."""
     if plain:
         return capabilities_of(plain)
     found = node.issuer_service.agent_parent()
@@ -240,7 +240,7 @@ def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentReco
 
 
 def make_default(node: Node, made: AgentRecord) -> None:
-    """The first agent of a home is the one that commands mean when they name none."""
+    """Makes a home's first agent the default for commands."""
     if node.settings.agent:
         return
     prefix = made.capabilities[0].prefix if made.capabilities else ""
@@ -253,7 +253,7 @@ def make_default(node: Node, made: AgentRecord) -> None:
 
 
 async def _keys(node: Node, key_name: str, ssh_keys: Sequence[str]) -> tuple[PublicKey, Digest]:
-    """The agent's key and its commitment: kept from before, made here, or the ssh-agent's."""
+    """The agent's public key and the digest of its successor. Creates them if they are missing."""
     if ssh_keys:
         first, second = await trio.to_thread.run_sync(
             lambda: [node.signers.outside.find(said).public for said in ssh_keys]
@@ -273,7 +273,7 @@ async def _keys(node: Node, key_name: str, ssh_keys: Sequence[str]) -> tuple[Pub
 
 
 async def open_session(node: Node, name: str) -> View:
-    """A new session of an agent, signed by its own key wherever that lies; replaces the last."""
+    """Replaces an agent's session with a new one, signed by the agent's own key."""
     made = await node.sessions.open(name, own_agent(node, name))
     return {
         "name": name,
@@ -284,7 +284,7 @@ async def open_session(node: Node, name: str) -> View:
 
 
 async def admit_own(node: Node, envelopes: Sequence[bytes]) -> None:
-    """Takes records made here; raises `StateError` where one is refused."""
+    """Admits records signed on this node. Raises `StateError` if one is refused."""
     outcomes = await node.admit(envelopes)
     refused = [outcome for outcome in outcomes if outcome != "admitted"]
     if refused:
@@ -292,7 +292,7 @@ async def admit_own(node: Node, envelopes: Sequence[bytes]) -> None:
 
 
 async def renew_agent(node: Node, name: str) -> View:
-    """The same key with new dates."""
+    """Renews an agent's record, keeping its key."""
     signed = own_agent(node, name)
     signer = node.signers.named(AGENT_PREFIX + name)
     letter = await trio.to_thread.run_sync(agent_renewal, signer, signed.id)
@@ -314,7 +314,7 @@ def own_agent(node: Node, name: str) -> Signed[AgentRecord]:
 
 
 async def join_agent(node: Node, invite_text: str, custody: str = "") -> AgentRecord:
-    """Enrols an agent of this node; it becomes the home's own where there is none yet."""
+    """Enrols an agent by invite. It becomes the default agent if there is none yet."""
     invite = read_invite(invite_text.encode(), clocks.read().wall_us // 1_000)
     _require_fitting(node, invite)
     request = await signing.in_thread(_request, node, invite, custody)

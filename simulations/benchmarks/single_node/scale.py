@@ -40,6 +40,7 @@ class ScaleReport:
     """On the small node, and on the large one."""
     agent_count: int
     restart: Restart
+    small_restart: Restart
     serving_heap_mb: int
     """After a recall, so with the search index and its model."""
 
@@ -64,6 +65,7 @@ class ScaleReport:
         lines += [
             f"start with {self.agent_count:,} agents: {start.cpu_s} s CPU (goal {START_GOAL_S}), "
             f"{start.wall_s} s wall, {start.heap_mb} MB heap",
+            f"start of the small node: {self.small_restart.cpu_s} s CPU",
             f"after a recall: {self.serving_heap_mb} MB heap (goal {HEAP_GOAL_MB})",
         ]
         return "\n".join(lines)
@@ -90,8 +92,11 @@ def measure(
         _stop(member)
         restart = load.restart(member)
         load.for_each(large[:1], load.recall, "recall", Counter())
+        heap_mb = load.heap_mb(member.pid)
+        _stop(small[0].member)
+        baseline = load.restart(small[0].member)
         pairs = {name: (each[0], each[1]) for name, each in costs.items()}
-        return ScaleReport(namespace_count, pairs, issued, restart, load.heap_mb(member.pid))
+        return ScaleReport(namespace_count, pairs, issued, restart, baseline, heap_mb)
 
 
 def _filled(stack: ExitStack, folder: Path, agent_count: int) -> list[Agent]:
