@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 
 def test_vault_identity_tokens_sign_in_across_key_rotations(vault_server, tmp_path, monkeypatch):
     monkeypatch.setattr(key_sets, "RETRY_MS", 0)
-    monkeypatch.setattr(key_sets, "FETCH_S", 60)
+    monkeypatch.setattr(key_sets, "WAIT_S", 60)
     admin = vault_server.admin
     origin = str(admin.base_url).removesuffix("/v1/")
 

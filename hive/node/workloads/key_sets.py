@@ -28,7 +28,9 @@ from hive.store.lmdb.store import LmdbStore
 REFRESH_MS: Final = 300_000
 RETRY_MS: Final = 5_000
 STALE_MS_MAX: Final = 86_400_000
-FETCH_S: Final = 3
+FETCH_S: Final = 20
+WAIT_S: Final = 3
+"""How long a request waits for a fetch, which then goes on without it."""
 DOCUMENT_BYTES_MAX: Final = 256 * 1_024
 KEY_COUNT_MAX: Final = 64
 RSA_BITS_MIN: Final = 2_048
@@ -76,8 +78,9 @@ class KeySet:
         if found := known():
             self.refresh_if_due()
             return found
-        await self.refresh()
-        if not (found := known()) and self.failure:
+        with trio.move_on_after(WAIT_S) as waiting:
+            await self.refresh()
+        if not (found := known()) and (self.failure or waiting.cancelled_caught):
             raise ResourceError(
                 f"the keys of {self._rule.issuer} are unavailable",
                 hint="retry; the operator sees the cause with `hive workload list`",

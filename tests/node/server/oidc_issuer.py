@@ -21,6 +21,8 @@ class Issuer:
     def __init__(self, url):
         self.url, self.keys, self.requests = url, {}, 0
         self.is_down = False
+        self.is_responsive = threading.Event()
+        self.is_responsive.set()
         self.discovery = {"issuer": url, "jwks_uri": f"{url}/keys"}
         self.rotate()
 
@@ -55,6 +57,7 @@ def running_issuer():
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
             issuer.requests += 1
+            issuer.is_responsive.wait()
             if issuer.is_down:
                 return
             body = json.dumps(issuer.jwks() if self.path == "/keys" else issuer.discovery).encode()
@@ -73,5 +76,6 @@ def running_issuer():
         try:
             yield issuer
         finally:
+            issuer.is_responsive.set()
             server.shutdown()
             thread.join()

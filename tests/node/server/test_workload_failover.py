@@ -52,7 +52,8 @@ def test_one_jwt_survives_the_loss_of_the_issuer(start, tmp_path):
         with first.client() as operator:
             operator.workload_add(**issuer.rule("ci", "acme", max_agents=2))
             author = patiently(lambda: on("plain", "job:a"))["author"]
-            patiently(lambda: on("deputy", "job:revoked"))
+            assert patiently(lambda: on("deputy", "job:a"))["author"] == author
+            on("first", "job:revoked")
             with pytest.raises(NotPermitted, match="cap of 2"):
                 on("first", "job:third")
             assert operator.workload_list()["rules"][0]["agents"] == 2

@@ -21,7 +21,7 @@ from hive.protocol.limits.token_bucket import TokenBuckets
 
 @pytest.fixture
 def issuer(monkeypatch):
-    monkeypatch.setattr(key_sets, "FETCH_S", 60)  # a busy machine is not an outage
+    monkeypatch.setattr(key_sets, "WAIT_S", 60)  # a busy machine is not an outage
     with running_issuer() as found:
         yield found
 
@@ -128,6 +128,18 @@ def test_known_keys_outlast_their_server_and_a_restart(issuer, uncached, monkeyp
         assert served.operator.workload_list()["rules"][0]["key_error"]
         monkeypatch.setattr(key_sets, "STALE_MS_MAX", 0)
         assert sign_in(served, known).status_code == 503
+
+
+def test_a_silent_key_server_delays_only_unknown_keys(served, issuer, uncached, monkeypatch):
+    served.operator.workload_add(**issuer.rule("silent"))
+    known = issuer.token("job:known")
+    issuer.rotate()
+    issuer.is_responsive.clear()
+    monkeypatch.setattr(key_sets, "WAIT_S", 0.05)
+    assert sign_in(served, issuer.token("job:new")).status_code == 503
+    assert sign_in(served, known).status_code == 200
+    issuer.is_responsive.set()
+    eventually(lambda: sign_in(served, issuer.token("job:new")).is_success, "the new key arrives")
 
 
 def test_a_flood_of_subjects_stops_at_the_rate_limit_and_the_cap(served, issuer, monkeypatch):
