@@ -19,6 +19,7 @@ from hive.server.http import changes, monitoring, oauth, operations, reference
 from hive.server.http.guard import Guard
 from hive.server.http.idempotency import IdempotencyKeys
 from hive.server.http.problems import Rejected, problem
+from hive.server.http.shedding import mark_idle
 from hive.server.mcp.streamable import McpEndpoint
 
 PUBLIC: Final = ("", "docs", "openapi.json", "healthz", "readyz", ".well-known")
@@ -35,7 +36,7 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.add_middleware(Guard, api, PUBLIC)
-    mcp = McpEndpoint(api)
+    mcp = McpEndpoint(api, mark_idle)
     app.routes.extend(Route(path, mcp, methods=["POST"]) for path in ("/mcp", "/mcp/"))
     with closing(IdempotencyKeys(api.node.home.path, api.node.log)) as keys:
         app.add_route("/v1/{name}", operations.endpoint(api, keys), ["POST"])

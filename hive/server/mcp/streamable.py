@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any
 
@@ -13,7 +13,6 @@ from starlette.types import Receive, Scope, Send
 from hive.api.arguments import require_namespace
 from hive.api.service import Api
 from hive.errors import ConfigError
-from hive.server.http.shedding import mark_idle
 from hive.server.mcp.server import Context, make_server
 from hive.server.mcp.tools import PROFILES
 
@@ -21,8 +20,10 @@ from hive.server.mcp.tools import PROFILES
 class McpEndpoint:
     """An ASGI application. It relies on the HTTP guard for the token, Host, Origin and limits."""
 
-    def __init__(self, api: Api) -> None:
-        self._api = api
+    def __init__(
+        self, api: Api, on_long_poll: Callable[[Scope], None] = lambda scope: None
+    ) -> None:
+        self._api, self._on_long_poll = api, on_long_poll
         self._managers = {
             profile: StreamableHTTPSessionManager(
                 make_server(self._call, profile, api.node.log, _namespace_of),
@@ -55,7 +56,7 @@ class McpEndpoint:
     ) -> tuple[dict[str, Any], str]:
         assert context.request is not None
         if name == "changes" and arguments.get("wait_s"):
-            mark_idle(context.request.scope)
+            self._on_long_poll(context.request.scope)
         result = await self._api.call(name, arguments, context.request.auth)
         return result, self._api.node.own.org.hex()
 
