@@ -37,7 +37,7 @@ BENCHES: Final[dict[str, str]] = {
     "network": "Run all network benchmarks and compare them with baselines and goals.",
     "node": "Measure the memory and CPU use of an idle node with 10^4 memories.",
     "peers": "Measure per-peer memory and idle traffic for 1,000 peers in one process.",
-    "postgres": "Measure search in a temporary Postgres beside the embedded index.",
+    "postgres": "Measure indexing, recall and erasure of a node that searches in Postgres.",
     "quality": "Measure recall quality on docstrings, or on HotpotQA and LoCoMo when shared.",
     "reach": "Measure the quality of federation-wide recall against one pooled store.",
     "recall": "Measure recall at 10^5 memories against bare hnswlib, and restart against rebuild.",
@@ -67,7 +67,7 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "mcp": {"round_count": 1},
     "peers": {"peer_count": 2, "cell_count": 1, "cluster_count": 1, "quiet_s": 1, "pace": 1},
     "reach": {"holder_count": 1, "query_count": 1},
-    "postgres": {"memories_count": 1_000, "queries_count": 2},
+    "postgres": {"memories_count": 1_000},
     "recall": {"memories_count": 10_200, "queries_count": 1},
     "replication": {"single_count": 1, "batch_count": 1, "round_count": 1},
     "scale": {"namespace_count": 1, "call_count": 50, "round_count": 1},
@@ -98,7 +98,13 @@ _QUESTION_SETS: Final = [
         ("--locomo", "Conversations: the file locomo10.json."),
     )
 ]
+_KEEP: Final = click.Option(
+    ["--keep"],
+    type=click.Path(file_okay=False, resolve_path=True, path_type=Path),
+    help="Keep the home and the database in this directory, and resume from what it holds.",
+)
 OPTIONS: Final = {
+    "postgres": [_KEEP],
     "quality": _QUESTION_SETS,
     "agents": [_BASELINE],
     "compare": [_BASELINE, _HYPERCORE],

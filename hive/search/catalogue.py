@@ -62,6 +62,28 @@ class Catalogue:
         self._order: Integers = np.zeros(0, dtype=np.int64)
         self._ordered_count = 0
 
+    @classmethod
+    def of(
+        cls,
+        orgs: Sequence[bytes],
+        ids: Sequence[bytes],
+        stamps: Sequence[int],
+        times: Sequence[Sequence[int]],
+        threads: Sequence[int],
+        positions: Sequence[int],
+    ) -> Catalogue:
+        """Memories that have passed their filter, with only what ranking needs. See `times`."""
+        made = cls()
+        numbers = made._author_numbers
+        made._count, made._table = len(ids), np.full((_FIELD_COUNT, len(ids)), NONE)
+        made._table[_AUTHOR] = [numbers.setdefault((org, b""), len(numbers)) for org in orgs]
+        made._table[_ID] = [int.from_bytes(id[:7]) for id in ids]
+        made._table[_ROLE] = Role.MEMORY
+        made._table[[_HLC, _CREATED, _FROM, _UNTIL]] = stamps, *times
+        made._table[[_THREAD, _POSITION]] = threads, positions
+        made._authors = list(numbers)
+        return made
+
     @property
     def stamps(self) -> Integers:
         """The hybrid logical clock value of each slot."""

@@ -47,6 +47,24 @@ class Columns:
         self.catalogue = Catalogue()
         self._postings = Postings()
 
+    @classmethod
+    def of(
+        cls,
+        ids: Sequence[bytes],
+        vectors: NDArray[np.int8],
+        terms: Sequence[bytes],
+        catalogue: Catalogue,
+    ) -> Columns:
+        """Rows numbered from 1, to be read only. Terms are little-endian."""
+        made = cls(vectors.shape[1])
+        made.count = made.live_count = len(ids)
+        made._rows, made._live = np.arange(1, len(ids) + 1), np.ones(len(ids), dtype=np.bool_)
+        made._ids = np.frombuffer(b"".join(ids), np.uint8).reshape(-1, DELTA_ID_BYTES)
+        made._terms = np.frombuffer(b"".join(terms), "<u4").astype(np.uint32)
+        made._ends = np.cumsum([len(each) // 4 for each in terms])
+        made._vectors, made.catalogue = vectors, catalogue
+        return made
+
     @property
     def postings(self) -> Postings:
         """The inverted index of `terms`, brought up to date."""

@@ -54,6 +54,11 @@ class Postings:
             self._segments.append(_build(first, terms[start:stop], lengths))
             self._count = end
 
+    def append(self, terms: NDArray[np.uint32], lengths: NDArray[np.int64]) -> None:
+        """Indexes the next slots as one segment. It replaces `update` if no column is kept."""
+        self._segments.append(_build(self._count, terms, lengths))
+        self._count += len(lengths)
+
     def lookup(
         self, wanted: NDArray[np.uint32], count_min: int = 1
     ) -> Iterator[tuple[int, NDArray[np.int32], NDArray[np.uint8]]]:

@@ -51,9 +51,17 @@ def weighted_vector(
 ) -> NDArray[np.int8]:
     """The vector to compare with. In conversations it weights the query's words by rarity."""
     assert question.vector is not None
-    if not (corpus.has_context and isinstance(embedder, StaticEmbedder)):
+    if not corpus.has_context:
         return question.vector
-    weights = dict(zip(question.words.terms, words.weights, strict=True))
+    return rarity_vector(question, words.weights, embedder)
+
+
+def rarity_vector(question: Question, rarities: list[int], embedder: Embedder) -> NDArray[np.int8]:
+    """The question's vector with each term weighted, if the model can do that."""
+    assert question.vector is not None
+    if not isinstance(embedder, StaticEmbedder):
+        return question.vector
+    weights = dict(zip(question.words.terms, rarities, strict=True))
     weighted = {word: weights[term] for word, term in word_terms(question.text) if term in weights}
     return embedder.embed_weighted(weighted) if weighted else question.vector
 

@@ -97,7 +97,7 @@ def test_a_forget_during_an_outage_is_confirmed_only_once_it_left_the_tables(
     id = hive.ask("remember", SECRET)["id"]
     hive.ask("update", id, SECRET + " now")
     hive.ask("postgres", "sync")
-    sql(postgres_url, "ANALYZE hive.deltas, hive.entries, hive.frequencies")
+    sql(postgres_url, "ANALYZE hive.deltas, hive.entries")
     assert traces() == [True, True]
     postgres_server.kill()
     hive.ask("forget", id)
@@ -153,8 +153,7 @@ def test_retention_and_removed_logs_reach_the_database(home, postgres_url, monke
     skew.ms = 25 * HOUR_MS
     hive.ask("status")
     assert copied(postgres_url) == copied(postgres_url, "NOT has_body") == {expired}
-    for table in ("entries", "frequencies", "scopes"):
-        assert sql(postgres_url, f"TABLE hive.{table}") == []
+    assert sql(postgres_url, "TABLE hive.entries") == []
 
 
 def test_a_backfilled_database_rebuilds_a_lost_store(home, postgres_url, monkeypatch):

@@ -99,7 +99,7 @@ def test_a_failover_to_a_lagging_standby_repeats_the_erasure(postgres_server, tm
             sql(standby.url(), "SELECT pg_promote()")
             eventually(lambda: is_confirmed(hive, id))
             assert not is_in_files(standby, standby.url(), b"ZEBRASECRET")
-            assert sql(standby.url(), "SELECT pg_relation_size('hive.entries')") == [(0,)]
+            assert sql(standby.url(), "TABLE hive.entries") == []
             hive.ask("remember", "after the failover", "--durability", "audit")
         files = sql(standby.url(), "SELECT pg_relation_filenode('hive.deltas')")
         assert is_confirmed(hive, id)  # reconnecting to the same server costs no further pass
@@ -133,14 +133,7 @@ def test_a_role_that_may_not_vacuum_gets_no_receipt(postgres_server, tmp_path):
         hive.ask("compact")
         assert is_confirmed(hive, id)
         assert not is_in_files(postgres_server, admin, b"ZEBRASECRET")
-        [(version,)] = sql(
-            postgres_server.url(),
-            "SELECT default_version::text FROM pg_available_extensions WHERE name = 'vector'",
-        )
-        is_old = tuple(map(int, version.split("."))) < (0, 8, 4)
-        assert {"postgres_cannot_erase", "old_pgvector"} & set(findings(hive)) == (
-            {"old_pgvector"} if is_old else set()
-        )
+        assert "postgres_cannot_erase" not in findings(hive)
 
 
 def test_a_missing_synchronous_standby_is_an_outage(url, tmp_path):

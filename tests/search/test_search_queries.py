@@ -88,18 +88,17 @@ contract = pytest.mark.usefixtures("backend")
 
 @pytest.fixture(params=["embedded", *ON_POSTGRES])
 def backend(request, monkeypatch):
-    """`shortlisted` is Postgres on the path of large namespaces, with HNSW preferred to sorting."""
+    """`shortlisted` is Postgres on the path of large namespaces, with a sketch of many segments."""
     if request.param == "embedded":
         yield request.param
         return
     url = request.getfixturevalue("postgres_url")
-    from hive.search.postgres import index, shortlist
+    from hive.search.postgres import index, sketch
     from hive.store.postgres.database import Database
 
     if request.param == "shortlisted":
         monkeypatch.setattr(index, "LOADED_ROWS_MAX", 0)
-        monkeypatch.setattr(shortlist, "SCANNED_ROWS_MAX", 0)
-        url += "?options=-cenable_sort%3Doff%20-chnsw.max_scan_tuples%3D200"
+        monkeypatch.setattr(sketch, "SEGMENT_TERMS", 200)
     with closing(Database(url, b"org", b"node")) as database:
         monkeypatch.setattr(
             Memories, "open_index", lambda _, *model: index.PostgresIndex(database, *model)

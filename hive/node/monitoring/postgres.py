@@ -22,7 +22,7 @@ def status(node: Node) -> View | None:
 
 
 def findings(node: Node) -> list[View]:
-    """Warnings while the database cannot be used or erased, and a note on an old pgvector."""
+    """Warnings while the database cannot be used or erased."""
     failure = node.postgres.failure if node.postgres else None
     if node.postgres is None and is_attached(node.store):
         failure = ConfigError(
@@ -35,17 +35,12 @@ def findings(node: Node) -> list[View]:
         found.append(_finding("postgres_failed", "warning", cause, failure.hint, str(failure)))
     if node.postgres is None:
         return found
-    from hive.store.postgres.database import OWNER_HINT, PGVECTOR_RECOMMENDED
+    from hive.store.postgres.database import OWNER_HINT
 
     if not node.postgres.may_rewrite:
         cause = "Forgotten text stays in Postgres's files, so this node signs no erasure receipts."
         detail = "hive's role may not vacuum its tables"
         found.append(_finding("postgres_cannot_erase", "warning", cause, OWNER_HINT, detail))
-    if () < (version := node.postgres.pgvector_version) < PGVECTOR_RECOMMENDED:
-        cause = "This version of pgvector has known faults in building and vacuuming HNSW indexes."
-        wanted, installed = (".".join(map(str, each)) for each in (PGVECTOR_RECOMMENDED, version))
-        hint = f"install pgvector {wanted} or newer, then run `ALTER EXTENSION vector UPDATE`"
-        found.append(_finding("old_pgvector", "info", cause, hint, f"pgvector {installed}"))
     return found
 
 

@@ -38,6 +38,7 @@ from hive.store.postgres.progress import (
 if TYPE_CHECKING:
     from hive.search.embedders.static import Embedder
     from hive.search.index import SearchIndexConfig
+    from hive.search.postgres.index import PostgresIndex
 
 BACKEND: Final = "postgres"
 POLL_S: Final = 1
@@ -74,7 +75,6 @@ class PostgresFollower(StoreFollower):
         """Why the last attempt failed, until one succeeds."""
         self.may_rewrite = True
         """False while the role is known to lack the right to vacuum."""
-        self.pgvector_version: tuple[int, ...] = ()
         self.on_stale = on_stale
         """Called when the server turns out to lack an erasure pass that had succeeded."""
         self._store, self._driver, self._zone = store, driver, settings.postgres_zone
@@ -88,6 +88,7 @@ class PostgresFollower(StoreFollower):
         self._checked_at: int | None = None
         """The same for the comparison of its files with those of the last erasure pass."""
         self._connected = trio.CancelScope()
+        self._index: PostgresIndex | None = None
         if self.searches and home.recall.exists():
             shutil.rmtree(home.recall)  # erasures would no longer reach it
 
@@ -102,13 +103,16 @@ class PostgresFollower(StoreFollower):
         return self._checked_at == self.database.loss_count and not self._store.meta(STALE_META)
 
     def open_index(self, embedder: Embedder, config: SearchIndexConfig) -> SearchBackend:
-        """Opens the search backend. Blocks."""
+        """Opens the search backend, or resumes it with what it has in memory. Blocks."""
         from hive.search.postgres.index import PostgresIndex
 
-        index = PostgresIndex(self.database, embedder, config)
-        if not is_made_from(index, self._store):
-            index.clear()
-        return index
+        if self._index is None:
+            self._index = PostgresIndex(self.database, embedder, config)
+        else:
+            self._index.reopen()
+        if not is_made_from(self._index, self._store):
+            self._index.clear()
+        return self._index
 
     def store_changed(self, erased_rows: Sequence[int]) -> None:
         self._has_changes = True
@@ -123,7 +127,7 @@ class PostgresFollower(StoreFollower):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._disconnect_at_end)
             if not is_daemon:
-                await self._attempt()
+                await self._connect()
             self._is_started = True
             self._changed.set()
             task_status.started()
@@ -162,8 +166,9 @@ class PostgresFollower(StoreFollower):
         checked_at = self._checked_at
         async with self._lock:
             await trio.to_thread.run_sync(self.mirror.drop_leftovers)
-        await trio.to_thread.run_sync(self.mirror.rewrite, abandon_on_cancel=True)
+        await trio.to_thread.run_sync(self.mirror.rewrite_search, abandon_on_cancel=True)
         async with self._lock:
+            await trio.to_thread.run_sync(self.mirror.rewrite, abandon_on_cancel=True)
             file = await trio.to_thread.run_sync(self.mirror.file)
             if checked_at != self.database.loss_count:  # another server may still have the rows
                 raise StoreError(
@@ -186,6 +191,15 @@ class PostgresFollower(StoreFollower):
         async with self._lock:
             self._attached_at = None
             yield
+
+    async def _connect(self) -> None:
+        """Applies missed erasures and copies one batch. A backfill must not delay a command."""
+        try:
+            await self._step(self._add)  # opens the database instead
+            await self.apply_erasures()
+            await self._step(self._add)
+        except HiveError as error:
+            self._failed(error)
 
     async def _attempt(self) -> None:
         try:
@@ -255,7 +269,6 @@ class PostgresFollower(StoreFollower):
             self._driver.log.write("warning", "postgres_erasure_repeated")
             await self.mark_stale()
         self._checked_at = loss_count
-        self.pgvector_version = await trio.to_thread.run_sync(self.database.pgvector_version)
         may_rewrite = await trio.to_thread.run_sync(self.database.may_rewrite, ERASABLE_TABLES)
         if self.may_rewrite and not may_rewrite:
             self._driver.log.write("warning", "postgres_cannot_erase", hint=OWNER_HINT)

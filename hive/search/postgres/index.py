@@ -1,60 +1,99 @@
 """The `SearchBackend` that keeps vectors, terms and attributes in Postgres.
 
-Postgres filters and shortlists; the node scores the shortlist with the embedded index's code. Terms
-come from hive's analyser rather than `tsvector`, so both backends match the same words.
+1. The node estimates the score of every row from its `Sketch`, and picks the best.
+2. Postgres applies the whole filter to those rows, and returns them with their neighbours.
+3. The node scores them with the embedded index's code.
+
+Terms come from hive's analyser rather than `tsvector`, so both backends match the same words.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+import struct
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
 from hive.errors import StoreError
 from hive.memory.filters import RecallFilter
-from hive.memory.ranking import Candidate
+from hive.memory.ranking import Candidate, RankingConfig
 from hive.search.backend import Entry, Query, Role, key_hash, split_source
-from hive.search.catalogue import FOREVER, GENERIC_SOURCES, NONE, label_hash, labels_of
+from hive.search.catalogue import (
+    FOREVER,
+    GENERIC_SOURCES,
+    NONE,
+    UNINDEXED,
+    Mask,
+    label_hash,
+    labels_of,
+)
 from hive.search.columns import Columns
 from hive.search.embedders.static import Embedder
 from hive.search.index import SearchIndexConfig, entry_terms, index_version, similarity_min
 from hive.search.postgres.conditions import visible
-from hive.search.postgres.shortlist import Shortlist, vector_text
+from hive.search.postgres.estimate import Estimate, mask_of
+from hive.search.postgres.shortlist import Shortlist
+from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_terms
 from hive.search.question import Question, read_question, strong_matches
-from hive.search.retrieval import NAME_COPIES_MAX, Retrieval, weighted_vector
-from hive.search.scoring import Corpus, Part, Statistics
+from hive.search.retrieval import Retrieval, rarity_vector, weighted_vector
+from hive.search.scoring import Corpus, Part, WordScores
 from hive.store.postgres.database import Database
-from hive.store.postgres.schema import CLEAR_SEARCH, SEARCH_TABLES, Connection
+from hive.store.postgres.halves import rewrite_entries
+from hive.store.postgres.schema import CLEAR_SEARCH, Connection
 
 FEED_ROWS: Final = 256
 LOADED_ROWS_MAX: Final = 256
 """If no more rows pass the filter, the node scores all of them and the answer is exact."""
 EXACT_ROWS_MAX: Final = 50_000
 """The same for a query that asks for an exact answer."""
+FILTERED_ROWS_MAX: Final = 4_096
+"""Postgres lists the rows that pass a filter on keys or metadata, unless there are more."""
+CHECK_RATIOS: Final = (8, 64)
+"""If Postgres rejects most of the best rows, so many times more are checked, and then all."""
+SKETCH_PAGE_ROWS: Final = 8_192
+RELOAD_ROWS_MIN: Final = 65_536
+"""The sketch is read again once this many of its rows, and half of them, are forgotten."""
 
-_COUNT_ROWS: Final = """
-    WITH changed AS (SELECT * FROM entries WHERE row_id = ANY(%(rows)s::bigint[])), sizes AS (
-        INSERT INTO scopes AS s
-        SELECT namespace, org, %(sign)s * count(*), %(sign)s * sum(terms[cardinality(terms)])
-        FROM changed GROUP BY 1, 2 ON CONFLICT (namespace, org)
-        DO UPDATE SET count = s.count + excluded.count, length = s.length + excluded.length)
-    INSERT INTO frequencies AS f
-    SELECT term, namespace, org, %(sign)s * count(DISTINCT row_id)
-    FROM changed, unnest(terms) term GROUP BY 1, 2, 3
-    ON CONFLICT (term, namespace, org) DO UPDATE SET count = f.count + excluded.count
-"""
 _DELETE_ROWS: Final = """
-    WITH gone AS (DELETE FROM entries WHERE row_id = ANY(%(rows)s::bigint[]) RETURNING terms),
-    emptied AS (DELETE FROM scopes WHERE count = 0),
-    early AS (
-        INSERT INTO forgotten SELECT each FROM unnest(%(rows)s::bigint[]) each, search_state
-        WHERE each > last_row ON CONFLICT DO NOTHING)
-    DELETE FROM frequencies WHERE count = 0 AND term IN (SELECT unnest(terms) FROM gone)
+    WITH gone AS (DELETE FROM entries WHERE row_id = ANY(%(rows)s::bigint[]))
+    INSERT INTO forgotten SELECT each FROM unnest(%(rows)s::bigint[]) each, search_state
+    WHERE each > last_row ON CONFLICT DO NOTHING
 """
+_SKETCH_ROWS: Final = f"""
+    SELECT row_id, namespace, org, created_ms, thread, position,
+        substr(varbit_send(binary_quantize(embedding)), 5), label_terms, terms
+    FROM entries WHERE row_id > %s AND row_id <= %s AND role <> {Role.INVALIDATE.value}
+        AND {label_hash(UNINDEXED, "")} <> ALL(labels)
+    ORDER BY row_id
+"""
+_COLUMNS: Final = {
+    "row_id": "int8",
+    "id": "bytea",
+    "namespace": "text",
+    "org": "bytea",
+    "author": "bytea",
+    "hlc": "int8",
+    "role": "int2",
+    "target": "bytea",
+    "created_ms": "int8",
+    "from_ms": "int8",
+    "until_ms": "int8",
+    "thread": "int8",
+    "position": "int8",
+    "key": "bytea",
+    "key_hash": "bytea",
+    "labels": "int8[]",
+    "fields": "bytea[]",
+    "label_terms": "bytea",
+    "terms": "bytea",
+    "embedding": "bytea",  # already in the binary format of `halfvec`
+    "half": "int2",
+}
 _VERSIONS: Final = f"""
     WITH RECURSIVE family AS (
         SELECT id, target, namespace, org, hlc FROM entries
@@ -86,25 +125,35 @@ class PostgresIndex:
         """Opens the index, and empties it if another model or analyser built it."""
         self._database, self._embedder = database, embedder
         self._config = config or SearchIndexConfig()
-        with database.transaction() as connection:
-            [(model, row, id)] = connection.execute("TABLE search_state")
-        self.last_row: int = row
-        self.last_delta: bytes | None = id
-        if model != index_version(embedder):
-            self.clear()
+        self._sketch = Sketch(embedder.dimensions)
+        self._changing = threading.RLock()
+        """Makes a change of the table and the same change of the sketch one step."""
+        self.last_row = 0
+        self.last_delta: bytes | None = None
+        self.reopen()
+
+    def reopen(self) -> None:
+        """Resumes where the database really is. The sketch is kept unless rows were lost."""
+        with self._changing:
+            with self._database.transaction() as connection:
+                [(model, row, id)] = connection.execute(
+                    "SELECT model, last_row, last_id FROM search_state"
+                )
+            self.last_row, self.last_delta = row, id
+            if model != index_version(self._embedder):
+                self.clear()
+            elif row < self._sketch.last_row:
+                self._sketch = Sketch(self._embedder.dimensions)
 
     def clear(self) -> None:
         """Empties the index, so that it is rebuilt from the store."""
-        with self._database.transaction(writes=True) as connection:
-            connection.execute(CLEAR_SEARCH)
-            connection.execute(
-                f"""DROP INDEX entries_hnsw;
-                ALTER TABLE entries ALTER embedding TYPE halfvec({self._embedder.dimensions});
-                CREATE INDEX entries_hnsw ON entries USING hnsw (embedding halfvec_ip_ops)"""
-            )
-            model = index_version(self._embedder)
-            connection.execute("UPDATE search_state SET model = %s", [model])
-        self.last_row, self.last_delta = 0, None
+        with self._changing:
+            with self._database.transaction(writes=True) as connection:
+                connection.execute(CLEAR_SEARCH)
+                model = index_version(self._embedder)
+                connection.execute("UPDATE search_state SET model = %s", [model])
+            self.last_row, self.last_delta = 0, None
+            self._sketch = Sketch(self._embedder.dimensions)
 
     def feed(self, entries: Iterable[Entry]) -> int:
         remaining, added_count = iter(entries), 0
@@ -113,9 +162,12 @@ class PostgresIndex:
         return added_count
 
     def forget(self, row_ids: Sequence[int]) -> None:
-        with self._transaction(writes=True) as connection:
-            connection.execute(_COUNT_ROWS, {"rows": list(row_ids), "sign": -1})
-            connection.execute(_DELETE_ROWS, {"rows": list(row_ids)})
+        with self._changing:
+            self._sketch.forget(row_ids)
+            if self._sketch.forgotten_count > max(RELOAD_ROWS_MIN, self._sketch.count // 2):
+                self._sketch = Sketch(self._embedder.dimensions)
+            with self._transaction(writes=True) as connection:
+                connection.execute(_DELETE_ROWS, {"rows": list(row_ids)})
 
     def still_found(self, row_ids: Sequence[int]) -> list[int]:
         with self._transaction() as connection:
@@ -124,44 +176,73 @@ class PostgresIndex:
 
     def query(self, query: Query) -> tuple[list[Candidate], bool]:
         question = read_question(query, self._embedder, self._config.words.query_terms_max)
-        columns = Columns(self._embedder.dimensions)
+        sketch, filter = self._loaded_sketch(), query.filter
+        allowed = sketch.matching(query.namespaces, filter)
+        loaded_max = EXACT_ROWS_MAX if query.is_exact else LOADED_ROWS_MAX
         with self._transaction() as connection:
-            shortlist = Shortlist(connection, visible(query.namespaces, query.filter, ranked=True))
-            rows = shortlist.everything(EXACT_ROWS_MAX if query.is_exact else LOADED_ROWS_MAX)
-            if rows is not None:
-                shortlist.load(rows, None, columns)
-                is_exact = query.is_keyword or self._embedder.is_reproducible
-                return self._retrieve(columns, query, question, None)[0], is_exact
-            depth = max(query.count, self._config.ranking.candidates_count)
-            rows, statistics = shortlist.best(question, depth, scans=query.is_exact)
-            pairs = shortlist.neighbours(rows)
-            if outer := set().union(*pairs).difference(rows):
-                pairs |= shortlist.neighbours(list(outer))
-            shortlist.load(rows, pairs, columns)
-            found, followed = self._retrieve(columns, query, question, statistics)
-            # The second hop and the list of copies need rows that the question does not match.
-            if linked := shortlist.linked(followed, NAME_COPIES_MAX + 1):
-                shortlist.load(linked, set(), columns)
-                found, _ = self._retrieve(columns, query, question, statistics)
-            return found, False
-
-    def _retrieve(
-        self, columns: Columns, query: Query, question: Question, statistics: Statistics | None
-    ) -> tuple[list[Candidate], list[int]]:
-        """The candidates among the loaded rows, and `Retrieval.followed`."""
-        if not columns.count or query.count < 1:
-            return [], []
-        ranking = self._config.ranking
-        corpus = Corpus([Part("", columns, columns.live)], ranking)
-        words = corpus.score_words(
-            question.words, with_context=not query.is_keyword, statistics=statistics
-        )
-        similarities = np.zeros(columns.count, dtype=np.int32)
+            condition = visible(query.namespaces, filter, ranked=True)
+            shortlist = Shortlist(connection, condition, sketch.namespaces_of)
+            needs_postgres = query.is_exact or filter.where or filter.key_prefix
+            if needs_postgres and np.count_nonzero(allowed) > loaded_max:
+                listed_max = max(loaded_max, FILTERED_ROWS_MAX)
+                if len(rows := shortlist.passing(listed_max + 1)) <= listed_max:
+                    allowed &= mask_of(sketch, rows, len(allowed))
+            if np.count_nonzero(allowed) > loaded_max:
+                return self._approximate(shortlist, sketch, allowed, query, question), False
+            shortlist.include(sketch.rows[: len(allowed)][allowed].tolist())
+        is_exact = query.is_keyword or self._embedder.is_reproducible
+        if not shortlist.count or query.count < 1:
+            return [], is_exact
+        columns = shortlist.columns(None)
+        corpus = Corpus([Part("", columns, columns.live)], self._config.ranking)
+        words = corpus.score_words(question.words, with_context=not query.is_keyword)
+        vector = None
         if not query.is_keyword:
-            similarities = columns.dots(weighted_vector(corpus, question, words, self._embedder))
-        threshold = similarity_min(self._embedder, ranking, question.text)
-        retrieval = Retrieval(corpus, query, question, words, similarities, threshold)
-        return retrieval.candidates(), retrieval.followed
+            vector = weighted_vector(corpus, question, words, self._embedder)
+        return self._retrieval(corpus, query, question, words, vector).candidates(), is_exact
+
+    def _approximate(
+        self, shortlist: Shortlist, sketch: Sketch, allowed: Mask, query: Query, question: Question
+    ) -> list[Candidate]:
+        ranking, vector = self._config.ranking, question.vector
+        estimate = Estimate(sketch, allowed, query, question, ranking)
+        if vector is not None and estimate.has_context:
+            vector = rarity_vector(question, estimate.weights, self._embedder)
+        if vector is not None and query.is_exact:
+            estimate.compare_exactly(*shortlist.products(vector))
+        else:
+            estimate.compare(vector)
+        rows = _fetch_best(shortlist, estimate, max(2 * query.count, ranking.candidates_count))
+        pairs = shortlist.neighbours(rows)
+        shortlist.include(set(rows).union(*pairs))
+        if not shortlist.count or query.count < 1:
+            return []
+
+        def retrieve() -> tuple[list[Candidate], list[int]]:
+            corpus = _Shortlisted(shortlist.columns(pairs), ranking, estimate.is_common)
+            words = corpus.score_words(
+                question.words, with_context=not query.is_keyword, statistics=estimate.statistics
+            )
+            retrieval = self._retrieval(corpus, query, question, words, vector)
+            return retrieval.candidates(), retrieval.followed
+
+        (found, followed), count = retrieve(), shortlist.count
+        # The second hop and the list of copies need rows that the question does not match.
+        shortlist.include(estimate.linked(followed))
+        return retrieve()[0] if shortlist.count > count else found
+
+    def _retrieval(
+        self,
+        corpus: Corpus,
+        query: Query,
+        question: Question,
+        words: WordScores,
+        vector: NDArray[np.int8] | None,
+    ) -> Retrieval:
+        columns = corpus.parts[0].columns
+        similarities = np.zeros(columns.count, np.int32) if vector is None else columns.dots(vector)
+        threshold = similarity_min(self._embedder, self._config.ranking, question.text)
+        return Retrieval(corpus, query, question, words, similarities, threshold)
 
     def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
         return strong_matches(self._embedder, query, texts)
@@ -203,14 +284,14 @@ class PostgresIndex:
             return [id for (id,) in connection.execute(_INVALIDATIONS, [list(row_ids)])]
 
     def grow_graphs(self, count_max: int) -> int:
-        """Postgres updates its graph with each insert."""
-        return 0
+        """Reads a page into the sketch, so that the first query need not wait for all of it."""
+        return self._load_page()
 
     def snapshot(self) -> None:
         """Every change is already committed."""
 
     def purge(self) -> None:
-        self._database.rewrite(SEARCH_TABLES)
+        rewrite_entries(self._database)
 
     def close(self) -> None:
         """The connections belong to the `Database`."""
@@ -227,21 +308,55 @@ class PostgresIndex:
                 raise StoreError("the search index in Postgres is being rebuilt", hint="try again")
             yield connection
 
+    def _loaded_sketch(self) -> Sketch:
+        while (sketch := self._sketch).last_row < self.last_row:
+            self._load_page()
+        return sketch
+
+    def _load_page(self) -> int:
+        """Returns by how many row ids the sketch advanced."""
+        with self._changing:
+            first = self._sketch.last_row
+            if (last := min(first + SKETCH_PAGE_ROWS, self.last_row)) <= first:
+                return 0
+            with self._transaction() as connection:
+                rows = connection.execute(_SKETCH_ROWS, [first, last], binary=True).fetchall()
+            self._sketch.extend(rows, last)
+            return last - first
+
     def _add(self, batch: list[Entry]) -> int:
         vectors = self._embedder.embed([entry.text for entry in batch])
+        halves, header = vectors.astype(">f2"), struct.pack(">HH", vectors.shape[1], 0)
+        rows = [_table_row(e, header + v.tobytes()) for e, v in zip(batch, halves, strict=True)]
+        with self._changing:
+            added, first = self._insert(batch, rows)
+            if self._sketch.last_row == first:
+                signs = np.packbits(vectors > 0, axis=1)
+                sketched = [
+                    _sketch_row(rows[at], signs[at].tobytes())
+                    for at in added
+                    if (row := batch[at].attributes).is_indexed and row.role != Role.INVALIDATE
+                ]
+                self._sketch.extend(sketched, self.last_row)
+        return len(added)
+
+    def _insert(self, batch: list[Entry], rows: list[dict[str, Any]]) -> tuple[list[int], int]:
+        """Returns the indexes of the entries that were added, and the last row before them."""
         with self._transaction(writes=True) as connection:
-            [(row, id)] = connection.execute("SELECT last_row, last_id FROM search_state")
-            early = connection.execute(
-                "SELECT row_id FROM forgotten WHERE row_id <= %s", [batch[-1].row_id]
+            [(first, id, half, forgotten)] = connection.execute(
+                """SELECT last_row, last_id, half,
+                ARRAY(SELECT row_id FROM forgotten WHERE row_id <= %s) FROM search_state""",
+                [batch[-1].row_id],
             )
-            forgotten, added = {each for (each,) in early}, []
-            with connection.cursor().copy("COPY entries FROM STDIN") as copy:
-                for entry, vector in zip(batch, vectors, strict=True):
-                    if entry.row_id > row and entry.row_id not in forgotten:
-                        copy.write_row(_table_row(entry, vector))
-                        row, id = entry.row_id, entry.delta_id
-                        added.append(row)
-            connection.execute(_COUNT_ROWS, {"rows": added, "sign": 1})
+            last, skipped, added = first, set(forgotten), []
+            sql = f"COPY entries ({', '.join(_COLUMNS)}) FROM STDIN (FORMAT BINARY)"
+            with connection.cursor().copy(sql) as copy:
+                copy.set_types(list(_COLUMNS.values()))
+                for at, entry in enumerate(batch):
+                    if entry.row_id > last and entry.row_id not in skipped:
+                        copy.write_row((*rows[at].values(), half))
+                        last, id = entry.row_id, entry.delta_id
+                        added.append(at)
             for entry in (each for each in batch if each.attributes.origins):
                 origins, org = list(entry.attributes.origins), entry.attributes.org
                 connection.execute(
@@ -249,35 +364,81 @@ class PostgresIndex:
                     " WHERE target = ANY(%s::bytea[]) AND namespace = %s AND org = %s",
                     [entry.delta_id, origins, entry.namespace, org],
                 )
-            connection.execute("DELETE FROM forgotten WHERE row_id <= %s", [row])
-            connection.execute("UPDATE search_state SET last_row = %s, last_id = %s", [row, id])
-        self.last_row, self.last_delta = row, id
-        return len(added)
+            connection.execute(
+                """WITH passed AS (DELETE FROM forgotten WHERE row_id <= %(last)s)
+                UPDATE search_state SET last_row = %(last)s, last_id = %(id)s""",
+                {"last": last, "id": id},
+            )
+        self.last_row, self.last_delta = last, id
+        return added, first
 
 
-def _table_row(entry: Entry, vector: NDArray[np.int8]) -> tuple[object, ...]:
+class _Shortlisted(Corpus):
+    """Fetched rows. A name that is rare among them may be too common for the second hop."""
+
+    def __init__(
+        self,
+        columns: Columns,
+        config: RankingConfig,
+        is_common: Callable[[list[int], bytes], list[bool]],
+    ) -> None:
+        super().__init__([Part("", columns, columns.live)], config)
+        self._is_common = is_common
+
+    def names(self, position: int) -> list[int]:
+        names = super().names(position)
+        flags = self._is_common(names, self.org_ids[self.orgs[position]])
+        return [name for name, is_common in zip(names, flags, strict=True) if not is_common]
+
+
+def _fetch_best(shortlist: Shortlist, estimate: Estimate, depth: int) -> list[int]:
+    """Fetches the best rows. The sketch does not know versions, so Postgres may reject them."""
+    for ratio in (*CHECK_RATIOS, None):
+        rows, groups = estimate.best(depth)
+        rejected = set(shortlist.fetch(rows))
+        estimate.reject(sorted(rejected))
+        if all(2 * len(rejected.intersection(group)) <= len(group) for group in groups):
+            return rows
+        if ratio is None:
+            estimate.keep_only(shortlist.passing())
+        else:
+            estimate.reject(shortlist.rejected(estimate.best(ratio * depth, with_copies=True).rows))
+    rows = estimate.best(depth).rows
+    shortlist.fetch(rows)
+    return rows
+
+
+def _table_row(entry: Entry, vector: bytes) -> dict[str, Any]:
+    """The values of `_COLUMNS` in their order, without the last."""
     row = entry.attributes
     name, position = split_source(row.source)
     is_threaded = position is not None or name.lower() not in GENERIC_SOURCES
-    thread = label_hash(f"{entry.namespace}:{(row.org + row.author).hex()}", name)
-    return (
-        entry.row_id,
-        entry.delta_id,
-        entry.namespace,
-        row.org,
-        row.author,
-        min(row.hlc, FOREVER),
-        row.role.value,
-        row.target or None,
-        min(row.created_at_ms or row.hlc >> 16, FOREVER),
-        min(row.valid_from_ms or -FOREVER, FOREVER),
-        min(row.valid_until_ms or FOREVER, FOREVER),
-        thread if is_threaded else None,
-        NONE if position is None else position,
-        labels_of(row),
-        entry_terms(entry).view(np.int32).tolist(),
-        vector_text(vector),
-        None if row.key is None else row.key.encode(),
-        None if row.key is None or not row.org else key_hash(entry.namespace, row.org, row.key),
-        [path + value for path, value in row.fields],
-    )
+    owner, labels = f"{entry.namespace}:{(row.org + row.author).hex()}", labels_of(row)
+    filtered = label_terms([*labels, author_label(row.author)])
+    has_key = row.key is not None and row.org
+    return {
+        "row_id": entry.row_id,
+        "id": entry.delta_id,
+        "namespace": entry.namespace,
+        "org": row.org,
+        "author": row.author,
+        "hlc": min(row.hlc, FOREVER),
+        "role": row.role.value,
+        "target": row.target or None,
+        "created_ms": min(row.created_at_ms or row.hlc >> 16, FOREVER),
+        "from_ms": min(row.valid_from_ms or -FOREVER, FOREVER),
+        "until_ms": min(row.valid_until_ms or FOREVER, FOREVER),
+        "thread": label_hash(owner, name) if is_threaded else None,
+        "position": NONE if position is None else position,
+        "key": None if row.key is None else row.key.encode(),
+        "key_hash": key_hash(entry.namespace, row.org, row.key or "") if has_key else None,
+        "labels": labels,
+        "fields": [path + value for path, value in row.fields],
+        "label_terms": struct.pack(f"<{len(filtered)}I", *filtered),
+        "terms": entry_terms(entry).astype("<u4", copy=False).tobytes(),
+        "embedding": vector,
+    }
+
+
+def _sketch_row(row: dict[str, Any], signs: bytes) -> SketchRow:
+    return SketchRow._make(signs if name == "signs" else row[name] for name in SketchRow._fields)

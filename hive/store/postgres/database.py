@@ -36,7 +36,6 @@ REWRITE_S: Final = 86_400
 COMMIT_S: Final = 10
 LONG_COMMIT_S: Final = 60
 """After long work, a synchronous standby has much to receive."""
-PGVECTOR_RECOMMENDED: Final = (0, 8, 4)
 _DEFAULTS: Final = {
     "application_name": "hive",
     "connect_timeout": 5,
@@ -125,6 +124,8 @@ class Database:
         self.org, self.node = org, node
         self.loss_count = 0
         """Connections lost. After a loss the server may be another one, with older data."""
+        self.rewriting = threading.Lock()
+        """Held while `entries` is rewritten. A cancelled erasure pass may still be running."""
         self._instance: object = None
         self._idle: list[Connection] = []
         self._is_closed = False
@@ -172,20 +173,13 @@ class Database:
             [(is_allowed,)] = connection.execute(_MAY_VACUUM, [_qualified(tables)])
             return bool(is_allowed)
 
-    def pgvector_version(self) -> tuple[int, ...]:
-        """The installed version."""
-        with self.transaction(any_owner=True) as connection:
-            sql = "SELECT extversion FROM pg_extension WHERE extname = 'vector'"
-            text = "".join(version for (version,) in connection.execute(sql))
-            return tuple(int(part) for part in text.split(".") if part.isdigit())
-
     def rewrite(self, tables: str) -> None:
         """Replaces the tables' files, in order. A plain VACUUM would leave deleted bytes in them.
 
         Postgres skips a table that the role may not vacuum and reports success, so this checks
         that every file changed.
         """
-        self._await_old_snapshots()
+        self.await_old_snapshots()
         before = self.files(tables)
         with self.connection() as connection:
             # Waiting for a standby here would keep a table locked. The commit below waits instead.
@@ -206,6 +200,24 @@ class Database:
             )
         with self.transaction(writes=True, is_long=True) as connection:
             connection.execute("UPDATE log_state SET last_row = last_row")
+
+    def await_old_snapshots(self) -> None:
+        """VACUUM keeps deleted rows that a transaction here or on a standby might still read."""
+        with self.transaction(writes=True) as connection:
+            [(xid,)] = connection.execute("SELECT pg_current_xact_id()::xid::text")
+        for tenths in count():
+            with self.transaction() as connection:
+                old = connection.execute(_OLD_SNAPSHOTS, {"xid": xid}).fetchone()
+            if old is None:
+                return
+            holder, is_standby = old
+            if tenths >= 10 * (STANDBY_FEEDBACK_WAIT_S if is_standby else OLD_TRANSACTIONS_WAIT_S):
+                raise StoreError(
+                    f"{holder} keeps erased rows in Postgres",
+                    hint="end the transaction, or let the slot's standby catch up or drop the "
+                    "slot; then run `hive compact`",
+                )
+            time.sleep(0.1)
 
     def close(self) -> None:
         """Closes all connections. Calls in progress fail."""
@@ -268,24 +280,6 @@ class Database:
     def _close_idle(self) -> None:
         while self._idle:
             self._idle.pop().close()
-
-    def _await_old_snapshots(self) -> None:
-        """VACUUM keeps deleted rows that a transaction here or on a standby might still read."""
-        with self.transaction(writes=True) as connection:
-            [(xid,)] = connection.execute("SELECT pg_current_xact_id()::xid::text")
-        for tenths in count():
-            with self.transaction() as connection:
-                old = connection.execute(_OLD_SNAPSHOTS, {"xid": xid}).fetchone()
-            if old is None:
-                return
-            holder, is_standby = old
-            if tenths >= 10 * (STANDBY_FEEDBACK_WAIT_S if is_standby else OLD_TRANSACTIONS_WAIT_S):
-                raise StoreError(
-                    f"{holder} keeps erased rows in Postgres",
-                    hint="end the transaction, or let the slot's standby catch up or drop the "
-                    "slot; then run `hive compact`",
-                )
-            time.sleep(0.1)
 
 
 @contextmanager

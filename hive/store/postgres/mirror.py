@@ -16,11 +16,12 @@ from hive.memory.log import Held
 from hive.protocol.ports import Row
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.postgres.database import Database, foreign_database
-from hive.store.postgres.schema import CLEAR_SEARCH, SEARCH_TABLES, Connection
+from hive.store.postgres.halves import rewrite_entries
+from hive.store.postgres.schema import CLEAR_SEARCH, Connection
 
 BATCH_ROWS: Final = 512
 GOVERNANCE_ROWS: Final = 64
-ERASABLE_TABLES: Final = f"{SEARCH_TABLES}, deltas"
+ERASABLE_TABLES: Final = "entries_0, entries_1, deltas"
 """`deltas` is rewritten last, so a server that has its new file has those of the others too."""
 
 Position = tuple[int, bytes]
@@ -127,9 +128,13 @@ class Mirror:
                 gone = [id for (id,) in page if not self._store.has(id)]
                 connection.execute("DELETE FROM deltas WHERE id = ANY(%b::bytea[])", [gone])
 
+    def rewrite_search(self) -> None:
+        """Removes erased data from the files of the search index, while searches go on."""
+        rewrite_entries(self._database)
+
     def rewrite(self) -> None:
-        """Removes erased data from the files of all tables."""
-        self._database.rewrite(ERASABLE_TABLES)
+        """Removes erased data from the files of `deltas`. Copying must wait meanwhile."""
+        self._database.rewrite("deltas")
 
     def file(self) -> bytes:
         """Identifies the last rewrite on this server. A lagging standby has an older one."""

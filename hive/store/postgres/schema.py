@@ -14,7 +14,7 @@ from hive.errors import StoreError
 Connection = psycopg.Connection[tuple[Any, ...]]
 
 MIGRATION_LOCK: Final = int.from_bytes(b"hive")
-SEARCH_TABLES: Final = "entries, scopes, frequencies, forgotten"
+SEARCH_TABLES: Final = "entries, forgotten"
 CLEAR_SEARCH: Final = (
     f"UPDATE search_state SET model = '', last_row = 0, last_id = NULL; TRUNCATE {SEARCH_TABLES}"
 )
@@ -92,11 +92,49 @@ MIGRATIONS: Final = (
     """,
     """
     UPDATE search_state SET model = '', last_row = 0, last_id = NULL; -- the node indexes again
-    TRUNCATE entries, scopes, frequencies, forgotten;
-    ALTER TABLE entries ADD key bytea, ADD key_hash bytea, ADD fields bytea[] NOT NULL;
-    ALTER TABLE entries ALTER key SET STATISTICS 0, ALTER key_hash SET STATISTICS 0,
-        ALTER fields SET STATISTICS 0;
+    ALTER TABLE search_state ADD half smallint NOT NULL DEFAULT 0; -- where new entries go
+    TRUNCATE forgotten;
+    DROP TABLE entries, scopes, frequencies;
+    CREATE TABLE entries (
+        row_id bigint NOT NULL,
+        hlc bigint NOT NULL,
+        created_ms bigint NOT NULL,
+        from_ms bigint NOT NULL,
+        until_ms bigint NOT NULL,
+        position bigint NOT NULL,
+        thread bigint,
+        half smallint NOT NULL,
+        role smallint NOT NULL,
+        id bytea NOT NULL,
+        namespace text NOT NULL,
+        org bytea NOT NULL,
+        author bytea NOT NULL,
+        target bytea,
+        key bytea,
+        key_hash bytea,
+        labels bigint[] NOT NULL,
+        fields bytea[] NOT NULL,
+        label_terms bytea NOT NULL,
+        terms bytea NOT NULL,
+        embedding halfvec NOT NULL
+    ) PARTITION BY LIST (half);
+    CREATE TABLE entries_0 PARTITION OF entries (PRIMARY KEY (row_id)) FOR VALUES IN (0);
+    CREATE TABLE entries_1 PARTITION OF entries (PRIMARY KEY (row_id)) FOR VALUES IN (1);
+    ALTER TABLE entries
+        ALTER target SET STATISTICS 0, ALTER created_ms SET STATISTICS 0,
+        ALTER from_ms SET STATISTICS 0, ALTER until_ms SET STATISTICS 0,
+        ALTER thread SET STATISTICS 0, ALTER position SET STATISTICS 0,
+        ALTER key SET STATISTICS 0, ALTER key_hash SET STATISTICS 0,
+        ALTER labels SET STATISTICS 0, ALTER fields SET STATISTICS 0,
+        ALTER label_terms SET STATISTICS 0, ALTER terms SET STATISTICS 0,
+        ALTER embedding SET STATISTICS 0;
+    CREATE INDEX ON entries (id);
+    CREATE INDEX ON entries (hlc, id);
+    CREATE INDEX ON entries (namespace, org);
+    CREATE INDEX ON entries (target) WHERE target IS NOT NULL;
+    CREATE INDEX ON entries (thread, position, created_ms, hlc, id) WHERE thread IS NOT NULL;
     CREATE INDEX ON entries (key_hash, hlc, id) WHERE key_hash IS NOT NULL;
+    CREATE INDEX ON entries USING gin (labels) WITH (gin_pending_list_limit = 64);
     CREATE INDEX ON entries USING gin (fields) WITH (gin_pending_list_limit = 64);
     """,
 )

@@ -1,37 +1,98 @@
-"""Search in a temporary Postgres beside the embedded index, whose exact answers are the truth."""
+"""A node that searches in Postgres: indexing, recall, and recall during an erasure pass.
+
+1. A client writes the memories to a home without a database.
+2. The store is copied to Postgres and indexed, as by `hive postgres sync`.
+3. The truth is computed by scoring every row for each query, with the embedded index's code.
+4. A node process answers the queries, and again while it runs an erasure pass.
+
+With `keep`, the first three steps resume, and a later run skips them. `queries_count=0` only loads.
+"""
 
 from __future__ import annotations
 
+import json
+import os
+import tempfile
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import closing
-from dataclasses import asdict, dataclass
-from statistics import fmean, quantiles
-from typing import Final
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import asdict, dataclass, field
+from itertools import cycle
+from pathlib import Path
+from statistics import fmean
+from typing import Any, Final
 
-from hive import system
+import numpy as np
+
+from hive import Client, connect, initialise
+from hive.errors import ConfigError, HiveError
 from hive.memory.filters import NO_FILTER, RecallFilter
-from hive.search.backend import Attributes, Entry, Query, SearchBackend
-from hive.search.embedders.static import StaticEmbedder
-from hive.search.index import SearchIndex, SearchIndexConfig
+from hive.node import config
+from hive.node.home import Home
 from hive.store.postgres.url import require_usable
+from hive.testbed.docstrings import docstrings
+from hive.wire.randomness import Stream
 
-from ..fixtures.postgres import temporary_server
-from .recall import BIG, NEAREST, RARE_EVERY, memories
+from ..fixtures.homes import running
+from ..fixtures.postgres import Server, kept_server, temporary_server
+from ..fixtures.program import cpu_s
+from .recall import RARE_EVERY
 
 FILTERS: Final = {"no filter": NO_FILTER, "1% filter": RecallFilter(tags=("rare",))}
 P95_GOAL_MS: Final = 50
 RECALL_GOAL: Final = 0.95
+INDEXED_GOAL_PER_S: Final = 3_000
+MEMORY_GOAL_MB: Final = 500
+BATCH_COUNT: Final = 1_000
+TEAM_COUNT: Final = 100
+TURN_COUNT: Final = 20
+
+Call = tuple[str, dict[str, Any]]
+Hits = list[tuple[str, int]]
+"""Ids and scores."""
+Answers = tuple[list[Hits], list[float]]
+"""The hits and the milliseconds of each query."""
 
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """The results under one filter."""
+    """The results of one kind of query. CPU times are means."""
 
     p50_ms: float
     p95_ms: float
     embedded_p95_ms: float
+    """Of the exact search, with all rows in memory."""
     recall_at_10: float
+    node_cpu_ms: float = 0
+    server_cpu_ms: float = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Cost:
+    """The time that a step took."""
+
+    wall_s: float = 0
+    node_cpu_s: float = 0
+    server_cpu_s: float = 0
+
+    def __str__(self) -> str:
+        return (
+            f"{self.wall_s:.1f} s (CPU: node {self.node_cpu_s:.1f} s, "
+            f"server {self.server_cpu_s:.1f} s)"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class ErasureFigures:
+    """One erasure pass, and the recalls that one client made meanwhile."""
+
+    cost: Cost
+    answered_count: int
+    failed_count: int
+    p50_ms: float
+    p95_ms: float
+    max_ms: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,15 +102,22 @@ class PostgresReport:
     memories_count: int
     indexed_per_s: float
     peak_mb: float
-    """Of this process, with the model and all texts, before the embedded index is built."""
+    """The most private memory seen in the node process. The store's mapped file is not counted."""
     queries: dict[str, Figures]
+    steps: dict[str, Cost] = field(default_factory=dict)
+    erasure: ErasureFigures | None = None
 
     @property
     def goal_met(self) -> bool:
-        """Whether latency and recall meet their goals at this size."""
-        return all(
-            each.p95_ms <= P95_GOAL_MS and each.recall_at_10 >= RECALL_GOAL
-            for each in self.queries.values()
+        """Whether all figures meet their goals at this size."""
+        return (
+            self.indexed_per_s >= INDEXED_GOAL_PER_S
+            and self.peak_mb <= MEMORY_GOAL_MB
+            and not (self.erasure and self.erasure.failed_count)
+            and all(
+                each.p95_ms <= P95_GOAL_MS and each.recall_at_10 >= RECALL_GOAL
+                for each in self.queries.values()
+            )
         )
 
     def as_dict(self) -> dict[str, object]:
@@ -57,59 +125,246 @@ class PostgresReport:
         return {**asdict(self), "goal_met": self.goal_met}
 
     def text(self) -> str:
-        """The report as a table."""
-        return (
-            f"{self.memories_count} memories, {self.indexed_per_s:.0f} indexed/s, "
-            f"process peak {self.peak_mb:.0f} MB"
-        ) + "".join(
-            f"\n{name}: p50 {each.p50_ms:.1f} ms, p95 {each.p95_ms:.1f} ms (goal {P95_GOAL_MS}, "
-            f"{each.p95_ms / each.embedded_p95_ms:.1f} x embedded), "
-            f"recall@10 {each.recall_at_10:.3f} (goal {RECALL_GOAL})"
+        """The report, one figure to a line."""
+        lines = [
+            f"{self.memories_count} memories, {self.indexed_per_s:.0f} copied and indexed/s "
+            f"(goal {INDEXED_GOAL_PER_S}), node peak {self.peak_mb:.0f} MB (goal {MEMORY_GOAL_MB})",
+            *(f"{name}: {cost}" for name, cost in self.steps.items()),
+        ]
+        lines += [
+            f"{name}: p50 {each.p50_ms:.1f} ms, p95 {each.p95_ms:.1f} ms (goal {P95_GOAL_MS}, "
+            f"exact {each.embedded_p95_ms:.0f}), CPU: node {each.node_cpu_ms:.1f} ms, server "
+            f"{each.server_cpu_ms:.1f} ms, recall@10 {each.recall_at_10:.3f} (goal {RECALL_GOAL})"
             for name, each in self.queries.items()
+        ]
+        if erasure := self.erasure:
+            lines.append(
+                f"erasure pass: {erasure.cost}; meanwhile {erasure.answered_count} recalls, "
+                f"{erasure.failed_count} failed, p50 {erasure.p50_ms:.0f} ms, "
+                f"p95 {erasure.p95_ms:.0f} ms, longest {erasure.max_ms:.0f} ms"
+            )
+        return "\n".join(lines)
+
+
+def measure(
+    memories_count: int = 10_000,
+    queries_count: int = 100,
+    erasure_count: int = 1,
+    keep: Path | None = None,
+) -> PostgresReport:
+    """`erasure_count` memories are written and forgotten before the pass; 0 skips it."""
+    with ExitStack() as stack:
+        folder = keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        bench = _Bench(folder, memories_count)
+        server = stack.enter_context(kept_server(keep / "postgres") if keep else temporary_server())
+        require_usable(server.url())
+        calls = bench.calls(queries_count)
+        bench.write()
+        bench.index(server)
+        truth = bench.truth(server, calls)
+        steps = {name: Cost(**cost) for name, cost in bench.saved["steps"].items()}
+        figures, erasure, peak_mb = {}, None, 0.0
+        if queries_count:
+            with bench.node(server) as node:
+                with node.timed(steps, "first recall after a start"):
+                    node.ask(calls["no filter"][0])
+                figures = {name: node.compare(each, *truth[name]) for name, each in calls.items()}
+                erasure = node.erase(erasure_count, calls["no filter"]) if erasure_count else None
+                peak_mb = node.note_memory()
+        rate = bench.saved["indexed_count"] / steps["copy and index"].wall_s
+        return PostgresReport(memories_count, rate, peak_mb, figures, steps, erasure)
+
+
+def batch(sentences: Sequence[str], number: int) -> tuple[str, list[dict[str, Any]]]:
+    """A namespace and its memories. One batch in ten is conversations, and one a team's."""
+    stream, items = Stream(b"bench", f"postgres {number}"), []
+    for at in range(BATCH_COUNT):
+        first, second = (sentences[stream.below(len(sentences))] for _ in range(2))
+        item: dict[str, Any] = {"text": f"{first}. {second}"}
+        if at % RARE_EVERY == 0:
+            item["tags"] = ["rare"]
+        if number % 10 == 4:
+            item["source"] = f"chat-{number}-{at // TURN_COUNT}#{at % TURN_COUNT}"
+        items.append(item)
+    return f"home/team-{number // 10 % TEAM_COUNT}" if number % 10 == 9 else "home/shared", items
+
+
+class _Bench:
+    """The steps whose results a folder keeps."""
+
+    def __init__(self, folder: Path, memories_count: int) -> None:
+        folder.mkdir(parents=True, exist_ok=True)
+        self._file, self._home = folder / "progress.json", Home(folder / "home")
+        self._count, self._documents = memories_count, docstrings()
+        self.saved: dict[str, Any] = {"count": memories_count, "steps": {}}
+        if self._file.exists():
+            self.saved = json.loads(self._file.read_text())
+        elif self._home.exists:
+            raise ConfigError(f"{folder} has a home of its own", hint="keep an empty directory")
+        if (kept := self.saved["count"]) != memories_count:
+            raise ConfigError(f"{folder} has {kept} memories", hint=f"--set memories_count={kept}")
+        self._save()
+        if not self._home.exists:
+            initialise(self._home.path, listen="127.0.0.1:0")
+
+    def calls(self, count: int) -> dict[str, list[Call]]:
+        """Each kind of query. The questions are first sentences, which no memory contains."""
+        stream, documents = Stream(b"bench", "postgres queries"), self._documents
+        texts = [documents[stream.below(len(documents))].sentence for _ in range(count)]
+        options = {name: {"tags": each.tags} for name, each in FILTERS.items()}
+        found: dict[str, list[Call]] = {
+            name: [("recall", {"text": text, **each}) for text in texts]
+            for name, each in options.items()
+        }
+        if self._count >= 10 * BATCH_COUNT:
+            found["one team"] = [("recall", {"text": x, "prefix": "home/team-0"}) for x in texts]
+        pairs = [" ".join(sorted(text.split(), key=len)[-2:]) for text in texts]
+        return found | {"two words": [("search", {"text": text}) for text in pairs]}
+
+    def write(self) -> None:
+        if "write" in self.saved["steps"]:
+            return
+        self._use("")
+        sentences = [x for each in self._documents for x in each.rest.split(". ") if len(x) > 30]
+        with connect(self._home.path) as client:
+            began = time.perf_counter(), time.process_time()
+            count = client.call("status")["store"]["last_row"]
+            while count < self._count:
+                number, first = divmod(count, BATCH_COUNT)
+                namespace, items = batch(sentences, number)
+                items = items[first:][: self._count - count]
+                client.call("remember_many", items=items, namespace=namespace)
+                count += len(items)
+            cost = Cost(time.perf_counter() - began[0], time.process_time() - began[1])
+        self.saved["steps"]["write"] = asdict(cost)
+        self._save()
+
+    def truth(self, server: Server, calls: dict[str, list[Call]]) -> dict[str, Answers]:
+        """For each kind of query, the exact answers and their times."""
+        known = self.saved.get("truth", {})
+        if any(len(known.get(name, [[]])[0]) < len(each) for name, each in calls.items()):
+            from .postgres_truth import ExactSearch
+
+            with self._home.open_store(self._home.settings()) as store:
+                exact = ExactSearch(server.url(), store)
+                for name in sorted(calls, key=lambda name: name not in ("no filter", "two words")):
+                    answers = [exact.ask(operation, **each) for operation, each in calls[name]]
+                    known[name] = list(zip(*answers, strict=True))
+            self.saved["truth"] = known
+            self._save()
+        return {name: (hits, times) for name, (hits, times) in known.items()}
+
+    def index(self, server: Server) -> None:
+        if "copy and index" in self.saved["steps"]:
+            return
+        steps: dict[str, Cost] = {}
+        self._use(server.url())
+        with (
+            _timed(steps, "copy and index", os.getpid(), server),
+            connect(self._home.path) as client,
+        ):
+            first = client.call("postgres_sync", wait_s=1)["indexed_row"] or 0
+            resumed = first if self.saved.get("is_indexing") else 0
+            self.saved["is_indexing"] = True
+            self._save()
+            while not client.call("postgres_sync")["is_synced"]:
+                pass
+        self.saved["indexed_count"] = self._count - resumed
+        self.saved["steps"] |= {name: asdict(cost) for name, cost in steps.items()}
+        self._save()
+
+    @contextmanager
+    def node(self, server: Server) -> Iterator[_Node]:
+        self._use(server.url())
+        with running(self._home.path) as pid, connect(self._home.path) as client:
+            yield _Node(self._home.path, client, pid, server)
+
+    def _use(self, url: str) -> None:
+        config.write(self._home.config_file, self._home.settings(postgres_url=url))
+
+    def _save(self) -> None:
+        (new := self._file.with_suffix(".new")).write_text(json.dumps(self.saved))
+        new.replace(self._file)
+
+
+@dataclass
+class _Node:
+    """A running node with its server."""
+
+    home: Path
+    client: Client
+    pid: int
+    server: Server
+    peak_mb: float = 0
+
+    def note_memory(self) -> float:
+        """Samples the private memory, and returns the highest sample."""
+        lines = Path(f"/proc/{self.pid}/status").read_text(encoding="ascii").splitlines()
+        kib = next(int(line.split()[1]) for line in lines if line.startswith("RssAnon:"))
+        self.peak_mb = max(self.peak_mb, kib * 1_024 / 1e6)
+        return self.peak_mb
+
+    def ask(self, call: Call) -> tuple[Hits, float]:
+        self.note_memory()
+        return _ask(self.client, call)
+
+    def timed(self, steps: dict[str, Cost], name: str) -> AbstractContextManager[None]:
+        return _timed(steps, name, self.pid, self.server)
+
+    def compare(self, calls: list[Call], truth: list[Hits], embedded_ms: list[float]) -> Figures:
+        steps: dict[str, Cost] = {}
+        with self.timed(steps, "all"):
+            found, times_ms = zip(*map(self.ask, calls), strict=True)
+        shares = [_share(a, b) for a, b in zip(found, truth, strict=False) if b]
+        return Figures(
+            _percentile(times_ms, 50),
+            _percentile(times_ms, 95),
+            _percentile(embedded_ms, 95),
+            fmean(shares or [1]),
+            1_000 * steps["all"].node_cpu_s / len(calls),
+            1_000 * steps["all"].server_cpu_s / len(calls),
         )
 
-
-def measure(memories_count: int = 10_000, queries_count: int = 100) -> PostgresReport:
-    """Indexes the same memories in both backends and asks both the same questions."""
-    embedder = StaticEmbedder()
-    with temporary_server() as server:
-        require_usable(server.url())
-        from hive.search.postgres.index import PostgresIndex
-        from hive.store.postgres.database import Database
-
-        texts, queries = memories(memories_count, queries_count)
-        with closing(Database(server.url(), b"bench", b"bench")) as database:
-            index, started = PostgresIndex(database, embedder), time.perf_counter()
-            rate = index.feed(_entries(texts)) / (time.perf_counter() - started)
-            with database.connection() as connection:
-                connection.execute("SET statement_timeout = 0")
-                connection.execute("VACUUM ANALYZE")  # as autovacuum would
-            answers = {name: _ask(index, queries, each) for name, each in FILTERS.items()}
-    peak_mb = system.peak_resident_bytes() / 1e6
-    embedded = SearchIndex(None, embedder, SearchIndexConfig(exact_rows_max=10**7))
-    embedded.feed(_entries(texts))
-    figures = {}
-    for name, (found, p50_ms, p95_ms) in answers.items():
-        truth, _, embedded_ms = _ask(embedded, queries, FILTERS[name])
-        shares = [len(a & b) / len(b) for a, b in zip(found, truth, strict=True) if b]
-        figures[name] = Figures(p50_ms, p95_ms, embedded_ms, fmean(shares))
-    return PostgresReport(memories_count, rate, peak_mb, figures)
+    def erase(self, count: int, calls: list[Call]) -> ErasureFigures:
+        for number in range(count):
+            written = self.client.call("remember", text=f"The gate code is {number}")
+            self.client.call("forget", ids=[written["id"]])
+        steps, times_ms, failed_count = dict[str, Cost](), [], 0
+        with connect(self.home) as other, ThreadPoolExecutor(1) as pool, self.timed(steps, "pass"):
+            erasing = pool.submit(other.call, "compact")
+            for call in cycle(calls):
+                try:
+                    times_ms.append(self.ask(call)[1])
+                except HiveError:
+                    failed_count += 1
+                if erasing.done():
+                    break
+                time.sleep(0.2)
+            erasing.result()
+        cuts = (_percentile(times_ms or [0], percent) for percent in (50, 95, 100))
+        return ErasureFigures(steps["pass"], len(times_ms), failed_count, *cuts)
 
 
-def _entries(texts: Sequence[str]) -> Iterator[Entry]:
-    for row, text in enumerate(texts, 1):
-        tags = () if row % RARE_EVERY else ("rare",)
-        yield Entry(row, row.to_bytes(32), BIG, text, Attributes(tags=tags))
+@contextmanager
+def _timed(steps: dict[str, Cost], name: str, node_pid: int, server: Server) -> Iterator[None]:
+    clocks: list[Callable[[], float]] = [time.perf_counter, lambda: cpu_s(node_pid), server.cpu_s]
+    began = [read() for read in clocks]
+    yield
+    steps[name] = Cost(*(read() - start for read, start in zip(clocks, began, strict=True)))
 
 
-def _ask(
-    index: SearchBackend, queries: Sequence[str], filter: RecallFilter
-) -> tuple[list[set[bytes]], float, float]:
-    found, times_ms = [], []
-    for text in queries:
-        started = time.perf_counter()
-        hits, _ = index.query(Query(text, (BIG,), NEAREST, filter=filter))
-        times_ms.append((time.perf_counter() - started) * 1_000)
-        found.append({hit.delta_id for hit in hits})
-    cuts = quantiles(times_ms, n=20, method="inclusive")
-    return found, cuts[9], cuts[18]
+def _ask(client: Client, call: Call) -> tuple[Hits, float]:
+    operation, arguments = call
+    began = time.perf_counter()
+    hits = client.call(operation, **arguments)["hits"]
+    return [(hit["id"], hit["score"]) for hit in hits], 1_000 * (time.perf_counter() - began)
+
+
+def _share(found: Hits, truth: Hits) -> float:
+    """The share of the truth that was found. A hit that ties with its last one counts too."""
+    ids = {id for id, _ in truth}
+    return min(1, sum(id in ids or score == truth[-1][1] for id, score in found) / len(truth))
+
+
+def _percentile(values: Sequence[float], percent: int) -> float:
+    return float(np.percentile(values, percent))

@@ -1,0 +1,328 @@
+"""Estimates the score of every row in the sketch, and picks the rows that are worth fetching.
+
+The estimate follows `retrieval`, in units of the best BM25 score. BM25 and the bonuses are computed
+for every match. Similarity is estimated twice: for all rows from the Hamming distance between sign
+bits, and for the best of them from the product of their signs with the query's full vector.
+Context and the second hop are left to the final ranking.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import pi, sqrt
+from typing import Final, NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.memory.ranking import RankingConfig, inverse_document_frequency
+from hive.search.backend import Query
+from hive.search.catalogue import FOREVER, Integers, Mask
+from hive.search.postgres.sketch import Sketch, sign_words
+from hive.search.question import Question
+from hive.search.retrieval import (
+    DATE_EDGE_MS,
+    DATE_PERCENT,
+    NAME_COPIES_MAX,
+    NAME_ROWS_MAX,
+    SUBJECT_PERCENT,
+)
+from hive.search.scoring import B_PERCENT, K1, OCCURRENCE, SIMILARITY_GAIN, UNIT, Statistics
+
+Scores = NDArray[np.float32]
+
+POOL_RATIO: Final = 16
+"""Rows that get the second estimate, for each row that is fetched."""
+OTHER_ORG_COUNT: Final = 16
+"""Statements fetched at least of each organisation, so that none can crowd out another."""
+BY_WORDS_COUNT: Final = 16
+"""Rows fetched for their BM25 alone. The final scores are relative to the best of them."""
+NEWEST_COUNT: Final = 8
+CLOSE_SHARE: Final = 0.8
+"""Of the rows with this share of the best BM25, the newest are fetched."""
+FOLDED_COPIES_COUNT: Final = 4
+"""Copies fetched of a statement at first, if the query folds them."""
+SCAN_ROWS: Final = 32_768
+"""Rows compared at a time, so that the intermediate arrays stay in the CPU's cache."""
+SAMPLE_STEP: Final = 61
+
+
+class Choice(NamedTuple):
+    """Row ids to fetch. If Postgres rejects most rows of a group, better ones may be missing."""
+
+    rows: list[int]
+    groups: list[list[int]]
+
+
+class Estimate:
+    """One question put to the `allowed` slots of a sketch."""
+
+    def __init__(
+        self, sketch: Sketch, allowed: Mask, query: Query, question: Question, config: RankingConfig
+    ) -> None:
+        self._sketch, self._query, self._question, self._config = sketch, query, question, config
+        self._allowed, self._size = allowed, len(allowed)
+        self._gain = SIMILARITY_GAIN * config.vectors_weight / (config.words_weight or 1)
+        self._vector: NDArray[np.int8] | None = None
+        self._postings = sketch.postings(question.words.terms, self._size)
+        self._slots_by_term: dict[int, Integers] = {}
+        self._is_sparse = 4 * np.count_nonzero(allowed) < self._size
+        self.has_context = config.context_percent > 0 and bool(
+            (sketch.has_neighbour[: self._size] & allowed).any()
+        )
+        self._base, self.statistics = self._score_words()
+        """BM25 and bonuses."""
+        has_all = self._containing(len(self._postings))
+        if query.is_keyword:
+            self._allowed = np.zeros(self._size, dtype=np.bool_)
+            self._allowed[has_all] = allowed[has_all]
+            self._base *= self._allowed
+        self._close = self._scale_words()
+        self._add_bonuses(has_all)
+        self._scores = self._base
+        """The first estimate. It is positive for allowed slots once `_finish` has run."""
+
+    @property
+    def weights(self) -> list[int]:
+        """The inverse document frequency of each term."""
+        count, frequencies = self.statistics.count, self.statistics.frequencies
+        return [max(1, inverse_document_frequency(count, each)) for each in frequencies]
+
+    def compare(self, vector: NDArray[np.int8] | None) -> None:
+        """Adds the similarity to the vector, as estimated from the sign bits."""
+        self._vector, scores = vector, self._base.copy()
+        if vector is not None:
+            signs = self._sketch.signs[:, : self._size]
+            if self._is_sparse:
+                slots = np.flatnonzero(self._allowed)
+                scores[slots] += _by_hamming(signs.take(slots, axis=1), vector, self._gain)
+            else:
+                scores += _by_hamming(signs, vector, self._gain)
+        self._finish(scores)
+
+    def compare_exactly(self, row_ids: Integers, products: Scores) -> None:
+        """Adds known inner products instead, and allows only their rows. Both are in row order."""
+        self.keep_only(row_ids)
+        slots, scores = self._sketch.slots_of(row_ids), self._base.copy()
+        slots = slots[slots < self._size]
+        known = products[row_ids.searchsorted(self._sketch.rows[slots])]
+        scores[slots] += np.maximum(known, 0) * np.float32(self._gain / UNIT)
+        self._finish(scores)
+
+    def keep_only(self, row_ids: Sequence[int] | Integers) -> None:
+        """Allows no other rows."""
+        self._allowed &= mask_of(self._sketch, row_ids, self._size)
+        self._scores *= self._allowed
+
+    def reject(self, row_ids: Sequence[int]) -> None:
+        """Stops allowing these rows."""
+        slots = self._sketch.slots_of(row_ids)
+        self._allowed[slots], self._scores[slots] = False, 0
+
+    def best(self, depth: int, *, with_copies: bool = False) -> Choice:
+        """The best `depth` statements, some of every organisation, and the best by words."""
+        orgs, rows = self._sketch.orgs[: self._size], self._sketch.rows
+        copies_max = FOLDED_COPIES_COUNT if self._query.folds else self._query.count
+        copies_max = depth if with_copies else copies_max
+        org_depth = max(OTHER_ORG_COUNT, depth // 8)
+        if not self._query.is_pooled:
+            org_depth = max(org_depth, 2 * self._query.count)
+        is_waiting = np.ones(len(self._sketch.org_numbers), dtype=np.bool_)
+        ranked, cut, is_complete = self._ranked(None, depth, copies_max, with_copies)
+        groups = [ranked[:depth]]
+        # Each round serves the organisations that have enough rows among the best that are left.
+        while len(ranked):
+            owners = orgs[ranked]
+            counts = np.bincount(owners)
+            for org in np.flatnonzero(
+                counts >= (1 if is_complete else min(org_depth, max(counts)))
+            ):
+                own, is_waiting[org] = ranked[owners == org], False
+                if len(own) < org_depth and not is_complete:
+                    own, more, _ = self._ranked(
+                        np.flatnonzero(orgs == org), org_depth, copies_max, with_copies
+                    )
+                    cut += more
+                groups.append(own[:org_depth])
+            if is_complete or not is_waiting.any():
+                break
+            left = np.flatnonzero(is_waiting.take(orgs) & self._allowed)
+            ranked, more, is_complete = self._ranked(left, depth, copies_max, with_copies)
+            cut += more
+        slots = np.unique(np.concatenate([*groups, self._by_words()]))
+        groups += [each for each in cut if each[0] in slots]
+        return Choice(rows[slots].tolist(), [rows[each].tolist() for each in groups])
+
+    def is_common(self, names: list[int], org: bytes) -> list[bool]:
+        """Whether each name is in too many rows of the organisation to link any."""
+        number = self._sketch.org_numbers[org]
+        return [
+            np.count_nonzero(self._sketch.orgs.take(slots) == number) > NAME_COPIES_MAX
+            for slots in self._rows_with(names)
+        ]
+
+    def linked(self, terms: list[int]) -> list[int]:
+        """The rows with one of the terms that the second hop and the lists of copies need.
+
+        These are each organisation's earliest, up to the point where a name proves too common.
+        """
+        sketch, found = self._sketch, []
+        for slots in self._rows_with(list(dict.fromkeys(terms))):
+            if len(slots) <= NAME_ROWS_MAX:
+                found += sketch.rows.take(slots).tolist()
+                continue
+            owners = sketch.orgs.take(slots)
+            for org in np.flatnonzero(np.bincount(owners)):
+                own = slots[owners == org][: NAME_COPIES_MAX + 1]
+                if len(own) > NAME_ROWS_MAX:
+                    firsts = np.sort(np.unique(sketch.fingerprints[own], return_index=True)[1])
+                    own = own[: firsts[NAME_ROWS_MAX] + 1] if len(firsts) > NAME_ROWS_MAX else own
+                found += sketch.rows[own].tolist()
+        return found
+
+    def _rows_with(self, terms: list[int]) -> list[Integers]:
+        known = self._slots_by_term
+        if missing := [term for term in terms if term not in known]:
+            found = self._sketch.postings(missing, self._size)
+            known.update((term, slots) for term, (slots, _) in zip(missing, found, strict=True))
+        return [
+            slots[self._allowed.take(slots)] if len(slots := known[term]) else slots
+            for term in terms
+        ]
+
+    def _score_words(self) -> tuple[Scores, Statistics]:
+        allowed, lengths = self._allowed, self._sketch.lengths[: self._size]
+        count = int(np.count_nonzero(allowed))
+        total_length = max(1, int(lengths.sum(where=allowed, dtype=np.float64)))
+        k1, b = K1 / OCCURRENCE, B_PERCENT / 100
+        scores, frequencies = np.zeros(self._size, dtype=np.float32), []
+        for slots, occurrences in self._postings:
+            is_allowed = allowed.take(slots)
+            frequencies.append(int(np.count_nonzero(is_allowed)))
+            if frequencies[-1] < len(slots):
+                slots, occurrences = slots[is_allowed], occurrences[is_allowed]
+            parts, counts = lengths.take(slots), occurrences.astype(np.float32)
+            parts *= k1 * b * count / total_length
+            parts += k1 * (1 - b)
+            parts += counts
+            counts *= max(1, inverse_document_frequency(count, frequencies[-1]))
+            np.add.at(scores, slots, np.divide(counts, parts, out=parts))
+        return scores, Statistics(count, total_length, frequencies)
+
+    def _scale_words(self) -> tuple[Integers, Scores]:
+        """Scales BM25 to the best match. Returns the close matches with their BM25."""
+        best = float(self._base.max(initial=0))
+        close = np.flatnonzero(self._base >= CLOSE_SHARE * best) if best else np.zeros(0, np.int64)
+        found = close, self._base[close]
+        self._base *= bool(self._config.words_weight) / (best or 1)
+        return found
+
+    def _by_words(self) -> Integers:
+        """The best rows by BM25, and the newest of the close matches, such as daily readings."""
+        slots, scores = self._close
+        is_allowed = self._allowed[slots]
+        slots, scores = slots[is_allowed], scores[is_allowed]
+        newest = _top(self._sketch.created[slots], NEWEST_COUNT)
+        return np.concatenate((slots[_top(scores, BY_WORDS_COUNT)], slots[newest]))
+
+    def _containing(self, term_count: int) -> Integers:
+        """The slots that have each of the first terms."""
+        lists = sorted((slots for slots, _ in self._postings[:term_count]), key=len)
+        found = lists[0] if lists else np.zeros(0, dtype=np.int64)
+        for slots in lists[1:]:
+            found = found[slots.take(slots.searchsorted(found), mode="clip") == found]
+        return found
+
+    def _add_bonuses(self, has_all: Integers) -> None:
+        base, question, tier = self._base, self._question, 1 + self._gain
+        base[has_all] += self._config.all_terms_percent / 100 + tier * question.words.is_literal
+        base[self._containing(question.words.identifier_count)] += tier / 2
+        if self._query.is_keyword:
+            return
+        if subjects := self._rows_with([term | 1 for term in question.subjects]):
+            base[np.concatenate(subjects)] += SUBJECT_PERCENT / 100
+        if question.periods:
+            created = np.clip(self._sketch.created[: self._size], -FOREVER // 2, FOREVER // 2)
+            distance = np.full(self._size, DATE_EDGE_MS)
+            for _, since_ms, until_ms in question.periods:
+                distance = np.minimum(distance, np.maximum(since_ms - created, created - until_ms))
+            near = np.flatnonzero(distance < DATE_EDGE_MS)
+            within = 4 if question.asks_only_when and not question.words.identifier_count else 1
+            shares = np.where(distance[near] <= 0, within, (1 - distance[near] / DATE_EDGE_MS) / 2)
+            base[near] += shares * DATE_PERCENT / 100
+
+    def _finish(self, scores: Scores) -> None:
+        scores += 1 + 2 * self._gain  # an estimated similarity can be as low as -pi / 2
+        scores *= self._allowed
+        self._scores = scores
+
+    def _ranked(
+        self, among: Integers | None, depth: int, copies_max: int, with_copies: bool
+    ) -> tuple[Integers, list[Integers], bool]:
+        """The best slots in order, with at most `copies_max` of each organisation's statement.
+
+        Also the slots kept of each statement that has more, and whether no other slot is left.
+        """
+        sketch, pool_count = self._sketch, depth * (1 if with_copies else POOL_RATIO)
+        scores = self._scores if among is None else self._scores[among]
+        while True:
+            pool = _top(scores, pool_count)
+            pool = pool[scores[pool] > 0]
+            pool = self._sorted(pool if among is None else among[pool])
+            keys = sketch.orgs[pool].astype(np.int64) << 32 | sketch.fingerprints[pool]
+            order = keys.argsort(kind="stable")
+            turns = np.empty_like(order)
+            turns[order] = np.arange(len(pool)) - keys[order].searchsorted(keys[order])
+            is_complete = len(pool) < pool_count
+            if is_complete or with_copies or np.count_nonzero(turns == 0) >= depth:
+                cut = [pool[keys == key][:copies_max] for key in keys[turns == copies_max][:depth]]
+                return pool[turns < copies_max], cut, is_complete
+            pool_count *= 8
+
+    def _sorted(self, slots: Integers) -> Integers:
+        """The slots in descending order of the second estimate."""
+        scores, vector = self._scores[slots], self._vector
+        if vector is not None and len(slots):
+            packed = np.ascontiguousarray(self._sketch.signs.take(slots, axis=1).T).view(np.uint8)
+            bits = np.unpackbits(packed, axis=1, count=len(vector))
+            products = 2 * (bits.astype(np.float32) @ vector.astype(np.float32)) - vector.sum()
+            # The mean magnitude of a normally distributed component of an embedding.
+            component = sqrt(2 / pi * UNIT / len(vector))
+            scores = self._base[slots] + products * (component * self._gain / UNIT)
+        return slots[np.argsort(-scores, kind="stable")]
+
+
+def mask_of(sketch: Sketch, row_ids: Sequence[int] | Integers, size: int) -> Mask:
+    """The first `size` slots, true for these rows."""
+    mask, slots = np.zeros(size, dtype=np.bool_), sketch.slots_of(row_ids)
+    mask[slots[slots < size]] = True
+    return mask
+
+
+def _by_hamming(signs: NDArray[np.uint64], vector: NDArray[np.int8], gain: float) -> Scores:
+    """`gain` times the cosine of each column's vector. The share of differing bits is the angle."""
+    wanted = sign_words(np.packbits(vector > 0)[None])
+    found = np.empty(signs.shape[1], dtype=np.float32)
+    for start in range(0, len(found), SCAN_ROWS):
+        counts = np.bitwise_count(signs[:, start : start + SCAN_ROWS] ^ wanted)
+        differing = counts.sum(axis=0, dtype=np.uint16)
+        part = found[start : start + SCAN_ROWS]
+        np.multiply(differing, np.float32(-gain * pi / len(vector)), out=part)
+        part += gain * pi / 2
+    return found
+
+
+def _top(values: Scores | Integers, count: int) -> Integers:
+    """The ascending indexes of the `count` highest values, with arbitrary ties."""
+    if len(values) <= count:
+        return np.arange(len(values))
+    sample, rank = values[::SAMPLE_STEP], 2 * count // SAMPLE_STEP + 8
+    if len(sample) > 4 * rank:  # a threshold from a sample is far cheaper than a full partition
+        threshold = np.partition(sample, -rank)[-rank]
+        above = np.flatnonzero(values > threshold)
+        if len(above) >= count:
+            return np.sort(above[np.argpartition(values[above], -count)[-count:]])
+        tied = np.flatnonzero(values == threshold)[: count - len(above)]
+        if len(above) + len(tied) == count:
+            return np.sort(np.concatenate((above, tied)))
+    return np.sort(np.argpartition(values, -count)[-count:])

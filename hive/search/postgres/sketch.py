@@ -1,0 +1,223 @@
+"""What the node keeps in memory of each row in Postgres, to choose the rows that a query fetches.
+
+A row has its postings, the sign bit of each vector component, and the attributes of the common
+filters. The sketch is never saved: it is read from Postgres, so an erasure has no file to reach.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Sequence
+from functools import lru_cache
+from typing import Any, Final, NamedTuple, TypeVar
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.memory.filters import RecallFilter
+from hive.search.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
+from hive.search.postings import Postings
+from hive.search.scoring import TRAILER_TERMS
+
+SEGMENT_TERMS: Final = 1 << 20
+"""So many terms are sealed into one segment of postings, after which only the postings are kept."""
+
+Name = TypeVar("Name", str, bytes)
+Posting = tuple[Integers, NDArray[np.uint8]]
+"""The ascending slots that contain a term, and how often each does."""
+_NO_POSTING: Final[Posting] = np.zeros(0, dtype=np.int64), np.zeros(0, dtype=np.uint8)
+
+
+class SketchRow(NamedTuple):
+    """One searchable row of `entries`. Terms are little-endian 32-bit integers."""
+
+    row_id: int
+    namespace: str
+    org: bytes
+    created_ms: int
+    thread: int | None
+    position: int
+    signs: bytes
+    label_terms: bytes
+    terms: bytes
+
+
+def label_terms(labels: Iterable[int]) -> list[int]:
+    """Label hashes as terms. Two labels can collide, so Postgres checks the filter again."""
+    return [label & 0xFFFFFFFF for label in labels]
+
+
+@lru_cache(maxsize=1_024)
+def author_label(author: bytes) -> int:
+    """The label by which the sketch filters on an author."""
+    return label_hash("author", author.hex())
+
+
+def sign_words(packed: NDArray[np.uint8]) -> NDArray[np.uint64]:
+    """Rows of packed bits as 64-bit words, with one column for each row."""
+    padded = np.zeros((len(packed), -(-packed.shape[1] // 8) * 8), dtype=np.uint8)
+    padded[:, : packed.shape[1]] = packed
+    return padded.view(np.uint64).T
+
+
+class Sketch:
+    """Columns by slot, in row order. Thread-safe for one writer and many readers."""
+
+    def __init__(self, dimensions: int) -> None:
+        self.last_row = 0
+        """Every searchable row up to this one has been added."""
+        self.count = 0
+        self.forgotten_count = 0
+        self.rows = np.zeros(0, dtype=np.int64)
+        self.live = np.zeros(0, dtype=np.bool_)
+        self.namespaces = np.zeros(0, dtype=np.int32)
+        self.orgs = np.zeros(0, dtype=np.int32)
+        self.created = np.zeros(0, dtype=np.int64)
+        self.lengths = np.zeros(0, dtype=np.float32)
+        self.fingerprints = np.zeros(0, dtype=np.uint32)
+        self.has_neighbour = np.zeros(0, dtype=np.bool_)
+        """Whether the row continues the source of the slot before it."""
+        self.signs = np.zeros((-(-dimensions // 64), 0), dtype=np.uint64)
+        self.org_numbers: dict[bytes, int] = {}
+        self._namespace_numbers: dict[str, int] = {}
+        self._namespace_names: list[str] = []
+        self._last_in_source: tuple[int | None, int] = None, 0
+        self._sealed, self._sealed_count = Postings(), 0
+        self._recent = Postings()
+        self._recent_terms = np.zeros(0, dtype=np.uint32)
+        self._recent_ends = np.zeros(0, dtype=np.int64)
+        self._lock = threading.Lock()
+
+    def extend(self, rows: Sequence[tuple[Any, ...]], last_row: int) -> None:
+        """Adds the `SketchRow`s that follow `self.last_row`, up to `last_row`."""
+        with self._lock:
+            if rows:
+                self._append(rows)
+            self.last_row = last_row
+
+    def forget(self, row_ids: Sequence[int]) -> None:
+        """Hides the rows and zeroes their columns. Their postings stay until the next load."""
+        with self._lock:
+            slots = self.slots_of(row_ids)
+            self.forgotten_count += int(np.count_nonzero(self.live[slots]))
+            for column in (self.live, self.created, self.lengths, self.fingerprints, self.signs):
+                column[..., slots] = 0
+
+    def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
+        """The slots of those rows that were added."""
+        count, wanted = self.count, np.asarray(row_ids, dtype=np.int64)
+        slots = self.rows[:count].searchsorted(wanted)
+        is_inside = slots < count
+        found: Integers = slots[is_inside][self.rows[slots[is_inside]] == wanted[is_inside]]
+        return found
+
+    def namespaces_of(self, row_ids: Sequence[int]) -> list[str]:
+        """The distinct namespaces of these rows."""
+        with self._lock:
+            numbers = set(self.namespaces[self.slots_of(row_ids)].tolist())
+            return [self._namespace_names[number] for number in sorted(numbers)]
+
+    def matching(self, namespaces: Sequence[str], filter: RecallFilter) -> Mask:
+        """A superset of the slots that pass the filter. It is exact in namespaces and orgs.
+
+        It ignores versions, validity, `as_of_ms`, `hidden`, keys and metadata.
+        """
+        with self._lock:
+            count = self.count
+            found = self.live[:count].copy()
+            by_namespace = _table(self._namespace_numbers, namespaces)
+            by_org = _table(self.org_numbers, filter.orgs or self.org_numbers)
+        for table, column in ((by_namespace, self.namespaces), (by_org, self.orgs)):
+            if not table.all():
+                found &= table.take(column[:count])
+        if filter.since_ms is not None:
+            found &= self.created[:count] >= filter.since_ms
+        if filter.until_ms is not None:
+            found &= self.created[:count] <= filter.until_ms
+        alternatives = [[label_hash("tag", tag)] for tag in filter.tags]
+        alternatives.append([label_hash("kind", kind) for kind in filter.kinds])
+        alternatives.append([label_hash("source", filter.source)] if filter.source else [])
+        alternatives.append([author_label(author) for author in filter.authors])
+        for labels in (each for each in alternatives if each):
+            has_any = np.zeros(count, dtype=np.bool_)
+            for slots, _ in self.postings(label_terms(labels), count):
+                has_any[slots] = True
+            found &= has_any
+        return found
+
+    def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
+        """The postings of each term among the first `count` slots, forgotten ones included."""
+        wanted = np.array(terms, dtype=np.uint32)
+        pieces: dict[int, list[tuple[NDArray[np.int32], NDArray[np.uint8]]]] = {}
+        with self._lock:
+            self._recent.update(self._recent_terms, self._recent_ends)
+            for index, offset in ((self._sealed, 0), (self._recent, self._sealed_count)):
+                for number, some, counts in index.lookup(wanted):
+                    pieces.setdefault(number, []).append(
+                        (some + offset if offset else some, counts)
+                    )
+        found = [_NO_POSTING] * len(terms)
+        for number, pairs in pieces.items():
+            slots = np.concatenate([some for some, _ in pairs], dtype=np.int64)
+            end = slots.searchsorted(count)
+            found[number] = slots[:end], np.concatenate([counts for _, counts in pairs])[:end]
+        return found
+
+    def _append(self, rows: Sequence[tuple[Any, ...]]) -> None:
+        ids, namespaces, orgs, created, threads, positions, signs, labels, words = zip(
+            *rows, strict=True
+        )
+        added = slice(self.count, self.count + len(rows))
+        if added.stop > len(self.rows):
+            self._grow(added.stop + added.stop // 2)
+        self.rows[added], self.created[added], self.live[added] = ids, created, True
+        self.namespaces[added] = _numbered(self._namespace_numbers, namespaces)
+        if len(self._namespace_names) < len(self._namespace_numbers):
+            self._namespace_names = list(self._namespace_numbers)
+        self.orgs[added] = _numbered(self.org_numbers, orgs)
+        packed = np.frombuffer(b"".join(signs), np.uint8).reshape(len(rows), -1)
+        self.signs[:, added] = sign_words(packed)
+        sources = [self._last_in_source, *zip(threads, created, strict=True)]
+        self.has_neighbour[added] = [
+            thread is not None
+            and thread == before
+            and (position != NONE or abs(at_ms - before_ms) <= CONVERSATION_GAP_MS)
+            for (before, before_ms), thread, at_ms, position in zip(
+                sources, threads, created, positions, strict=False
+            )
+        ]
+        self._last_in_source = sources[-1]
+        trailers = np.frombuffer(b"".join([each[-4 * TRAILER_TERMS :] for each in words]), "<u4")
+        self.fingerprints[added], _, self.lengths[added] = trailers.reshape(len(rows), -1).T
+        # Of the trailer, only the fingerprint's low half is ever looked up.
+        indexed = [a + b[: -4 * (TRAILER_TERMS - 1)] for a, b in zip(labels, words, strict=True)]
+        self._index(indexed)
+        self.count = added.stop
+
+    def _index(self, rows: list[bytes]) -> None:
+        ends = np.cumsum([len(each) // 4 for each in rows]) + len(self._recent_terms)
+        terms = np.concatenate((self._recent_terms, np.frombuffer(b"".join(rows), "<u4")))
+        ends = np.concatenate((self._recent_ends, ends))
+        if len(terms) >= SEGMENT_TERMS:
+            self._sealed.append(terms, np.diff(ends, prepend=0))
+            self._sealed_count += len(ends)
+            self._recent, terms, ends = Postings(), terms[:0].copy(), ends[:0].copy()
+        self._recent_terms, self._recent_ends = terms, ends
+
+    def _grow(self, capacity: int) -> None:
+        """Replaces the arrays, so that readers can go on using the old ones."""
+        for name, column in list(vars(self).items()):
+            if isinstance(column, np.ndarray) and not name.startswith("_"):
+                grown = np.zeros((*column.shape[:-1], capacity), dtype=column.dtype)
+                grown[..., : self.count] = column[..., : self.count]
+                setattr(self, name, grown)
+
+
+def _numbered(numbers: dict[Name, int], names: Iterable[Name]) -> list[int]:
+    return [numbers.setdefault(name, len(numbers)) for name in names]
+
+
+def _table(numbers: dict[Name, int], names: Iterable[Name]) -> Mask:
+    table = np.zeros(len(numbers), dtype=np.bool_)
+    table[[numbers[name] for name in names if name in numbers]] = True
+    return table
