@@ -122,7 +122,8 @@ class Retrieval:
 
     def _current(self) -> Integers:
         """The eligible positions that have not ended."""
-        return (self._eligible > self._is_ended).nonzero()[0]
+        positions: Integers = (self._eligible > self._is_ended).nonzero()[0]
+        return positions
 
     def _leading(self, positions: Integers, count: int) -> list[int]:
         best = self._best(positions, count, is_distinct=self._query.folds)
