@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from hive.memory.filters import RecallFilter
 from hive.memory.where import Condition as FieldCondition
 from hive.search.backend import Role
 from hive.search.catalogue import UNINDEXED, label_hash
+
+AMENDS: Final = (
+    "r.target = e.id AND (r.namespace = e.namespace AND r.org = e.org AND r.org <> '') IS TRUE"
+)
+"""Row `r` updates or invalidates row `e`. `IS TRUE` keeps the planner on the index of `target`:
+a partition has no statistics just after a load or an erasure pass."""
 
 
 class Condition(NamedTuple):
@@ -44,8 +50,7 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         return given(as_of=f"{alias}.hlc < %(as_of)s", hidden=f"{alias}.id <> ALL(%(hidden)s)")
 
     def unamended(*more: str) -> str:
-        edge = "r.target = e.id AND r.namespace = e.namespace AND r.org = e.org AND r.org <> ''"
-        clauses = [edge, *written("r"), *more]
+        clauses = [AMENDS, *written("r"), *more]
         # OFFSET 0 keeps this an index probe per row, so that ordered scans can stop early.
         return f"NOT EXISTS (SELECT FROM entries r WHERE {' AND '.join(clauses)} OFFSET 0)"
 

@@ -157,7 +157,7 @@ class Estimate:
         """Whether each name is in too many rows of the organisation to link any."""
         number = self._sketch.org_numbers[org]
         return [
-            np.count_nonzero(self._sketch.orgs.take(slots) == number) > NAME_COPIES_MAX
+            int(np.count_nonzero(self._sketch.orgs.take(slots) == number)) > NAME_COPIES_MAX
             for slots in self._rows_with(names)
         ]
 

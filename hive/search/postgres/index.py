@@ -35,7 +35,7 @@ from hive.search.catalogue import (
 from hive.search.columns import Columns
 from hive.search.embedders.static import Embedder
 from hive.search.index import SearchIndexConfig, entry_terms, index_version, similarity_min
-from hive.search.postgres.conditions import visible
+from hive.search.postgres.conditions import AMENDS, visible
 from hive.search.postgres.estimate import Estimate, mask_of
 from hive.search.postgres.shortlist import Shortlist
 from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_terms
@@ -109,8 +109,8 @@ _VERSIONS: Final = f"""
 _KEYED: Final = "SELECT id FROM entries WHERE key_hash = {} ORDER BY hlc, id"
 _INVALIDATIONS: Final = f"""
     SELECT r.id FROM entries e
-    JOIN entries r ON r.target = e.id AND r.namespace = e.namespace AND r.org = e.org
-    WHERE e.row_id = ANY(%s::bigint[]) AND r.org <> '' AND r.role = {Role.INVALIDATE.value}
+    JOIN entries r ON {AMENDS}
+    WHERE e.row_id = ANY(%s::bigint[]) AND r.role = {Role.INVALIDATE.value}
 """
 
 

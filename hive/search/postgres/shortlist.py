@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from hive.search.backend import Role
 from hive.search.catalogue import NONE, Catalogue, Integers
 from hive.search.columns import Columns
-from hive.search.postgres.conditions import Condition
+from hive.search.postgres.conditions import AMENDS, Condition
 from hive.store.postgres.schema import Connection
 
 NEIGHBOUR_COUNT: Final = 2
@@ -97,8 +97,7 @@ class Shortlist:
         found = self._run(
             f"""SELECT coalesce(thread, {NONE}), {", ".join(_READING_ORDER)}, row_id, org, from_ms,
                 least(until_ms, (
-                    SELECT min(r.until_ms) FROM entries r WHERE r.target = e.id
-                    AND r.namespace = e.namespace AND r.org = e.org AND r.org <> '' {is_known}
+                    SELECT min(r.until_ms) FROM entries r WHERE {AMENDS} {is_known}
                     AND r.role = {Role.INVALIDATE.value} AND r.id <> ALL(%(hidden)s::bytea[]))),
                 terms, halfvec_send(embedding)
             FROM {_LISTED} e WHERE {self._where}""",
@@ -113,7 +112,7 @@ class Shortlist:
         def adjacent(comparison: str, direction: str) -> str:
             e, s = ([f"{alias}.{name}" for name in _READING_ORDER] for alias in "es")
             return f"""ARRAY(SELECT e.row_id FROM entries e WHERE e.thread = s.thread
-                AND ({", ".join(e)}) {comparison} ({", ".join(s)}) AND {self._where}
+                AND ({", ".join(e)}) {comparison} ({", ".join(s)}) AND ({self._where}) IS TRUE
                 ORDER BY {", ".join(f"{each} {direction}" for each in e)}
                 LIMIT {NEIGHBOUR_COUNT})"""
 
