@@ -104,7 +104,7 @@ class PostgresReport:
     peak_mb: float
     """The most private memory seen in the node process. The store's mapped file is not counted."""
     queries: dict[str, Figures]
-    steps: dict[str, Cost] = field(default_factory=dict)
+    costs: dict[str, Cost] = field(default_factory=dict)
     erasure: ErasureFigures | None = None
 
     @property
@@ -129,7 +129,7 @@ class PostgresReport:
         lines = [
             f"{self.memories_count} memories, {self.indexed_per_s:.0f} copied and indexed/s "
             f"(goal {INDEXED_GOAL_PER_S}), node peak {self.peak_mb:.0f} MB (goal {MEMORY_GOAL_MB})",
-            *(f"{name}: {cost}" for name, cost in self.steps.items()),
+            *(f"{name}: {cost}" for name, cost in self.costs.items()),
         ]
         lines += [
             f"{name}: p50 {each.p50_ms:.1f} ms, p95 {each.p95_ms:.1f} ms (goal {P95_GOAL_MS}, "
@@ -162,17 +162,17 @@ def measure(
         bench.write()
         bench.index(server)
         truth = bench.truth(server, calls)
-        steps = {name: Cost(**cost) for name, cost in bench.saved["steps"].items()}
+        costs = {name: Cost(**cost) for name, cost in bench.saved["steps"].items()}
         figures, erasure, peak_mb = {}, None, 0.0
         if queries_count:
             with bench.node(server) as node:
-                with node.timed(steps, "first recall after a start"):
+                with node.timed(costs, "first recall after a start"):
                     node.ask(calls["no filter"][0])
                 figures = {name: node.compare(each, *truth[name]) for name, each in calls.items()}
                 erasure = node.erase(erasure_count, calls["no filter"]) if erasure_count else None
                 peak_mb = node.note_memory()
-        rate = bench.saved["indexed_count"] / steps["copy and index"].wall_s
-        return PostgresReport(memories_count, rate, peak_mb, figures, steps, erasure)
+        rate = bench.saved["indexed_count"] / costs["copy and index"].wall_s
+        return PostgresReport(memories_count, rate, peak_mb, figures, costs, erasure)
 
 
 def batch(sentences: Sequence[str], number: int) -> tuple[str, list[dict[str, Any]]]:
@@ -257,10 +257,10 @@ class _Bench:
     def index(self, server: Server) -> None:
         if "copy and index" in self.saved["steps"]:
             return
-        steps: dict[str, Cost] = {}
+        costs: dict[str, Cost] = {}
         self._use(server.url())
         with (
-            _timed(steps, "copy and index", os.getpid(), server),
+            _timed(costs, "copy and index", os.getpid(), server),
             connect(self._home.path) as client,
         ):
             first = client.call("postgres_sync", wait_s=1)["indexed_row"] or 0
@@ -270,7 +270,7 @@ class _Bench:
             while not client.call("postgres_sync")["is_synced"]:
                 pass
         self.saved["indexed_count"] = self._count - resumed
-        self.saved["steps"] |= {name: asdict(cost) for name, cost in steps.items()}
+        self.saved["steps"] |= {name: asdict(cost) for name, cost in costs.items()}
         self._save()
 
     @contextmanager
@@ -308,12 +308,12 @@ class _Node:
         self.note_memory()
         return _ask(self.client, call)
 
-    def timed(self, steps: dict[str, Cost], name: str) -> AbstractContextManager[None]:
-        return _timed(steps, name, self.pid, self.server)
+    def timed(self, costs: dict[str, Cost], name: str) -> AbstractContextManager[None]:
+        return _timed(costs, name, self.pid, self.server)
 
     def compare(self, calls: list[Call], truth: list[Hits], embedded_ms: list[float]) -> Figures:
-        steps: dict[str, Cost] = {}
-        with self.timed(steps, "all"):
+        costs: dict[str, Cost] = {}
+        with self.timed(costs, "all"):
             found, times_ms = zip(*map(self.ask, calls), strict=True)
         shares = [_share(a, b) for a, b in zip(found, truth, strict=False) if b]
         return Figures(
@@ -321,16 +321,16 @@ class _Node:
             _percentile(times_ms, 95),
             _percentile(embedded_ms, 95),
             fmean(shares or [1]),
-            1_000 * steps["all"].node_cpu_s / len(calls),
-            1_000 * steps["all"].server_cpu_s / len(calls),
+            1_000 * costs["all"].node_cpu_s / len(calls),
+            1_000 * costs["all"].server_cpu_s / len(calls),
         )
 
     def erase(self, count: int, calls: list[Call]) -> ErasureFigures:
         for number in range(count):
             written = self.client.call("remember", text=f"The gate code is {number}")
             self.client.call("forget", ids=[written["id"]])
-        steps, times_ms, failed_count = dict[str, Cost](), [], 0
-        with connect(self.home) as other, ThreadPoolExecutor(1) as pool, self.timed(steps, "pass"):
+        costs, times_ms, failed_count = dict[str, Cost](), [], 0
+        with connect(self.home) as other, ThreadPoolExecutor(1) as pool, self.timed(costs, "pass"):
             erasing = pool.submit(other.call, "compact")
             for call in cycle(calls):
                 try:
@@ -342,15 +342,15 @@ class _Node:
                 time.sleep(0.2)
             erasing.result()
         cuts = (_percentile(times_ms or [0], percent) for percent in (50, 95, 100))
-        return ErasureFigures(steps["pass"], len(times_ms), failed_count, *cuts)
+        return ErasureFigures(costs["pass"], len(times_ms), failed_count, *cuts)
 
 
 @contextmanager
-def _timed(steps: dict[str, Cost], name: str, node_pid: int, server: Server) -> Iterator[None]:
+def _timed(costs: dict[str, Cost], name: str, node_pid: int, server: Server) -> Iterator[None]:
     clocks: list[Callable[[], float]] = [time.perf_counter, lambda: cpu_s(node_pid), server.cpu_s]
     began = [read() for read in clocks]
     yield
-    steps[name] = Cost(*(read() - start for read, start in zip(clocks, began, strict=True)))
+    costs[name] = Cost(*(read() - start for read, start in zip(clocks, began, strict=True)))
 
 
 def _ask(client: Client, call: Call) -> tuple[Hits, float]:
