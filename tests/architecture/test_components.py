@@ -3,9 +3,7 @@
 import ast
 import pkgutil
 import re
-from dataclasses import dataclass
 from importlib import import_module
-from typing import Annotated
 
 import pytest
 
@@ -15,8 +13,7 @@ from hive.protocol.commands import Command
 from hive.protocol.component import Component
 from hive.protocol.dissemination.messages import TREE_LABELS, Push
 from hive.protocol.reconciliation import messages as reconciliation
-from hive.wire.codec import Flag
-from hive.wire.schema import Record, record
+from hive.wire.schema import Record
 from tests.architecture.source_tree import ROOT, Source, sources
 from tests.protocol.peer.peer_federation import found
 from tests.protocol.peer.peer_world import World
@@ -164,18 +161,17 @@ def documented():
     """The frame and the component that the architecture page shows."""
     page = (ROOT / "docs/architecture.md").read_text("utf-8")
     code = re.search(r"## Add a peer message.*?```py\n(.*?)```", page, re.S)[1]
-    used = Annotated, Component, Flag, Record, dataclass, record
-    names = {each.__name__: each for each in used} | {"__name__": __name__}
+    names = {"__name__": __name__}
     exec(compile(code, "architecture.md", "exec", dont_inherit=True), names)
-    return names["Ping"], names["Pinger"]
+    return names["Echo"], names["Echoer"]
 
 
 def test_a_new_message_needs_only_its_component(documented):
-    ping, pinger = documented
+    echo, echoer = documented
     world = World(found("acme", "bell", threshold=1))
     one, other = world.add("acme", "one", is_issuer=True), world.add("bell", "other")
     for node in (one, other):
-        node.peer.add(pinger(node.peer.core))
+        node.peer.add(echoer(node.peer.core))
     world.join_all(one, other)
     world.run(5)
     sender, now = other.peer.core.own.peer, world.now(one)
@@ -183,18 +179,18 @@ def test_a_new_message_needs_only_its_component(documented):
     def receive(payload):
         return one.peer.handle(ev.FrameReceived(sender, payload), now)
 
-    assert receive(ping(False).to_body()) == [ev.SendFrame(sender, ping(True).to_body())]
-    one.peer.handshakes.known.get(sender).version = pinger.version - 1
-    assert receive(ping(False).to_body()) == []
-    (refused,) = receive(ping(False).to_body()[:-1] + b"\x07")
+    assert receive(echo(False).to_body()) == [ev.SendFrame(sender, echo(True).to_body())]
+    one.peer.handshakes.known.get(sender).version = echoer.version - 1
+    assert receive(echo(False).to_body()) == []
+    (refused,) = receive(echo(False).to_body()[:-1] + b"\x07")
     assert refused.refusal.reason.code == "malformed"
-    flood = (effect for _ in range(100_000) for effect in receive(ping(True).to_body()))
-    assert next(flood).refusal.detail == "ping"  # the declared cost has used up the rate limit
+    flood = (effect for _ in range(100_000) for effect in receive(echo(True).to_body()))
+    assert next(flood).refusal.detail == "echo"  # the declared cost has used up the rate limit
 
 
 def test_two_components_cannot_declare_one_frame(documented):
-    _, pinger = documented
+    _, echoer = documented
     peer = World(found("acme")).add("acme", "one").peer
-    peer.add(pinger(peer.core))
-    with pytest.raises(AssertionError, match="two components declare ping"):
-        peer.add(pinger(peer.core))
+    peer.add(echoer(peer.core))
+    with pytest.raises(AssertionError, match="two components declare echo"):
+        peer.add(echoer(peer.core))

@@ -68,7 +68,11 @@ class StoreFollower(ABC):
 
     @abstractmethod
     async def _add(self) -> None:
-        """Adds one batch of the rows after `row`, and advances `row`."""
+        """Adds one batch of the rows after `row`, and advances `row`.
+
+        The batch is empty if the last rows were truncated. `row` must then become the `last_row()`
+        that was read before the batch, or `catch_up` never returns.
+        """
 
     @abstractmethod
     async def _erase(self, rows: Sequence[int]) -> None:

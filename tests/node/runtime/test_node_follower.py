@@ -7,8 +7,9 @@ import trio.testing
 from hive.errors import StoreError
 from hive.node.runtime import follower
 from hive.node.runtime.follower import Followers, StoreFollower
-from hive.protocol.ports import DropBody
+from hive.protocol.ports import DropBody, Truncate
 from hive.store.memory_store import MemoryStore
+from tests.docs.docs_pages import ROOT, blocks
 from tests.store.store_deltas import chain_of, put
 
 
@@ -133,3 +134,21 @@ def test_a_scrub_reaches_every_local_follower_and_finds_unreported_erasures(stor
     erase(store, 5)
     trio.run(Followers(*all_three).scrub)
     assert (first.scrubbed, second.scrubbed, remote.scrubbed) == ({1, 2, 3, 4}, {1, 2, 3, 4}, None)
+
+
+def test_the_manuals_follower_handles_an_erased_row_and_truncated_last_rows(store):
+    page = blocks(ROOT / "docs/architecture.md", "py")
+    (code,) = (code for _, code in page if "StoreFollower" in code)
+    exec(code, names := {})
+    store.apply([Truncate(store.rows_after(0, 1)[0].delta.header.chain, 3)])
+    sizes = names["BodySizes"](store, log=None)
+
+    async def main():
+        with trio.fail_after(60):
+            await sizes.catch_up()
+            assert (sorted(sizes.sizes), sizes.row) == ([1, 2, 3], 5)
+            sizes.store_changed(erase(store, 2))
+            await sizes.catch_up()
+            assert sorted(sizes.sizes) == [1, 3]
+
+    trio.run(main)
