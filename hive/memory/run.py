@@ -1,9 +1,8 @@
-"""Runs: what is judged, kept and sent as one.
+"""A run is one or more deltas that are checked, stored and sent as a unit.
 
-A delta that is alone travels in its envelope and is a run of one (`Alone`); so does a delta whose
-neighbours are missing, with its audit paths. Consecutive deltas of one chain that were signed and
-admitted together travel joined (`hive.memory.joined`). Whoever must judge the deltas of a run
-apart takes them out as envelopes of their own.
+Consecutive deltas of one log that were signed and admitted together share one encoding
+(`hive.memory.joined`). A single delta is a run of one (`Alone`) in its own envelope, with Merkle
+paths if it was signed in a batch. To check the deltas of a run separately, split it into envelopes.
 """
 
 from __future__ import annotations

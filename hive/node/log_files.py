@@ -17,7 +17,7 @@ class LogFiles:
         self._paths: dict[int, Path] = {}
         for descriptor in (1, 2):
             for path in (Path(f"/proc/self/fd/{descriptor}").resolve(), known.absolute()):
-                with suppress(OSError):  # it is not that file
+                with suppress(OSError):  # the path is missing or cannot be read
                     if path.is_file() and os.path.samestat(path.stat(), os.fstat(descriptor)):
                         self._paths[descriptor] = path
 

@@ -1,4 +1,4 @@
-"""What has left the logs or must leave them: forks, cut-off deltas and foreign data."""
+"""Reports forks, cut-off deltas, and stored namespaces that this organisation may not hold."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ def foreign_data(core: Core) -> dict[str, int]:
         name: sum(head.sequence for head in core.reader.heads(name)) + cut_off[name]
         for name in sorted({*core.reader.namespaces(), *forked, *cut_off})
         if core.own.org not in core.access.holders.of(name)
-        if not core.policies.of(name).was_holder(core.own.org)  # that is handed over first
+        # A former holder passes its data to a current one before erasing it; see `handover`.
+        if not core.policies.of(name).was_holder(core.own.org)
     }
 
 
@@ -66,11 +67,14 @@ class History:
         return cut_off.header_of(self._core, id)
 
     def restored_copies(self, origin: DeltaId, like: Header | None = None) -> list[Held]:
-        """The copies of a cut-off delta, oldest first, by the organisation of it or of `like`."""
+        """The restored copies of a cut-off delta, oldest first.
+
+        Only copies by the original's organisation count. `like` stands in for its header.
+        """
         return cut_off.restored_copies(self._core, origin, like)
 
     def current_id(self, id: DeltaId, like: Header | None = None) -> DeltaId:
-        """The id itself if it is in a log or was never restored, else that of its oldest copy."""
+        """The id of the oldest restored copy if the delta was cut off and restored, else `id`."""
         return cut_off.current_id(self._core, id, like)
 
     def foreign_data(self) -> dict[str, int]:

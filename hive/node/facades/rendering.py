@@ -28,7 +28,7 @@ class Renderer:
             provenance = provenances[key] = views.provenance(self._core, delta)
         view = memory.fields | provenance
         view["hlc_ms"], view["admitted_at_ms"] = header.hlc >> 16, memory.admitted_at_ms
-        # An embedded client gets these very objects, and may change them.
+        # An embedded client gets the result without serialisation, and may modify it.
         view["tags"] = list(memory.content.tags)
         view["metadata"] = parse_metadata(memory.content.metadata)
         view["chain"] = list(map(dict.copy, provenance["chain"]))

@@ -196,7 +196,8 @@ def compact(home: Home, without: tuple[str, ...] = ()) -> tuple[int, int]:
                 "this store was restored or copied and has no identity of its own yet",
                 hint="start the node once, then compact the store",
             )
-        if without:  # first, so that a kill cannot leave them in the index alone
+        # Delete the indexes first, or a crash could leave the purged data in them.
+        if without:
             shutil.rmtree(home.recall, ignore_errors=True)
             shutil.rmtree(home.graph, ignore_errors=True)
         sizes = compact_store(store, lambda data: [PutMeta(PLACE_META, home.place(data))], without)

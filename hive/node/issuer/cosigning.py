@@ -101,7 +101,8 @@ def _next_generation(service: IssuerService, letter: RotationLetter) -> tuple[Re
     former = service.trust.chain_of(old.id)
     is_expired = former is None or former.not_after_ms < now_ms
     if is_node and is_expired and service.vouching and service.vouching.has_policy(now_ms):
-        # Only a renewal tells the node of the policies that did not wait for it.
+        # Policies take effect without waiting for expired nodes. A renewed record names the policy
+        # epoch that the node must learn before it writes, but this self-made record does not.
         raise NotPermitted("the node's record has expired", hint="run `hive up` to renew it first")
     service.allowance.require(record, now_ms, is_rebirth=False)
     issuer, held = _issuer_of(service, record)

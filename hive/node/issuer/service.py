@@ -519,7 +519,7 @@ class IssuerService:
         now_ms = clocks.read().wall_us // 1_000
         self.trust.load_key(letter.key, now_ms)
         nodes = [s for s in self.trust.bearers_of(letter.key) if isinstance(s.record, NodeRecord)]
-        # Any organisation can attest any key, so this node's own has the last word.
+        # Any organisation can sign a record for any key, so prefer this node's organisation.
         ranked = [(org_of(s) == self.org, self.trust.precedence(s, now_ms), s.id) for s in nodes]
         if not ranked:
             raise StateError("no known node has this key")

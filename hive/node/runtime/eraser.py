@@ -58,7 +58,7 @@ class Eraser:
         self._home, self._store, self._driver, self._followers = home, store, driver, followers
         self._poll_s = min(POLL_S_MAX, within_s / 10)
         self._delay_us = within_s * SECOND_US // 2  # the other half is for the pass and retries
-        self._due_us = 0  # what an earlier process left is of unknown age
+        self._due_us = 0  # erasures left by an earlier process may be overdue
         self._lock, self._wake = trio.Lock(), trio.Event()
         self.failure: HiveError | None = None
         """Why the last automatic pass failed, until a pass succeeds."""
@@ -118,7 +118,7 @@ class Eraser:
                 keeper.hurry()
                 self._driver.post(Ticked())
                 await trio.sleep(0.005)
-        await trio.to_thread.run_sync(self._store.apply, [])  # the writer works in order
+        await trio.to_thread.run_sync(self._store.apply, [])  # waits for all earlier writes
 
     async def _erase_pending(self, *, sweeps: bool = False) -> None:
         try:
@@ -149,7 +149,7 @@ class Eraser:
             self.failure = None
 
     def _rewrite(self) -> tuple[int, int]:
-        abandoned = self._home.store.with_suffix(".compact")  # by a killed offline compaction
+        abandoned = self._home.store.with_suffix(".compact")  # left by a killed compaction
         try:
             if abandoned.exists():
                 shutil.rmtree(abandoned)

@@ -219,7 +219,7 @@ class Indexer(StoreFollower):
         self._save_at_us = ended_us + max(pause_us, SAVE_SHARE * (ended_us - began_us))
 
     def _feed_some(self, count: int) -> None:
-        last = self._reader.last_row()  # asked first: what is written meanwhile is still to come
+        last = self._reader.last_row()  # read first: later writes belong to the next batch
         held = self._reader.rows_after(Row(self.row), count)
         if not held:
             self.row = last

@@ -195,7 +195,7 @@ class PostgresFollower(StoreFollower):
     async def _connect(self) -> None:
         """Applies missed erasures and copies one batch. A backfill must not delay a command."""
         try:
-            await self._step(self._add)  # opens the database instead
+            await self._step(self._add)  # while closed, a step only opens the database
             await self.apply_erasures()
             await self._step(self._add)
         except HiveError as error:

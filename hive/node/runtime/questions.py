@@ -86,7 +86,7 @@ class Questions:
                 folds,
             )
         )
-        # Copies take turns, so that one much-copied hit cannot use up the room.
+        # Take the hits' copies round-robin, so that one hit with many cannot fill the answer.
         turns = zip_longest(*(hit.copies for hit in hits))
         copies = [copy.delta_id for turn in turns for copy in turn if copy][: EXTRA_COUNT_MAX // 2]
         ended = [id for hit in hits if hit.is_ended for id in hit.ids]

@@ -204,7 +204,7 @@ class AggregateHolder(Component):
 
     def _compute(self, job: _Job, trial: Compute, now: Now) -> Effects:
         core, prefix = self.core, trial.query.namespace
-        # A policy may have changed since the trial. The figures would then be a false zero.
+        # If a policy removed access since the trial, refuse instead of counting zero records.
         if not self._permits(job, trial.agent, prefix, now) or not self.keeps(trial.prefix):
             return self._decline(trial.ticket, "policy_changed")
         namespaces = tuple(

@@ -230,7 +230,7 @@ class FreshnessGossip(Component):
         elif self._is_redundant(source):
             self._sources.pop(source, None)
             self._unsubscribed[source] = None
-            return [small_talk(source, StatementsWanted(0).to_body())]  # repeated until it stops
+            return [small_talk(source, StatementsWanted(0).to_body())]  # unsubscribes; may be lost
         return []
 
     def _is_redundant(self, source: PeerId) -> bool:

@@ -588,7 +588,8 @@ class Handshakes:
     def _maintain(self, known: KnownPeer, now: Now) -> Effects:
         homed: Effects = []
         if not known.is_at_signed_address and known.should_greet_signed_address(self._config, now):
-            # If a relay is in the path, the contact answers there. Behind a NAT, nothing does.
+            # Dial the contact's signed addresses, to bypass an attacker that relays its traffic.
+            # A contact behind a NAT does not answer there, and keeps its current address.
             homed = [Dial(at) for at in known.signed_endpoints]
         if known.is_dead or not known.is_reached:
             return [*homed, *known.redialled(self._config, now)]

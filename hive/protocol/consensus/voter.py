@@ -150,7 +150,7 @@ class VoterRole:
         """A follower's view of an entry with this time, or else a leader's view now."""
         is_leader = at_ms is None
         if at_ms is None:
-            # A sole voter follows its clock backwards, or one wrong date would stop it for good.
+            # A sole voter's entry times may decrease, or one future date would block it for good.
             floor_ms = 0 if self.raft.is_alone else self.raft.base.at_ms
             at_ms = max(floor_ms, self._now.wall_us // MILLISECOND_US)
         trust, revocations = self._host.core.trust, self._host.members.revocations

@@ -325,7 +325,7 @@ class Queries:
         config = self._config
         possible = config.contacts_per_org_max * self._table.org_count()
         region = self._table.region_of(config.region_peers)
-        # The paths to our own id start among the siblings, so they share the k nearest.
+        # A lookup of our own id starts at the nearest nodes, so its paths divide the k nearest.
         width = -(-config.k // config.record_paths) if spec.target == self._own else None
         return Thoroughness(region, min(config.diverse_min, config.k, possible), width)
 

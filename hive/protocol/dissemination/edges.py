@@ -52,7 +52,8 @@ class Link:
         burst_us = burst * SECOND_US // rate
         busy_us = max(0, self.busy_until.get(org, 0) - now_us)
         busy_us += RESERVE_DIVISOR * size * SECOND_US // rate
-        # An overdraft is repaid before an organisation above its reserve sends again.
+        # An organisation within its reserved share may overdraw the bucket by one burst.
+        # The others wait until the bucket has enough bytes again.
         if size > self.bytes_left + (burst if busy_us <= burst_us else 0):
             return False
         self.bytes_left -= size
@@ -66,7 +67,7 @@ class Link:
 
 
 def is_shaping(id: bytes) -> bool:
-    """Whether this is a *shaping* delta, whose route settles edges. One id in 32 is."""
+    """True for one id in 32. The routes of these *shaping* deltas fix the tree's edges."""
     return id[-1] % 32 == 0
 
 
@@ -83,7 +84,7 @@ class Edge:
     is_settled: bool = False
 
     def set(self, is_eager: bool) -> None:
-        """Makes the edge eager (payloads) or lazy (digests only). A lazy edge is not settled."""
+        """Makes the edge eager (payloads) or lazy (digests only). Lazy clears `is_settled`."""
         self.is_eager = is_eager
         self.is_settled = self.is_settled and is_eager
 

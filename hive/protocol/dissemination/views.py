@@ -101,7 +101,7 @@ class PartialView:
 
     @property
     def outlooks(self) -> tuple[PeerId, ...]:
-        """The connected outlooks, which also get this node's own deltas."""
+        """The connected digest-only peers of other organisations. They also get local deltas."""
         return tuple(peer for peer, place in self._places.outlooks.items() if place.is_linked)
 
     def is_wanted(self, peer: PeerId) -> bool:

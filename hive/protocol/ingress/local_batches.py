@@ -54,12 +54,12 @@ _PREDECESSOR_LOST: Final = Refusal(refusals.GAP, "an earlier delta of the log wa
 
 @dataclass(slots=True)
 class LocalQueue:
-    """Local runs waiting for a batch, in order of arrival.
+    """Local writes that wait for an admission receipt, in order of arrival.
 
     Up to 64 single deltas of different authors share a batch, so the node signs one receipt for
-    all. A run of several deltas needs its own receipt, because the run is named after it. A receipt
-    is shared only within one residency and holder set, so that it reveals nothing to a peer that
-    may not hold one of its deltas.
+    all. A run (consecutive deltas of one log, encoded together) needs a receipt of its own. A
+    receipt is shared only by deltas with the same regions and holders, so that it reveals nothing
+    to a peer that may not hold one of them.
     """
 
     may_cite: Callable[[str, str], bool] = str.__eq__

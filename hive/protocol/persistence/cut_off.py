@@ -68,7 +68,7 @@ def restored_copies(core: Core, origin: DeltaId, like: Header | None = None) -> 
 
 
 def current_id(core: Core, id: DeltaId, like: Header | None = None) -> DeltaId:
-    """The id itself if it is in a log or was never restored, else that of its oldest copy."""
+    """The id of the oldest restored copy if the delta was cut off and restored, else `id`."""
     if core.pending.state(id) not in (None, State.VOID):
         return id
     like = header_of(core, id) or like

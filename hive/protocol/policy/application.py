@@ -88,7 +88,7 @@ class PolicyApplication(Application):
         if policy.protocol > self._approvals.table.protocol:
             return f"the log must first be upgraded to protocol {policy.protocol}"
         require_authority(policy, proposal.proposer.org, listed)
-        # Followers use the roster, which they share. It keeps a leader from dropping an owner.
+        # Raft followers find the owners in the replicated roster, so the leader cannot omit one.
         known = list(self._activation.roster_orgs(check).values())
         known += live_orgs(check.trust, check.at_ms).values() if check.is_leader else ()
         for org in newest_orgs((*known, *chains)).values():
@@ -105,7 +105,7 @@ class PolicyApplication(Application):
         if not is_signed or approver_of(chain) != vote.party:
             return "the vote is not signed by the approver"
         earlier = [check.trust.chain_of(v.record) for v in action.votes if check.record(v.record)]
-        # The leader discounts a revoked vote shortly. Until then it must not complete a quorum.
+        # Retry until the leader has removed a revoked approver's vote, so that it never counts.
         return RETRY if any(each and check.is_revoked(each) for each in earlier) else ""
 
     def _validate_discount(self, vote: Vote, check: Validation) -> str:

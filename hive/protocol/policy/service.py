@@ -77,7 +77,7 @@ class PolicyService(Component):
         if self.deadline is None or now.monotonic_us < self._due_us:
             return []
         dispatcher = self._dispatcher
-        if self._log.is_catching_up:  # nothing may be erased or confirmed by a past state
+        if self._log.is_catching_up:  # its policies may be outdated, so do not act on them
             self._due_us = now.monotonic_us + BUSY_US
             self.core.access.gate.lease_until_us = 0
             self.handover.transfers.clear()

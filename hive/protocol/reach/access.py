@@ -66,8 +66,8 @@ class ReadAccess:
             if not reason:
                 reason, permitted = self._permitted(reader, prefix, stored.get(prefix, []))
                 namespaces += permitted
-            # Names inside a refused tree stay secret. The asker keeps the cuts of what it lacks,
-            # because each may have other holders.
+            # Omit a sub-prefix with its parent's reason, so that names under a refused prefix stay
+            # secret. The asking node keeps those it does not hold: each may have other holders.
             is_needed = prefix in selection or (reason == "not_held" and not is_remote)
             if is_needed or reasons.get(parent_in(reasons, prefix)) != reason:
                 reasons[prefix] = reason

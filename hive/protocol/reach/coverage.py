@@ -19,12 +19,15 @@ from hive.protocol.reach.messages import (
 from hive.wire.ids import PeerId
 
 NEW_PREFIX_COUNT_MAX: Final = 128
-"""Further cuts that one holder may make."""
+"""The most sub-prefixes into which one holder's answer may split the question."""
 
 
 @dataclass(slots=True)
 class Branch:
-    """The state of one prefix, down to the next cuts. An empty `reason` is not reported."""
+    """The state of the namespaces under a prefix, except those that have a longer branch.
+
+    A branch with an empty `reason` is left out of the report.
+    """
 
     reason: str
     node: PeerId | None = None
@@ -55,7 +58,10 @@ class Coverage:
         return {prefix: branch for prefix, branch in self.branches.items() if branch.is_open}
 
     def selection(self, prefixes: Collection[str]) -> dict[str, bool]:
-        """Selects exactly these branches."""
+        """Maps these prefixes to True, and the branches directly below them to False.
+
+        The longest matching prefix decides whether a namespace is asked for; see `is_selected`.
+        """
         return {
             each: each in prefixes
             for each in sorted(self.branches)
@@ -63,7 +69,7 @@ class Coverage:
         }
 
     def split(self, asked: Mapping[str, bool], untrusted: Collection[str]) -> None:
-        """Adds a holder's cuts; raises `MalformedFrame`."""
+        """Adds a branch for each sub-prefix in a holder's answer; raises `MalformedFrame`."""
         new = sorted(each for each in untrusted if each not in self.branches)
         if len(new) > min(NEW_PREFIX_COUNT_MAX, PREFIX_COUNT_MAX - len(self.branches)):
             raise MalformedFrame("the answer has too many prefixes")

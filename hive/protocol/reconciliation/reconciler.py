@@ -482,7 +482,8 @@ class Reconciler:
         if self._sessions.get(key) is session:
             self._drop(key)
         self._flush(session.peer)
-        if len(session.namespaces) < self._config.session_namespaces_max:  # else it is catching up
+        # A session that reached the limit has left namespaces to compare, so skip the pause.
+        if len(session.namespaces) < self._config.session_namespaces_max:
             self._rest(session.peer)
 
     def _rest(self, peer: PeerId) -> None:

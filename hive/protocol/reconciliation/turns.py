@@ -13,7 +13,12 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """A session starts after the name `begins`, and at the end wraps to after `goes_on`."""
+    """The order in which one session compares namespaces, in pages of sorted names.
+
+    The first pass covers the names after `begins`. If `goes_on` is set, a second pass covers those
+    after `goes_on`, up to `begins`. A page holds the names after `after`, up to and including
+    `until`; an `until` of None means up to the last name.
+    """
 
     begins: str = ""
     goes_on: str = ""
@@ -25,7 +30,7 @@ class Turn:
         return after, self.begins if until is None else min(until, self.begins)
 
     def next_page(self, after: str, until: str | None) -> str | None:
-        """The name after which the next page starts, or None. `until` ends the current page."""
+        """The `after` of the page that follows this one, or None if both passes are done."""
         if not self._is_second(after):
             return (self.goes_on or None) if until is None else max(until, self.begins)
         return None if until is None or until >= self.begins else until

@@ -389,7 +389,7 @@ class HeadCollection(Component):
             tails = [(headers, parse_delta_untrusted(last)) for headers, last in page.tails]
             cited = dict.fromkeys(id for _, last in tails for id in _records_of(last))
             if missing := tuple(id for id in cited if self.core.trust.chain_of(id) is None):
-                return [SendFrame(peer, WantRecords(missing).to_body())]  # and the request repeats
+                return [SendFrame(peer, WantRecords(missing).to_body())]  # then ask for it again
             repeats = [self._take_tail(collection, holder, *tail, now) for tail in tails]
         except MalformedFrame:
             holder.state = "invalid"

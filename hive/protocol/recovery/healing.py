@@ -104,7 +104,7 @@ class Healing(Component):
             return True
         return self._catch_up.is_behind(chain, now)
 
-    # Time.
+    # Timers.
 
     @property
     def deadline(self) -> MonotonicUs | None:

@@ -14,7 +14,7 @@ from hive.wire.clock import SECOND_US
     ("moved_to_s", "is_rung", "woke_at_s"),
     [(5, False, 5), (2, False, 2), (9, False, 9), (-1, False, 0), (9, True, 0)],
 )
-def test_a_sleep_ends_at_its_rescheduled_time_or_on_a_ring(
+def test_an_alarm_wakes_its_task_at_the_new_time_or_when_ring_is_called(
     moved_to_s: int, is_rung: bool, woke_at_s: int
 ) -> None:
     async def main() -> float:

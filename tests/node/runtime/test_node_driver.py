@@ -79,7 +79,7 @@ def test_a_command_waits_a_bounded_time_however_many_frames_are_queued(
 
 
 @pytest.mark.parametrize(("has_caller", "most"), [(False, SLICE_COUNT_MAX * 2), (True, 2)])
-def test_a_busy_event_loop_lengthens_the_peers_turn_unless_a_caller_waits(
+def test_a_busy_driver_handles_more_events_per_turn_unless_a_client_waits(
     monkeypatch, has_caller, most
 ):
     realm = realm_of(1)

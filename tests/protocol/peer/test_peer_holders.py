@@ -98,7 +98,7 @@ def test_foreign_data_that_is_already_stored_is_kept_and_not_passed_on(mesh):
     assert BOARD.encode() not in mesh.heard
 
 
-def test_an_old_node_that_sends_private_data_is_refused_but_not_shunned(mesh):
+def test_an_old_node_that_sends_private_data_is_refused_but_not_banned(mesh):
     delta = mesh.acme.store.delta(mesh.write(BOARD)).delta
     for _ in range(40):
         mesh.send(mesh.acme, mesh.bell, Deltas((delta.to_bytes(),)))

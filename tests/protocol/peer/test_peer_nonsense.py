@@ -28,7 +28,7 @@ PATIENT = PeerConfig(
 LAW = CapabilityRules({"commons/bound": ("eu",)})
 
 
-class Babel(World):
+class VictimAndNeighbours(World):
     """The victim, a member of its cell, a node of its cluster, and one of another cluster."""
 
     def __init__(self, seed: int) -> None:
@@ -62,7 +62,7 @@ class Babel(World):
 
 @pytest.mark.slow
 def test_random_well_formed_messages_raise_nothing_and_lose_nothing() -> None:
-    world = Babel(1)
+    world = VictimAndNeighbours(1)
     assert all(map(world.victim.peer.hierarchy.is_in_ring, (Level.CLUSTER, Level.REGION)))
     world.babble(40)
     world.run(5)

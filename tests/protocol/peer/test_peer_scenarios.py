@@ -109,7 +109,7 @@ def test_a_new_generation_ends_the_quarantine() -> None:
         assert head.delta == again[0].id
 
 
-def test_a_rotated_agent_continues_its_log_and_is_no_forker() -> None:
+def test_a_rotated_agent_continues_its_log_without_a_fork() -> None:
     world, federation, nodes, agents = three()
     request = world.remember(nodes[0], agents[0], "before")
     world.run(1)
@@ -208,7 +208,8 @@ def test_issuers_whose_clocks_were_ahead_for_a_minute_count_again_once_they_are_
     again = world.add("acme", "acme-1", store=nodes[0].store, boot=2, is_issuer=True)
     world.join_all(nodes[1], again)
     world.run(60)
-    world.stop(nodes[1])  # two of three are needed, so the one that restarted counts
+    # Freshness needs two of the three issuers, so the write below depends on the restarted one.
+    world.stop(nodes[1])
     world.run(60)
     request = world.remember(nodes[2], agents[2], "at the right time")
     world.run(1)

@@ -99,5 +99,5 @@ def test_greetings_to_unresponsive_seeds_back_off() -> None:
         now = Now(MonotonicUs(at * second), WallUs(0))
         if greetings.is_due(now) and greetings.next(now):
             greeted_at.append(at)
-    assert greeted_at[:4] == [1, 2, 3, 4]  # a seed that starts at the same time is met at once
+    assert greeted_at[:4] == [1, 2, 3, 4]  # a seed that starts late is found quickly
     assert sum(at >= 60 * (MINUTES - 5) for at in greeted_at) <= 20

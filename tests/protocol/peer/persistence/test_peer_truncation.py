@@ -174,8 +174,8 @@ def test_an_issuers_revocation_of_its_own_organisation_cuts_and_reads_nothing() 
     assert counted.count == 0
 
 
-def test_a_peer_that_evicted_an_expired_record_still_cuts_what_it_signed() -> None:
-    """Leaf records are evicted for newer ones, and a revocation may reach far back."""
+def test_a_revocation_removes_an_agents_deltas_after_its_record_was_evicted() -> None:
+    """Expired agent records are evicted from memory, but their agents can still be revoked."""
     federation = found("acme", "bell", threshold=1)
     acme = federation.orgs["acme"]
     old, writer = acme.agent("old"), acme.node("acme-old", EU)
