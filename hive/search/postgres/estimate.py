@@ -193,7 +193,7 @@ class Estimate:
     def _score_words(self) -> tuple[Scores, Statistics]:
         allowed, lengths = self._allowed, self._sketch.lengths[: self._size]
         count = int(np.count_nonzero(allowed))
-        total_length = max(1, int(lengths.sum(where=allowed, dtype=np.float64)))
+        total_length = max(1, int(lengths @ allowed))
         k1, b = K1 / OCCURRENCE, B_PERCENT / 100
         scores, frequencies = np.zeros(self._size, dtype=np.float32), []
         for slots, occurrences in self._postings:
@@ -304,9 +304,10 @@ def _by_hamming(signs: NDArray[np.uint64], vector: NDArray[np.int8], gain: float
     wanted = sign_words(np.packbits(vector > 0)[None])
     found = np.empty(signs.shape[1], dtype=np.float32)
     for start in range(0, len(found), SCAN_ROWS):
-        counts = np.bitwise_count(signs[:, start : start + SCAN_ROWS] ^ wanted)
-        differing = counts.sum(axis=0, dtype=np.uint16)
         part = found[start : start + SCAN_ROWS]
+        differing = np.zeros(len(part), dtype=np.uint16)
+        for words, word in zip(signs[:, start : start + SCAN_ROWS], wanted, strict=True):
+            differing += np.bitwise_count(words ^ word)
         np.multiply(differing, np.float32(-gain * pi / len(vector)), out=part)
         part += gain * pi / 2
     return found
