@@ -90,7 +90,7 @@ def run(
             try:
                 await trio.sleep_forever()
             finally:
-                if not node.is_reborn:  # otherwise it restarts in this process
+                if not node.has_new_identity:  # otherwise it restarts in this process
                     announce(node, "stopping", "STOPPING=1")
 
     def announce(node: Node, event: str, *states: str) -> None:

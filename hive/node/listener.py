@@ -14,7 +14,7 @@ from hive.node.home import DATAGRAM, NODE, datagram_key, software_key
 from hive.node.identity.addresses import WATCH_INTERVAL_S, AdvertisedAddresses, bind
 from hive.node.identity.renewal import CHECK_INTERVAL_S
 from hive.node.identity.renewer import Renewer, Renewing
-from hive.node.identity.restore import Copy, await_rebirth
+from hive.node.identity.restore import Copy, await_new_identity
 from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.server import IssuerServer
 from hive.node.network.datagrams import Datagrams
@@ -78,7 +78,7 @@ class Listener:
         node, driver = self._node, self._node.driver
         if node.is_copy:
             task_status.started()
-            await await_rebirth(node)
+            await await_new_identity(node)
             return
         carriers: list[UdpCarrier] = []
         try:
@@ -92,7 +92,7 @@ class Listener:
                 places = [(host, fixed or free_port_like(host, port)) for host, port in udp]
                 node.addresses.serve(udp, await nursery.start(links.run, places))
                 driver.datagrams, driver.links = datagrams, links
-                await node.addresses.tell(driver.ask)
+                await node.addresses.announce_changes(driver.ask)
                 for carrier in carriers:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, driver.post_and_run)
                     nursery.start_soon(datagrams.flush, carrier)
@@ -197,7 +197,7 @@ class Listener:
             if watch.has_jumped() or (was_alone and not is_alone):
                 self._maintenance_due.set()
             try:
-                if await node.addresses.tell(node.driver.ask):
+                if await node.addresses.announce_changes(node.driver.ask):
                     links.close_all()
             except (HiveError, OSError) as error:  # such as an unreadable key; the loop retries
                 node.log.write("error", "address_not_followed", reason=str(error))

@@ -48,7 +48,7 @@ from hive.node.identity.records import (
 )
 from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.renewer import Renewer
-from hive.node.identity.restore import be_reborn
+from hive.node.identity.restore import take_new_identity
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.copy_watch import CopyWatch
 from hive.node.issuer.head_collector import HeadCollector
@@ -218,7 +218,7 @@ class Node:
         self.stop = trio.Event()
         self.on_reload: list[Callable[[], None]] = []
         """Called in order on SIGHUP. Each logs its own failure."""
-        self.is_reborn = False
+        self.has_new_identity = False
         self.nursery: trio.Nursery
 
     @cached_property
@@ -351,7 +351,7 @@ async def running(
         if is_copied(home, store):
             async with _driven(_opened(home, settings, keyring, store, log)) as copy:
                 await copy.renewer.renew_what_is_due()
-                await be_reborn(copy, is_online=is_online)
+                await take_new_identity(copy, is_online=is_online)
         async with _driven(_opened(home, settings, keyring, store, log, is_online)) as node:
             if node.postgres:
                 await node.nursery.start(node.postgres.run, is_online)
@@ -451,7 +451,7 @@ async def up(
                 ready(node)
                 await node.stop.wait()
                 nursery.cancel_scope.cancel()
-            if not node.is_reborn:
+            if not node.has_new_identity:
                 return
             ready = _ignore  # the caller waits only for the first start
 

@@ -178,7 +178,7 @@ class Links:
         if datagrams is None:
             return
         at = self._world.nodes[source].identity.endpoint
-        datagrams.hear((at.host, at.port), event.payload, self._world.now(node))
+        datagrams.handle_datagram((at.host, at.port), event.payload, self._world.now(node))
         self._world.arm(node, datagrams.deadline)
 
     # Streams.

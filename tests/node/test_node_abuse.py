@@ -14,7 +14,13 @@ from node_world import HOUR_MS, Living, Skew, federation, found, living, run, un
 
 from hive.node import clocks
 from hive.node.home import Home, initialise
-from hive.node.identity.records import FreshKeys, agent_renewal, agent_search, node_renewal, rebirth
+from hive.node.identity.records import (
+    FreshKeys,
+    agent_renewal,
+    agent_search,
+    new_identity_request,
+    node_renewal,
+)
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import REBIRTH, EnrolmentLetter, RenewalLetter, renewal_subject
 from hive.node.issuer.service import REFUSAL_COUNT_MAX
@@ -171,7 +177,7 @@ def test_a_replayed_renewal_request_gets_no_new_record(tmp_path: Path, kind: str
             letters = {
                 "node": lambda: node_renewal(node.keyring, own),
                 "agent": lambda: agent_renewal(node.keyring.signer("agent-me"), agent),
-                "rebirth": lambda: rebirth(node.keyring, own, FreshKeys.draw()),
+                "rebirth": lambda: new_identity_request(node.keyring, own, FreshKeys.draw()),
             }
             letter = letters[kind]()
             reply, record = node.issuer_service.renew(letter)

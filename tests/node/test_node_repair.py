@@ -15,7 +15,7 @@ from node_world import Living, address, federation, living, run, settled, until
 
 from hive.errors import HiveError
 from hive.node.home import Home, initialise
-from hive.node.identity.records import settled_here
+from hive.node.identity.records import clear_copy_mark
 from hive.node.issuer.enrolment import join
 from hive.node.monitoring.status import held
 from hive.store.lmdb.consistency import check
@@ -79,7 +79,7 @@ def reset(pair: Pair) -> Pair:
         path.write_bytes(content)
     for home in (pair.a, pair.b):
         with home.open_store(home.settings()) as store:
-            store.apply(settled_here(home))
+            store.apply(clear_copy_mark(home))
     return pair
 
 

@@ -54,7 +54,7 @@ class Relayed(Links):
         if passed_on == event.payload or node.datagrams is None:
             super()._datagram(node, source, event)
         else:
-            node.datagrams.hear(RELAY, passed_on, self._world.now(node))
+            node.datagrams.handle_datagram(RELAY, passed_on, self._world.now(node))
 
     def _open(self, node: Node, effect: ev.OpenStream) -> None:
         if effect.host == RELAY[0] and not self.is_listening:

@@ -21,7 +21,7 @@ from hive.node.home import AGENT_PREFIX, make_pair, require_names
 from hive.node.identity.agent_table import CLIENT, AgentFilter, AgentRow, assertions_of
 from hive.node.identity.agents import NewAgent, require_hours
 from hive.node.identity.records import agent_renewal
-from hive.node.issuer.client import ungranted
+from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.enrolment import enrol
 from hive.node.node import Node
 from hive.node.views import View
@@ -298,7 +298,7 @@ async def renew_agent(node: Node, name: str) -> View:
     letter = await trio.to_thread.run_sync(agent_renewal, signer, signed.id)
     reply, heard = await node.renewer.request(letter)
     if reply is None:
-        raise ungranted(f"{name!r} was not renewed", heard)
+        raise not_granted_error(f"{name!r} was not renewed", heard)
     await admit_own(node, reply.records)
     return agent_view(node, name, own_agent(node, name))
 

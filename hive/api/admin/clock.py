@@ -15,7 +15,7 @@ from hive.memory.bodies import ForgetBody
 from hive.memory.log import Head, Held
 from hive.node import clocks, views
 from hive.node.home import ROOT
-from hive.node.identity.restore import be_reborn
+from hive.node.identity.restore import take_new_identity
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.writes import logs_ahead
 from hive.node.node import Node
@@ -48,7 +48,7 @@ async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
         )
     if node.address:
         raise StateError("the node is running", hint="stop it first: `hive down`")
-    if not await be_reborn(node, is_online=True):
+    if not await take_new_identity(node, is_online=True):
         raise TransportError(
             f"no issuer granted node {call.node.own.name} a new identity",
             hint="check this machine's clock, that the node with your organisation's issuer key "

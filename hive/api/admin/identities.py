@@ -59,7 +59,7 @@ async def invite(
     """An invite, kept in the ledger before it is shown; an empty zone or cell binds nobody."""
     if kind not in ("node", "agent"):
         raise ConfigError(f"{kind!r} cannot be invited", hint="node or agent")
-    if not node.addresses.doors:
+    if not node.addresses.invite_addresses:
         raise StateError(
             "this node is not listening on any address", hint="start it first: `hive up`"
         )
@@ -84,13 +84,13 @@ async def invite(
         zone=zone,
         cell=cell,
         capabilities=wanted,
-        addresses=node.addresses.doors,
+        addresses=node.addresses.invite_addresses,
         hours=hours,
     )
     node.store.apply([ledger])
     if writer:
         text = write_token(WRITER, unarmour(INVITE, text.encode()))
-    addresses = list(node.addresses.doors)
+    addresses = list(node.addresses.invite_addresses)
     return {
         "invite": text,
         "name": name,

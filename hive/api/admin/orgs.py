@@ -60,7 +60,7 @@ async def org_invite(
 ) -> View:
     """Invite an organisation to ask the root's holders for membership."""
     node, ledger = call.node, call.node.org_requests.ledger
-    if not node.addresses.doors:
+    if not node.addresses.invite_addresses:
         raise StateError("this node is not listening on any address", hint="start it: `hive up`")
     if not node.issuer_service.is_open:
         hint = "run this on the node that holds your organisation's issuer key"
@@ -79,7 +79,7 @@ async def org_invite(
     require_available(ledger.founded, name, shared, shared, ledger.org_name)
     invite = OrgInvite(
         federation=call.node.federation,
-        addresses=node.addresses.doors,
+        addresses=node.addresses.invite_addresses,
         name=name,
         namespaces=owned,
         shared=tuple(dict.fromkeys(shared)),

@@ -32,7 +32,7 @@ from hive.memory.delta import BATCH_COUNT_MAX, Delta, Kind, parse_delta_untruste
 from hive.memory.reissue import cited_parents, origins_of
 from hive.node import views
 from hive.node.credentials.preparation import Preparation
-from hive.node.issuer.client import ungranted
+from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter
 from hive.policy.model import CLIENT_CUSTODY
 from hive.trust.envelope import Signed
@@ -178,7 +178,7 @@ async def signing_renew(
         letter = RenewalLetter(RENEW_AGENT, signed.id, zero, key, zero, _signature(signature))
         reply, heard = await node.renewer.request(letter, is_online=node.address is not None)
         if reply is None:
-            raise ungranted(f"{signed.record.name!r} was not renewed", heard)
+            raise not_granted_error(f"{signed.record.name!r} was not renewed", heard)
         await node.admit(reply.records)
         signed = _own_record(call)
     return {"record": _encode(signed.to_bytes()), "default_namespace": call.default_namespace}

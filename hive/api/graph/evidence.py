@@ -110,7 +110,7 @@ async def _has_no_evidence(call: Call, deltas: Sequence[Held]) -> bool:
         return False
     memories = list(map(call.node.indexer.memories.decoded, deltas))
     ids = [id for each in memories for id in (each.fields["id"], each.blinded_id)]
-    return await call.node.graph.is_silent_on(ids)
+    return await call.node.graph.has_no_entries_for(ids)
 
 
 def _within(spare_bytes: int, hits: Sequence[Memory], links: Sequence[LinkView]) -> list[LinkView]:

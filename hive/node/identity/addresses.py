@@ -103,7 +103,7 @@ class AdvertisedAddresses:
             host, port = (self._host, self._port) if is_first and self._host else ("", 0)
             if host := host or self._own_host(each.host):
                 found[Address(host, port or each.udp_port, port or each.tls_port)] = None
-        return tuple(found)[:ADDRESSES_MAX] or self.announced or self._alone()
+        return tuple(found)[:ADDRESSES_MAX] or self.announced or self._loopback()
 
     async def _resolve(self) -> None:
         """Follows the advertised name. A failed lookup keeps the last address."""
@@ -128,7 +128,7 @@ class AdvertisedAddresses:
         elif self._host not in hosts:
             self._host = hosts[0]
 
-    def _alone(self) -> tuple[Address, ...]:
+    def _loopback(self) -> tuple[Address, ...]:
         """Loopback addresses, for a machine without a route."""
         return tuple(Address(ALONE[each.host], each.udp_port, each.tls_port) for each in self.bound)
 
@@ -151,7 +151,7 @@ class AdvertisedAddresses:
         return (self.announced[0].host, self.announced[0].tls_port) if self.announced else None
 
     @property
-    def doors(self) -> tuple[str, ...]:
+    def invite_addresses(self) -> tuple[str, ...]:
         """Every `host:port` for an invite: the DNS name, then TCP addresses, then UDP ones."""
         ports = [port for each in self.bound[:1] for port in (each.tls_port, each.udp_port)]
         named = [(self._name, self._port or port) for port in ports if self._name]
@@ -159,7 +159,7 @@ class AdvertisedAddresses:
         udp = [(each.host, each.udp_port) for each in self.announced]
         return tuple(dict.fromkeys(map(format_address, (*named, *tls, *udp))))[:ADDRESS_COUNT_MAX]
 
-    async def tell(self, ask: Callable[[Command], Awaitable[Answer]]) -> bool:
+    async def announce_changes(self, ask: Callable[[Command], Awaitable[Answer]]) -> bool:
         """Announces the addresses if they or the key changed. Returns True if they changed."""
         await self._resolve()
         found, key = self.find(), self._key()

@@ -385,7 +385,7 @@ class Agents:
 
     async def maintain(self) -> None:
         """Renews active agents and unloads unused ones. Idle agents cost nothing here."""
-        now_ms, outlived = signing.now_ms(), self._renewal.is_outlived
+        now_ms, outlived = signing.now_ms(), self._renewal.has_renewed_parent
         for agent, active in list(self._active.items()):
             record = self._current.get(agent)
             signed = self._core.trust.signed(record) if record else None

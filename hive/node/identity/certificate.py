@@ -47,7 +47,10 @@ class NodeCertificate:
         return b"" if self._needs_device() else self._issuer_service.leaf_for(self._core.own.record)
 
     async def reissue_in_device(self) -> bool:
-        """Makes a missing certificate that `kept_or_made` cannot wait for; True if it did."""
+        """Issues a missing certificate if the issuer key is in a device. True if it issued one.
+
+        `kept_or_made` cannot do that, because it must not block while the device signs.
+        """
         if not self._needs_device() or self.kept_or_made():
             return False
         try:

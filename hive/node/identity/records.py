@@ -179,7 +179,7 @@ def is_copied(home: Home, reader: StoreReader) -> bool:
     return kept is not None and kept != home.place()
 
 
-def settled_here(home: Home) -> tuple[Write, ...]:
+def clear_copy_mark(home: Home) -> tuple[Write, ...]:
     """The writes that clear the mark of a copy once the store has its own identity."""
     return PutMeta(PLACE_META, home.place()), PutMeta(RESTORED, b"")
 
@@ -237,7 +237,7 @@ def datagram_renewed(keyring: FileKeyring, record: NodeRecord) -> None:
     keyring.promote(DATAGRAM)
 
 
-def is_deaf(keyring: FileKeyring, record: NodeRecord) -> bool:
+def has_stale_datagram_key(keyring: FileKeyring, record: NodeRecord) -> bool:
     """Whether the record's datagram key has been replaced by that of a later record."""
     return datagram_key(keyring.signer(DATAGRAM)).public != record.datagram_key
 
@@ -280,7 +280,7 @@ class FreshKeys:
         keyring.supplant(DATAGRAM, self.datagram, self.next_datagram)
 
 
-def rebirth(keyring: FileKeyring, record: RecordId, fresh: FreshKeys) -> RenewalLetter:
+def new_identity_request(keyring: FileKeyring, record: RecordId, fresh: FreshKeys) -> RenewalLetter:
     """A request for a new identity under a fresh key, signed by the current key.
 
     The pre-committed key would not do: the original has it too, and would adopt the record.

@@ -21,7 +21,13 @@ from hive.federation.renewal import ending
 from hive.federation.rotation import follow_rotations
 from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, ISSUER, ORG, ROOT
-from hive.node.identity.records import agent_renewal, agent_search, is_deaf, is_due, node_renewal
+from hive.node.identity.records import (
+    agent_renewal,
+    agent_search,
+    has_stale_datagram_key,
+    is_due,
+    node_renewal,
+)
 from hive.node.issuer.messages import RenewalLetter
 from hive.node.issuer.schedule import due_renewal
 from hive.node.signers import Signers
@@ -120,8 +126,11 @@ class SoloRenewal:
         return [sign_record(successor, self._keyring.signer(ROOT), revealed)]
 
     def _rival_of(self, root: Signed[RootRecord], now_ms: int) -> Signed[RootRecord] | None:
-        """Reissues the first future-dated root with today's date. Of two roots with the same number
-        the smaller id wins, so peers never need the future one."""
+        """Replaces a root record that a wrong clock dated in the future with one dated now.
+
+        Of two roots with the same number, peers keep the one with the smaller id. So this varies
+        the date by milliseconds until the id is smaller. Returns None if that fails.
+        """
         before = self._core.trust.signed(RecordId(root.record.previous))
         while before is not None and not has_begun(before.record, now_ms):
             root = cast("Signed[RootRecord]", before)
@@ -214,13 +223,13 @@ class RecordRenewal:
             and (
                 is_leaf_missing
                 or is_due(own.record, now_ms)
-                or is_deaf(self._keyring, own.record)
-                or self.is_outlived(own)
+                or has_stale_datagram_key(self._keyring, own.record)
+                or self.has_renewed_parent(own)
             )
         ):
             letters.append(node_renewal(self._keyring, own.id))
         for name, signed in self.agents().items():
-            if is_due(signed.record, now_ms) or self.is_outlived(signed):
+            if is_due(signed.record, now_ms) or self.has_renewed_parent(signed):
                 letters += await self._signed(name, partial(agent_renewal, record=signed.id))
         return letters
 
@@ -239,7 +248,7 @@ class RecordRenewal:
         except (CustodyUnavailable, MissingKey):
             return []
 
-    def is_outlived(self, signed: Signed[Any]) -> bool:
+    def has_renewed_parent(self, signed: Signed[Any]) -> bool:
         """True if a parent record expires before this one, and that parent has been renewed."""
         chain = self._core.trust.chain_of(signed.id)
         if chain is None or chain.not_after_ms >= signed.record.not_after_ms:
@@ -296,7 +305,7 @@ class RecordRenewal:
         if follow_rotations(self._keyring, self._core.trust):
             self._signers.refresh()
 
-    def renew_household(self) -> list[bytes]:
+    def renew_parent_records(self) -> list[bytes]:
         """New root, org and issuer records that are due: signed by this keyring, or in advance."""
         now_ms = signing.now_ms()
         return self._solo_renewal.renewed(now_ms) or due_renewal(self._core, now_ms)

@@ -55,7 +55,7 @@ class Renewer:
         node = self._node
         try:
             node.renewal.follow_rotations()
-            await node.admit(await signing.run(node.renewal.renew_household))
+            await node.admit(await signing.run(node.renewal.renew_parent_records))
         except HiveError as error:
             node.log.write("error", "household_not_renewed", reason=str(error), hint=error.hint)
         if node.is_copy:
@@ -80,7 +80,7 @@ class Renewer:
         """Lets the agents of a read-only home recall, if it has the keys. No record is stored."""
         node = self._node
         try:
-            await node.admit(await signing.run(node.renewal.renew_household))
+            await node.admit(await signing.run(node.renewal.renew_parent_records))
             for letter in await node.renewal.due_letters(is_leaf_missing=False):
                 if letter.kind == RENEW_AGENT and (
                     reply := (await self.request(letter, is_online=False))[0]

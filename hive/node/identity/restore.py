@@ -17,7 +17,12 @@ from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, NotPermitted, TransportError
 from hive.node import clocks, signing
 from hive.node.home import NODE, Home
-from hive.node.identity.records import FreshKeys, rebirth, settled_here, upcoming_datagram_key
+from hive.node.identity.records import (
+    FreshKeys,
+    clear_copy_mark,
+    new_identity_request,
+    upcoming_datagram_key,
+)
 from hive.node.identity.rotation import NOTHING_BEGUN, Rotating, member, signed_by_issuer
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RenewalLetter, RenewalReply
@@ -37,15 +42,15 @@ class Copy(Rotating, Protocol):
     home: Home
     keyring: FileKeyring
     stop: trio.Event
-    is_reborn: bool
+    has_new_identity: bool
 
 
-async def be_reborn(node: Copy, *, is_online: bool) -> bool:
+async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
     """Requests and adopts a new identity. After a success the node must be reopened."""
     if not await _holds_its_record(node, is_online=is_online):
         return False
     fresh = FreshKeys.draw()
-    letter = rebirth(node.keyring, node.peer.core.own.record, fresh)
+    letter = new_identity_request(node.keyring, node.peer.core.own.record, fresh)
     reply = await _granted(node, letter, is_online=is_online)
     if reply is None or not reply.records:
         return False
@@ -60,7 +65,7 @@ async def be_reborn(node: Copy, *, is_online: bool) -> bool:
     fresh.replace_those_of(node.keyring)
     if reply.leaf:
         write_private(node.home.leaf, reply.leaf)
-    node.store.apply([*settled_here(node.home), NO_INVITES, NO_REQUESTS, NOTHING_BEGUN])
+    node.store.apply([*clear_copy_mark(node.home), NO_INVITES, NO_REQUESTS, NOTHING_BEGUN])
     own = node.peer.core.own
     node.log.write(
         "warning",
@@ -116,14 +121,14 @@ async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> Ren
     return None
 
 
-async def await_rebirth(node: Copy) -> None:
+async def await_new_identity(node: Copy) -> None:
     """Retries until a new identity is granted, and then returns so that the node reopens."""
     while True:
         await trio.sleep(RETRY_S)
         try:
-            node.is_reborn = await be_reborn(node, is_online=True)
+            node.has_new_identity = await take_new_identity(node, is_online=True)
         except HiveError as error:
             node.log.write("error", "rebirth_failed", reason=str(error), hint=error.hint)
-        if node.is_reborn:
+        if node.has_new_identity:
             node.stop.set()
             return

@@ -17,7 +17,7 @@ from hive.node import clocks, signing
 from hive.node.home import AGENT_PREFIX, NODE
 from hive.node.identity.agents import Agents
 from hive.node.identity.sessions import Sessions
-from hive.node.issuer.client import ask_for_renewal, ungranted
+from hive.node.issuer.client import ask_for_renewal, not_granted_error
 from hive.node.issuer.cosigning import end_of
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import RenewalReply, RotationLetter
@@ -83,7 +83,7 @@ async def signed_by_issuer(
         signed = await signing.in_thread(sign_record, record, *signers)
         return RenewalReply((signed.to_bytes(),), b"", "")
     heard: list[HiveError] = [node.issuer_service.closed] if node.issuer_service.closed else []
-    for issuer in _living_issuers(node):
+    for issuer in _valid_issuers(node):
         record = make(issuer)
         letter = await signing.in_thread(_letter, record, key)
         ended = subject if isinstance(record, RevocationRecord) else None
@@ -92,7 +92,7 @@ async def signed_by_issuer(
         if reply is not None:
             return reply
         heard += errors
-    raise ungranted("the issuer did not sign", heard)
+    raise not_granted_error("the issuer did not sign", heard)
 
 
 async def _admits(node: Rotating, ended: Member | None, envelopes: Sequence[bytes]) -> bool:
@@ -107,7 +107,7 @@ def _letter(record: Member | RevocationRecord, key: Signer) -> RotationLetter:
     return RotationLetter(key.public, body, key.sign(record.LABEL, record.id_of(body)))
 
 
-def _living_issuers(node: Rotating) -> list[RecordId]:
+def _valid_issuers(node: Rotating) -> list[RecordId]:
     """The newest records of this organisation's issuers that are valid now."""
     core, now = node.peer.core, clocks.read()
     found = [each for each in newest(issuers_of(core.trust)) if each.record.org == core.own.org]

@@ -97,7 +97,7 @@ async def ask_for_renewal(
     return None, heard
 
 
-def ungranted(what: str, heard: Sequence[HiveError]) -> HiveError:
+def not_granted_error(what: str, heard: Sequence[HiveError]) -> HiveError:
     """The error for a request that was refused or reached no issuer."""
     said = f"{what}: {'; '.join(map(str, heard)) or 'no issuer node is known'}"
     refusals = [each for each in heard if isinstance(each, NotPermitted)]

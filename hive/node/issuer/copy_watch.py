@@ -59,7 +59,7 @@ class CopyWatch:
             self._changed = trio.Event()
             try:
                 async with self.lock:
-                    await self._look()
+                    await self._check()
             except HiveError as error:
                 self._log.write("error", "copy_not_revoked", reason=str(error), hint=error.hint)
                 await trio.sleep(RETRY_S)
@@ -81,7 +81,7 @@ class CopyWatch:
         self._logged = {copy.inception for copy in copies}
         return copies
 
-    async def _look(self) -> None:
+    async def _check(self) -> None:
         self.log_new()
         for copy, cause in self._records.copies_to_revoke():
             await self._revoke(copy, cause)

@@ -87,7 +87,7 @@ def _next_generation(service: IssuerService, letter: RotationLetter) -> tuple[Re
     known = service.newest_of(letter.key, service.org)
     if known is not None:
         return RenewalReply(service.path_to(known), service.leaf_for(known), ""), b""
-    old = _standing(service, RecordId(record.previous))
+    old = _require_unrevoked(service, RecordId(record.previous))
     _require_successor(letter, record, old)
     now_ms = clocks.read().wall_us // 1_000
     if record.not_before_ms < now_ms - LATE_MS_MAX:
@@ -115,7 +115,7 @@ def _next_generation(service: IssuerService, letter: RotationLetter) -> tuple[Re
     return RenewalReply((*service.path_to(issuer.id), made), leaf, ""), made
 
 
-def _standing(service: IssuerService, record: RecordId) -> Signed[Record]:
+def _require_unrevoked(service: IssuerService, record: RecordId) -> Signed[Record]:
     """Returns a record of this organisation. Raises if it is unknown, foreign or revoked."""
     signed, chain = service.trust.recalled(record), service.trust.chain_of(record)
     if signed is None or chain is None:
@@ -160,12 +160,12 @@ def _end_of_former(
     if record != end_of_former(signer, new.record, record.seal, record.at_ms):
         raise NotPermitted("a rotation may revoke only the previous generation")
     _, held = _issuer_of(service, record)
-    seal = _with_what_is_held(service, new.record, record.seal, collected)
+    seal = _extend_seal(service, new.record, record.seal, collected)
     made = sign_record(end_of_former(signer, new.record, seal, record.at_ms), held).to_bytes()
     return RenewalReply((made,), b"", ""), made
 
 
-def _with_what_is_held(
+def _extend_seal(
     service: IssuerService,
     new: NodeRecord | AgentRecord,
     seal: Sequence[SealEntry],

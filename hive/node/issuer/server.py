@@ -102,21 +102,21 @@ class IssuerServer:
                 return
 
     async def _reply(self, stream: FrameStream, reply: RenewalReply, record: bytes) -> None:
-        self._tell_refusals("renewal_letter_refused")
+        self._log_refusals("renewal_letter_refused")
         if record:
             await self._admit([record])
         await stream.send(reply.to_body())
 
     async def _enrol(self, stream: FrameStream, letter: EnrolmentLetter) -> None:
         reply, ledger, record = await signing.run(self._issuer_service.enrol, letter)
-        self._tell_refusals("enrolment_refused")
+        self._log_refusals("enrolment_refused")
         if ledger is not None:
             await trio.to_thread.run_sync(self._store.apply, [ledger])
         if record:
             await self._admit([record])
         await stream.send(reply.to_body())
 
-    def _tell_refusals(self, event: str) -> None:
+    def _log_refusals(self, event: str) -> None:
         for refusal in self._issuer_service.refusals:
             self._log.write("warning", event, reason=refusal)
         self._issuer_service.refusals.clear()

@@ -161,7 +161,7 @@ class IssuerService:
         """The error to report if this node holds the issuer key but cannot use it."""
         return None if self.is_open else ended_issuer(self.trust, self._signers)
 
-    def deputy(self) -> tuple[Signed[NodeRecord], StoredKey] | None:
+    def node_as_issuer(self) -> tuple[Signed[NodeRecord], StoredKey] | None:
         """This node's own record and key, if the record is valid and grants `issue_agent`."""
         now_ms, record = signing.now_ms(), self._own.record
         signed, chain = self.trust.signed(record), self.trust.chain_of(record)
@@ -179,7 +179,7 @@ class IssuerService:
 
     def agent_parent(self) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey] | None:
         """The signer of new agents: the issuer, or else this node if it has `issue_agent`."""
-        return self.issuer() or self.deputy()
+        return self.issuer() or self.node_as_issuer()
 
     def require_agent_parent(self) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey]:
         """Like `agent_parent`, but raises `NotPermitted` if there is none."""
@@ -196,16 +196,16 @@ class IssuerService:
         self, subject: AgentRecord | NodeRecord
     ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey] | None:
         """The signer that may revoke or rotate a member: the issuer, or the node that issued it."""
-        issuer, deputy = self.issuer(), self.deputy()
-        if issuer is not None or deputy is None or not isinstance(subject, AgentRecord):
+        issuer, node_as_issuer = self.issuer(), self.node_as_issuer()
+        if issuer is not None or node_as_issuer is None or not isinstance(subject, AgentRecord):
             return issuer
         parent = self.trust.recalled(RecordId(subject.parent_record))
         issued_by = getattr(parent.record, "inception", b"") if parent else b""
-        return deputy if issued_by == deputy[0].record.inception else None
+        return node_as_issuer if issued_by == node_as_issuer[0].record.inception else None
 
     def may_renew(self, kind: str) -> bool:
-        """Whether this issuer service may answer a letter of its own node."""
-        return self.is_open or (kind == RENEW_AGENT and self.deputy() is not None)
+        """Whether this node can sign a renewal of this kind itself, without asking another."""
+        return self.is_open or (kind == RENEW_AGENT and self.node_as_issuer() is not None)
 
     def path_to(self, record: RecordId) -> tuple[bytes, ...]:
         """The envelopes from the first root to a record, with each one's earlier generations."""

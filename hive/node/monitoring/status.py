@@ -425,7 +425,7 @@ def _store_findings(node: Node) -> list[View]:
         found.append(_finding("warning", refusals.STORE_FULL, detail))
     found += _disk_findings(node)
     found += _residency_findings(node)
-    found += _aside_findings(node)
+    found += _replaced_store_findings(node)
     try:
         disagreeing = check(node.store)
         records = damaged_records(node.store, node.peer.core.federation)
@@ -487,7 +487,7 @@ def _residency_findings(node: Node) -> list[View]:
     ]
 
 
-def _aside_findings(node: Node) -> list[View]:
+def _replaced_store_findings(node: Node) -> list[View]:
     """Reports stores that a restore set aside, since they may still hold forgotten text."""
     replaced = node.home.replaced_stores
     if not replaced:

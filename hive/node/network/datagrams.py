@@ -118,7 +118,7 @@ class Datagrams:
                     self.apart = effect
                     self.on_version_mismatch(effect)
 
-    def hear(self, address: Address, untrusted: bytes, now: Now) -> Address | None:
+    def handle_datagram(self, address: Address, untrusted: bytes, now: Now) -> Address | None:
         """Handles one datagram. Returns the sender's address if it proved reachable."""
         self.received_count += 1
         self.received_bytes += len(untrusted)
@@ -127,7 +127,7 @@ class Datagrams:
         first = effects[0] if effects else None
         return first.address if isinstance(first, wire.Greeted | wire.PeerReached) else None
 
-    def _hear_all(
+    def _handle_batch(
         self,
         carrier: DatagramCarrier,
         interfaces: Interfaces,
@@ -136,7 +136,7 @@ class Datagrams:
         now = self._read()
         for address, untrusted in batch:
             interfaces.answering(carrier, address)
-            shown = self.hear(address, untrusted, now)
+            shown = self.handle_datagram(address, untrusted, now)
             if shown is not None:
                 interfaces.heard(carrier, shown)
         interfaces.answered()
@@ -153,7 +153,7 @@ class Datagrams:
                 batch = await carrier.receive()
             except TransportError:
                 return
-            attend(partial(self._hear_all, carrier, interfaces, batch))
+            attend(partial(self._handle_batch, carrier, interfaces, batch))
             await trio.lowlevel.checkpoint()
 
     async def flush(self, carrier: DatagramCarrier) -> None:

@@ -34,7 +34,7 @@ BATCH_COUNT_MAX: Final = 4_096
 BATCH_BYTES: Final = 4 * 1_024 * 1_024
 READ_COUNT: Final = 512
 CHECKED_COUNT_MAX: Final = 16
-"""New rows that `is_silent_on` reads on the event loop."""
+"""New rows that `has_no_entries_for` reads on the event loop."""
 GATHER_S: Final = 1.0
 """How long the background task lets new rows accumulate."""
 RETRY_S: Final = 60
@@ -81,17 +81,17 @@ class GraphIndexer(StoreFollower):
                     hint=f"free disk space, or delete {self._folder} to have it rebuilt",
                 ) from error
 
-    async def is_silent_on(self, ids: Sequence[str]) -> bool:
+    async def has_no_entries_for(self, ids: Sequence[str]) -> bool:
         """True if it is certain that the graph has no links, and no marks on these hex ids.
 
         It needs no worker thread, and no indexing while the new rows are only plain memories.
         """
         if self._lock.locked():
             async with self._lock:
-                return self._is_silent_on(ids)
-        return self._is_silent_on(ids)
+                return self._has_no_entries_for(ids)
+        return self._has_no_entries_for(ids)
 
-    def _is_silent_on(self, ids: Sequence[str]) -> bool:
+    def _has_no_entries_for(self, ids: Sequence[str]) -> bool:
         checked, last = max(self.row, self._plain_row), self._reader.last_row()
         if self._index is None or last - checked > CHECKED_COUNT_MAX:
             return False

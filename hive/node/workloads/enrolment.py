@@ -51,7 +51,7 @@ class WorkloadEnrolment:
         self._admit, self._ask_issuer, self._log = admit, ask_issuer, log
         self._rates = TokenBuckets[str](NEW_BURST_COUNT, SECOND_US // NEW_PER_S, RULE_COUNT_MAX)
         self._creating = trio.Lock()
-        self._setbacks: dict[str, tuple[int, HiveError]] = {}
+        self._last_failures: dict[str, tuple[int, HiveError]] = {}
         """By rule name: until when to repeat an answer of the issuer."""
 
     def count(self, rule: Rule) -> int:
@@ -119,13 +119,13 @@ class WorkloadEnrolment:
 
     async def _fetch(self, rule: Rule, subject: str, agent: Inception) -> bool:
         """Gets the agent from the issuer. False if this node must create it instead."""
-        until_us, error = self._setbacks.get(rule.name, (0, None))
+        until_us, error = self._last_failures.get(rule.name, (0, None))
         if error is None or until_us < clocks.read().monotonic_us:
             error = await self._ask(rule, subject, agent)
             if isinstance(error, ResourceError) or _FULL in str(error):
                 assert error is not None
-                self._setbacks[rule.name] = clocks.read().monotonic_us + PAUSE_US, error
-        if isinstance(error, _IssuerUnreachable) and self._issuer.deputy():
+                self._last_failures[rule.name] = clocks.read().monotonic_us + PAUSE_US, error
+        if isinstance(error, _IssuerUnreachable) and self._issuer.node_as_issuer():
             return False
         if error:
             raise type(error)(str(error), hint=error.hint)

@@ -85,7 +85,10 @@ class PrivacyBudgets(Application):
         return total
 
     def grant_for(self, voucher: Voucher) -> Grant | None:
-        """None if the policies differ from those that the agent saw, or the grant is changing."""
+        """The policy's grant of a privacy budget that the voucher is charged to.
+
+        None if the voucher names another epoch, or a policy that is being activated changes it.
+        """
         found = [each.grant(voucher.org) for each in self._policies.of(voucher.namespace).in_force]
         if not found[0] or found[0] != found[-1] or voucher.epoch != self.epoch(voucher.namespace):
             return None

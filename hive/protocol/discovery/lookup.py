@@ -216,7 +216,7 @@ class Lookup:
 
     @property
     def overdue_at(self) -> int | None:
-        """When the next open query on any path becomes slow or doubtful."""
+        """When the next open query on any path reaches the age `hedge_us` or `patience_us`."""
         times = [at for path in self._paths if (at := path.overdue_at) is not None]
         return min(times, default=None)
 

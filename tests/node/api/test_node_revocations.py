@@ -14,7 +14,13 @@ from hive.memory.log import Head
 from hive.node import clocks
 from hive.node.config import write
 from hive.node.home import Home, initialise
-from hive.node.identity.records import FreshKeys, agent_renewal, agent_search, node_renewal, rebirth
+from hive.node.identity.records import (
+    FreshKeys,
+    agent_renewal,
+    agent_search,
+    new_identity_request,
+    node_renewal,
+)
 from hive.node.issuer.seals import seal_of
 from hive.protocol.refusals import REASONS
 from hive.store.memory_store import MemoryStore
@@ -118,7 +124,7 @@ def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None
             await until(lambda: known.signed(agent.id), "acme knows bell's agent")
             letters = [
                 node_renewal(keys, record),
-                rebirth(keys, record, FreshKeys.draw()),
+                new_identity_request(keys, record, FreshKeys.draw()),
                 agent_renewal(bell.node.signers.named("agent-me"), agent.id),
                 agent_search(bell.node.signers.named("agent-me")),
             ]

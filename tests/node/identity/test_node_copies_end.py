@@ -14,7 +14,7 @@ from node_world import address, eventually, living, run, settled, until
 
 from hive.api.admin import revocations
 from hive.node.home import Home
-from hive.node.identity.records import FreshKeys, node_renewal, rebirth
+from hive.node.identity.records import FreshKeys, new_identity_request, node_renewal
 from hive.node.issuer.enrolment import join
 from hive.trust.copies import copies_in
 from hive.trust.envelope import parse_untrusted
@@ -72,7 +72,8 @@ def test_a_kept_copy_stays_and_one_that_the_revoker_missed_is_ended(tmp_path: Pa
             original = revocations.find_member(a.node, "b")
             record = RecordId(original.id_of(original.to_body()))
             kept, missed = (
-                service.renew(rebirth(keyring, record, FreshKeys.draw()))[1] for _ in range(2)
+                service.renew(new_identity_request(keyring, record, FreshKeys.draw()))[1]
+                for _ in range(2)
             )
             await a.node.admit([kept])
             (finding,) = [

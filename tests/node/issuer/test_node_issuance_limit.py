@@ -9,7 +9,7 @@ from node_world import HOUR_MS, Living, Skew, living, run
 
 from hive.errors import NotPermitted
 from hive.node.home import Home, initialise
-from hive.node.identity.records import FreshKeys, agent_renewal, rebirth
+from hive.node.identity.records import FreshKeys, agent_renewal, new_identity_request
 from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
 from hive.node.node import Node
 from hive.trust.envelope import parse_untrusted
@@ -48,7 +48,9 @@ async def copied(node: Node, times: int) -> tuple[int, str]:
     """How many new identities a stolen node key gets, and the reason for the first refusal."""
     own = node.peer.core.own.record
     for granted in range(times):
-        reply, record = node.issuer_service.renew(rebirth(node.keyring, own, FreshKeys.draw()))
+        reply, record = node.issuer_service.renew(
+            new_identity_request(node.keyring, own, FreshKeys.draw())
+        )
         if not record:
             return granted, reply.refusal
         await node.admit([record])

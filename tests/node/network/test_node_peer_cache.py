@@ -170,11 +170,11 @@ def test_a_wildcard_listener_announces_the_interface_that_reaches_its_named_seed
         async with living(home, is_online=False, **settings) as one:
             addresses = one.node.addresses
             addresses.serve([("0.0.0.0", 7440)], [7440])
-            await addresses.tell(one.node.driver.ask)
+            await addresses.announce_changes(one.node.driver.ask)
             assert len(addresses.announced) == 1, "before the name is resolved, the usual way out"
             names.known["seed.example"] = ["127.0.0.9"]
             await one.node.peer_cache.gather()
-            await addresses.tell(one.node.driver.ask)
+            await addresses.announce_changes(one.node.driver.ask)
             assert addresses.udp == ("127.0.0.1", 7440)
 
     run(main)

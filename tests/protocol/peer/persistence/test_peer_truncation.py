@@ -83,7 +83,7 @@ def stocked() -> tuple[Federation, World, Node, dict[str, list[Delta]], Any]:
 def ended(
     federation: Federation, subject: bytes, logs: dict[str, list[Delta]], keep: int
 ) -> Signed[RevocationRecord]:
-    """A revocation by acme's keys that removes the last `keep` deltas of every log."""
+    """A revocation by acme that cuts off the last `keep` deltas of each log, or all if it is 0."""
     acme = federation.orgs["acme"]
     seal = []
     for deltas in logs.values():
@@ -119,7 +119,7 @@ REACHED = {
 def test_a_revocation_cuts_only_its_subjects_logs_and_only_beyond_the_seal(
     subject: str, keep: int
 ) -> None:
-    """`keep` 1 seals each log one before its head; 0 leaves nothing good."""
+    """With `keep` 1 each log loses its last delta, and with 0 all of them."""
     federation, world, node, logs, who = stocked()
     revocation = ended(federation, who[subject], logs, keep)
     tell(world, node, [Records((revocation.to_bytes(),))])
