@@ -26,7 +26,7 @@ class Approvals:
         return policy_proposal(self._core, source, clocks.read())
 
     def check_proposal(self, proposal: Proposal) -> Action:
-        """The action that the log would make of a proposal. Raises if it would refuse it."""
+        """The action that the proposal would create. Raises if the log would refuse it."""
         return self._service.approvals.check_proposal(proposal, proposal.at_ms)
 
     def check_vote(self, vote: Vote, now_ms: int) -> None:

@@ -41,7 +41,7 @@ class Records:
         return chain or core.lack_of_leaf([record])
 
     def rests_on(self, head: Head, authority: Inception) -> bool:
-        """True if revoking `authority` would end this log."""
+        """True if this log's author or writer is, or may be, under that issuer or organisation."""
         return rests_on(self._core, head, authority)
 
     def check_issuer_key(self, material: Material) -> PublicKey:

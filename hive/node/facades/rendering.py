@@ -21,7 +21,7 @@ class Renderer:
         return views.memory_view(self._core, delta, content)
 
     def hit(self, memory: DecodedMemory, provenances: dict[object, View]) -> View:
-        """Like `memory`, but faster. The hits of one result share one `provenances`."""
+        """Like `memory`, but faster. `provenances` is a cache for the hits of one result."""
         delta, header = memory.held.delta, memory.held.delta.header
         key = header.author, header.leaf, header.writer, memory.node_record, header.parents
         if (provenance := provenances.get(key)) is None:

@@ -31,5 +31,5 @@ class Retention:
         return self._expiry.deadlines.may_hold_expired(now_ms)
 
     def may_expire(self, agent: Chain, earlier: Header, now_ms: int) -> bool:
-        """True if the agent's expiring version may take an earlier version with it."""
+        """True if the agent may cause an earlier version to be erased when its update expires."""
         return may_expire(self._core, agent, self._core.own.region, now_ms, earlier)

@@ -198,7 +198,7 @@ class Agents:
         return None
 
     def _derived_record(self, series: bytes) -> AgentRecord | None:
-        """The first record of a series, if it is an agent's whose key only the seeds give."""
+        """An identity's first record, if it is an agent with a derived key and no key file."""
         stored = self._core.trust.stored
         signed = stored.oldest(series) if stored else None
         record = signed.record if signed else None
@@ -286,7 +286,7 @@ class Agents:
             return made
 
     async def add_seed(self) -> None:
-        """Derives new keys from a new seed. No stored agent has one, so no scan is needed."""
+        """Adds the seed for future keys. No stored agent uses it, so the table needs no rebuild."""
         is_scanned = not self._signers.derived or self.table.note(_SCANNED) == self._seeds_digest()
         if not self._signers.derived:
             await self.table.set_note(_MOVED, self._authority())
@@ -346,7 +346,7 @@ class Agents:
     # Use and renewal.
 
     async def use(self, agent: Inception) -> None:
-        """Records a call by an agent, and renews its record first if that has all but expired."""
+        """Records a call by an agent, and renews its record first if that is about to expire."""
         if self.record_of(agent) is None:
             return
         self._unsaved_uses[agent] = now_ms = signing.now_ms()

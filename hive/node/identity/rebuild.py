@@ -132,7 +132,7 @@ class Rebuilder:
         return store.rename(next(name for name in names if not name.exists()))
 
     def _complete_records(self, store: LmdbStore, backup: Path | None = None) -> None:
-        """Fetches the node's own chain if the stored one does not verify: it cannot connect."""
+        """Fetches the node's own trust chain, which it needs to connect, if that is damaged."""
         settings = self._home.settings()
         try:
             federation = FederationId(bytes.fromhex(settings.federation))
@@ -184,7 +184,10 @@ class Rebuilder:
         return reply.records
 
     def _fits(self, issuer: object) -> bool:
-        """Any organisation can attest any key. Only the node's own covers its default namespace."""
+        """Whether the issuer has rights in this node's default namespace.
+
+        Any organisation can sign a record for this node's key, so this identifies its own.
+        """
         namespace = self._home.settings().namespace
         return isinstance(issuer, IssuerRecord) and (
             not namespace or any(covers_namespace(c.prefix, namespace) for c in issuer.capabilities)

@@ -148,7 +148,7 @@ class SoloRenewal:
         return None
 
     def _stage_present(self) -> PublicKey:
-        """Stages the current key as the successor of the next one."""
+        """Keeps the current root key to follow the next one, so that the two alternate."""
         return self._keyring.stage(ROOT, self._keyring.material(ROOT)[0])
 
     def _is_ours(self, root: RootRecord) -> bool:

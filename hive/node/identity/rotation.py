@@ -151,7 +151,7 @@ def _parse_begun(note: bytes) -> dict[str, int]:
 async def end_former_generations(
     node: Rotating, collected: dict[str, CollectedHeads] | None = None
 ) -> tuple[str, ...]:
-    """Seals the keys that were replaced here, and returns the names of those that it could not.
+    """Revokes the keys that were rotated out here. Returns the names for which that failed.
 
     `collected` receives what the holders answered, by key name.
     """

@@ -36,7 +36,7 @@ class _EmptyTrust:
         return
 
     def issuer_anchors(self) -> tuple[bytes, ...]:
-        """None."""
+        """Trusts no issuer."""
         return ()
 
 

@@ -54,7 +54,7 @@ class CopyWatch:
             self._changed.set()
 
     async def run(self) -> None:
-        """Looks at the start, and after new node records and revocations."""
+        """Checks for copies at startup, and after each new node record or revocation."""
         while True:
             self._changed = trio.Event()
             try:

@@ -52,7 +52,7 @@ def countersigned(
 def member_to_seal(
     service: IssuerService, letter: RotationLetter
 ) -> NodeRecord | AgentRecord | None:
-    """The member whose previous generation an authentic letter asks to seal, if it still stands."""
+    """The node or agent that asks to revoke its former key; None if forged or already done."""
     if label_of_untrusted(letter.body) != RevocationRecord.LABEL or not service.is_open:
         return None
     found = service.newest_of(letter.key, service.org)
@@ -171,7 +171,7 @@ def _extend_seal(
     seal: Sequence[SealEntry],
     collected: CollectedHeads,
 ) -> list[SealEntry]:
-    """The seal and what others hold beyond it, so that a stolen keyring takes no log away."""
+    """Adds the writes that this node and the holders have, so a key thief cannot drop them."""
     found = {entry.chain: entry for entry in seal}
     for entry in seal_of(service.reader, heads_signed_by(service.reader, new), collected):
         if entry.chain not in found or found[entry.chain].last_sequence < entry.last_sequence:

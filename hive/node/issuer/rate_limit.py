@@ -20,7 +20,7 @@ MEMBERS_PER_SHARE: Final = 4_096
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IssuanceLimitConfig:
-    """Bounds of one issuer service; every one is a count of records that begin within a day."""
+    """The most records that one issuer service signs in a day."""
 
     identity_count_max: int = 24
     """Records per identity and day; two are normal. A lower value stops a thief sooner, but also an

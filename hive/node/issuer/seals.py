@@ -32,7 +32,7 @@ SPARE_COUNT: Final = 64
 def seal_of(
     reader: StoreReader, heads: Sequence[Head], collected: CollectedHeads = NOT_COLLECTED
 ) -> list[SealEntry]:
-    """Every log as far as this node or a holder has it; raises `StateError` if there are too many.
+    """The longest known head of each log. Raises `StateError` if there are too many logs.
 
     Everybody receives a seal, so it names no id that is bound to regions (P7) or organisations
     (P15). Such a log is sealed one position after its last, with a head that no delta has.

@@ -97,7 +97,7 @@ class OrgJoin:
         return answer
 
     async def wait(self, answer: JoinAnswer, report: Callable[[str], None]) -> JoinAnswer:
-        """Polls until the approval, also through a restart of the inviting node."""
+        """Polls until the request is approved, even if the inviting node restarts."""
         pause_s, reported = 0.2, ""
         while answer.state == PENDING:
             if answer.detail != reported:

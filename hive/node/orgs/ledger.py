@@ -119,7 +119,7 @@ class RequestLedger:
                 await trio.to_thread.run_sync(self._store.apply, [PutMeta(META, after)])
 
     def _updated(self, request: Request) -> Request:
-        """A pending request in the light of the clock and of records that arrived since."""
+        """Re-evaluates a pending request against the current time and trust records."""
         founded, root = self.founded, self.founded.root
         try:
             if self._is_in_force(request):
