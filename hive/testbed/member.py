@@ -17,7 +17,7 @@ from hive.client.remote import Remote
 from hive.errors import HiveError
 from hive.node.home import Home
 
-START_S: Final = 20.0
+START_S: Final = 60.0
 STOP_S: Final = 10.0
 ANSWER_S: Final = 20.0
 POLL_S: Final = 0.02

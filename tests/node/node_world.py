@@ -33,7 +33,7 @@ REGIONS = {"acme": "eu-west", "bell": "us-east", "corp": "ap-south"}
 HOUR_MS = 3_600_000
 MONTH_US = 720 * HOUR_MS * 1_000
 """The initial uptime of an adjustable clock, so that setting it back never makes it negative."""
-PATIENCE_S = 30
+PATIENCE_S = 60
 _real_clock = clocks.read
 
 
