@@ -57,13 +57,14 @@ class FrameStream:
         """Whether nothing is known of the other end: only enrolment and renewal may follow."""
         return self.peer is None
 
-    async def send(self, payload: bytes) -> None:
-        """Sends one frame; raises `StateError` when it is too large, else `TransportError`."""
-        if len(payload) > self._config.frame_bytes_max:
-            raise StateError(f"a frame of {len(payload)} bytes exceeds the cap; split it")
+    async def send(self, payload: bytes, *more: bytes) -> None:
+        """Sends frames in one write. Raises `TransportError`, or `StateError` for a large one."""
+        payloads = payload, *more
+        if (size := max(map(len, payloads))) > self._config.frame_bytes_max:
+            raise StateError(f"a frame of {size} bytes exceeds the cap; split it")
         with self._ending("send"), trio.fail_after(seconds(self._config.frame_deadline_us)):
             async with self._send_lock:
-                await self._stream.send_all(frame(payload))
+                await self._stream.send_all(b"".join(map(frame, payloads)))
 
     async def receive(self) -> bytes | None:
         """The next frame, None at a clean end.

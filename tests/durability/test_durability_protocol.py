@@ -7,6 +7,7 @@ import pytest
 from hive.memory.copies import Copy, shortfall
 from hive.memory.storage_receipts import SignedReceipt, StorageReceipt
 from hive.protocol.commands import Done
+from hive.protocol.durability.collecting import RETRY_US, RETRY_US_MAX
 from hive.protocol.durability.commands import (
     AwaitDurable,
     BackendCommitted,
@@ -152,6 +153,28 @@ def test_only_a_valid_receipt_from_a_holder_counts(world):
     assert not counts(world.us, signed_at_ms=1)
     assert not counts(world.us, ids=(bytes(32),))
     assert counts(world.us)
+
+
+def test_retries_come_later_while_receipts_are_slow(world):
+    ids, writer, holder = world.store(), world.eu.peer, world.us.peer.core.own
+    world.isolate(world.us)
+
+    def first_pause_us(delay_s):
+        request = world.ask(world.eu, AwaitDurable(PRIVATE, ids, "quorum:2", 10**7))
+        world.run(0.01)
+        now = world.now(world.eu)
+        pause_us = writer.receipts.deadline - now.monotonic_us
+        made = StorageReceipt(holder.record, "lmdb", "zone-a", PRIVATE, ids, now.wall_us // 1000)
+        signed = SignedReceipt(made, key(world.us.name).sign(made.LABEL, made.subject))
+        world.run(delay_s)
+        world._put(1000, writer.core.own.peer, FrameReceived(holder.peer, signed.to_body()))
+        world.run(0.01)
+        assert isinstance(world.eu.answers[request], Durable)
+        return pause_us
+
+    slow = [first_pause_us(1.5) for _ in range(5)]
+    assert slow[1] <= RETRY_US < slow[-1] <= RETRY_US_MAX
+    assert [first_pause_us(0.01) for _ in range(12)][-1] <= RETRY_US
 
 
 def test_a_node_that_is_no_holder_learns_nothing(world):

@@ -30,6 +30,8 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId, peer_id
 
 OUTBOX_FRAMES_MAX: Final = 512
+WRITE_BYTES: Final = 8_192
+"""Small frames share a write up to this size, because a TLS write costs more than most frames."""
 DIALS_MAX: Final = 64
 """Dials in progress. TLS handshakes share the CPU, so too many would all miss their deadlines."""
 DIAL_WAIT_S: Final = 5
@@ -193,6 +195,14 @@ class Link:
         self.queued_bytes -= len(payload)
         self.touch()
         return payload
+
+    def take_some(self) -> list[bytes]:
+        """The frames for one write: the next one, and those after it that fit `WRITE_BYTES`."""
+        payloads = [self.take()]
+        room = WRITE_BYTES - len(payloads[0])
+        while self._frames and (room := room - len(next(iter(self._frames.values()))[0])) >= 0:
+            payloads.append(self.take())
+        return payloads
 
     def shut(self) -> None:
         """Stops accepting frames."""
@@ -414,9 +424,9 @@ class Links:
     async def _send(self, link: Link, stream: FrameStream) -> None:
         while not link.is_closing:
             if not link.is_empty:
-                payload = link.take()
-                self._queued_bytes -= len(payload)
-                await stream.send(payload)
+                payloads = link.take_some()
+                self._queued_bytes -= sum(map(len, payloads))
+                await stream.send(*payloads)
             elif link.is_shut:
                 link.finish_sending()
                 return

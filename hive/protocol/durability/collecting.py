@@ -1,7 +1,8 @@
 """The writer's side: collects storage receipts until they meet the durability classes.
 
 More holders are asked than are needed, so that losing one costs no timeout. Each retry also asks
-some that have not been asked yet.
+some that have not been asked yet. While receipts are slow, retries come later, because they would
+add to the load that delays the receipts.
 """
 
 from __future__ import annotations
@@ -32,6 +33,8 @@ from hive.wire.version import EXTENSIONS
 SPARE_COUNT: Final = 2
 RETRY_US: Final = SECOND_US // 2
 RETRY_US_MAX: Final = 2 * SECOND_US
+SMOOTHING: Final = 8
+"""Each wait has this inverse weight in the mean wait, as in TCP's round-trip estimate."""
 WAIT_COUNT_MAX: Final = 4_096
 PIN_COUNT_MAX: Final = 32
 PIN_US: Final = 300 * SECOND_US
@@ -76,6 +79,7 @@ class ReceiptCollector(Component):
         self._verifying: BoundedMap[Token, SignedReceipt] = BoundedMap(WAIT_COUNT_MAX)
         self._pinned: BoundedMap[PeerId, None] = BoundedMap(PIN_COUNT_MAX)
         self._unpin_at_us: int | None = None
+        self._mean_wait_us = 0
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -138,7 +142,7 @@ class ReceiptCollector(Component):
                 wait.targets += (rest[start:] + rest[:start])[:count]
             self.pin(wait.targets, now)
         wait.attempts += 1
-        pause_us = min(RETRY_US * wait.attempts, RETRY_US_MAX)
+        pause_us = min(max(RETRY_US * wait.attempts, 2 * self._mean_wait_us), RETRY_US_MAX)
         wait.retry_at_us = min(now.monotonic_us + pause_us, wait.until_us)
         return self._request(wait, [*wait.targets, self.core.own.peer], now)
 
@@ -152,7 +156,8 @@ class ReceiptCollector(Component):
             envelopes = [each.delta.to_bytes() for each in held if each and each.delta.body]
             for peer in peers:
                 if peer == core.own.peer:
-                    effects += self.signer.watch(peer, page, now)
+                    if self.signer.backends or all(c.node != core.own.inception for c in copies):
+                        effects += self.signer.watch(peer, page, now)
                 elif core.access.may_hold(peer, name):
                     effects += self.send(peer, page)
                     if envelopes and self.shares(peer, name):
@@ -218,6 +223,9 @@ class ReceiptCollector(Component):
         if lacking and now.monotonic_us < wait.until_us:
             return []
         del self._waits[request]
+        if not lacking:
+            took_us = min(now.monotonic_us - wait.until_us + command.timeout_us, RETRY_US_MAX)
+            self._mean_wait_us += (took_us - self._mean_wait_us) // SMOOTHING
         receipts = tuple(each for copies in wait.pages.values() for each in copies.values())
         return wait.finished(NotDurable(lacking) if lacking else Durable(classes, receipts))
 

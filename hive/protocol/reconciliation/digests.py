@@ -349,10 +349,10 @@ def replica_digest(reader: StoreReader, namespaces: Iterable[str]) -> Digest:
 
     An empty namespace counts as absent. This scans the store, so use it only for status and tests.
     """
-    body, slice = b"", Slice()
+    roots, slice = list[Digest](), Slice()
     for namespace in sorted(set(namespaces)):
         tree = TimeTree(namespace)
         finish(tree.refresh(reader, slice), slice)
         if tree.leaf_count:
-            body += tree.root
-    return digest("hive/replica", body)
+            roots.append(tree.root)
+    return digest("hive/replica", b"".join(roots))

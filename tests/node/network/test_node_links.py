@@ -14,6 +14,7 @@ from node_world import run, until
 from hive.node.network.links import (
     DIAL_WAIT_S,
     OUTBOX_FRAMES_MAX,
+    WRITE_BYTES,
     LinkConfig,
     Links,
     free_port_like,
@@ -91,6 +92,27 @@ async def linked(nursery: trio.Nursery) -> tuple[End, End]:
     here.dial(there)
     await until(lambda: there.links.peers and here.links.peers, "a stream")
     return here, there
+
+
+def test_small_frames_share_a_write_and_a_large_one_has_its_own(monkeypatch) -> None:
+    writes, send = [], FrameStream.send
+
+    async def counted(stream, *payloads):
+        writes.append(len(payloads))
+        await send(stream, *payloads)
+
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            here, there = await linked(nursery)
+            monkeypatch.setattr(FrameStream, "send", counted)
+            said = [b"one", b"two", b"three", b"x" * WRITE_BYTES, b"four", b"five"]
+            for payload in said:
+                here.links.send(there.peer, payload)
+            await until(lambda: there.heard == said, "all frames arrive")
+            assert writes == [3, 1, 2]
+            nursery.cancel_scope.cancel()
+
+    run(main)
 
 
 def test_a_retired_peer_receives_the_queued_frames_and_no_later_ones() -> None:
