@@ -27,6 +27,7 @@ FIRST: Final = (("acme", "eu-west"), ("bell", "us-east"), ("corp", "ap-south"))
 SECOND: Final = (("acme", "us-east"), ("bell", "ap-south"), ("corp", "eu-west"))
 COMMONS: Final = "commons"
 GOVERNANCE_WAIT_S: Final = 60.0
+GOVERNANCE_POLL_S: Final = 0.2
 THRESHOLD: Final = 2
 
 
@@ -184,7 +185,7 @@ class Federation:
         return {member.call("status")["shared_digest"] for member in self.members}
 
 
-def enable_governance(federation: Federation) -> None:
+def enable_governance(federation: Federation, within_s: float = GOVERNANCE_WAIT_S) -> None:
     """Makes each organisation's first node a voter, and waits until every node has the log."""
     first, voters = federation.writers[0], [each.name for each in federation.writers]
     drafted = first.call("governance_draft", action="enable", voters=voters)
@@ -197,5 +198,6 @@ def enable_governance(federation: Federation) -> None:
         lambda each: each.call("governance_status")["available"],
         federation.members,
         "to reach the voters",
-        GOVERNANCE_WAIT_S,
+        within_s,
+        GOVERNANCE_POLL_S,
     )

@@ -38,6 +38,8 @@ class Member:
     home: Path
     process: subprocess.Popen[bytes] | None = None
     _client: Client | None = field(default=None, repr=False)
+    answer_s: float = ANSWER_S
+    """How long a call may take."""
 
     @property
     def log(self) -> Path:
@@ -80,7 +82,7 @@ class Member:
 
     def connect(self) -> Client:
         """A connection of its own, for one thread; raises `OSError` where nobody listens."""
-        return Client(Remote(Home(self.home).socket, ANSWER_S))
+        return Client(Remote(Home(self.home).socket, self.answer_s))
 
     @contextmanager
     def connection(self) -> Iterator[Client]:

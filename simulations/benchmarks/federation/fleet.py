@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from hive.errors import StateError
-from hive.testbed.federation import COMMONS, Federation, enable_governance
+from hive.testbed.federation import COMMONS, ORGS, Federation, enable_governance
 from hive.testbed.member import Member
 
 from ..fixtures import agent_load as load
@@ -38,7 +38,11 @@ FULL_COUNT: Final = 100_000
 WALL_GOAL_S: Final = 20 * 60
 SHARING_STEP: Final = 100
 REVOKED_STEP: Final = 1_000
+CONNECTION_COUNT: Final = 4
+"""Calls at once on each node."""
 COMPARE_PAUSE_S: Final = 2
+ROWS_WAIT_S: Final = 120
+"""The longest wait for equal row counts before the digests are compared anyway."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,8 +71,7 @@ class FleetReport:
 
     @property
     def total(self) -> Phase:
-        phases = self.phases.values()
-        return Phase(sum(each.wall_s for each in phases), sum(each.cpu_s for each in phases))
+        return _total(self.phases)
 
     @property
     def goal_met(self) -> bool:
@@ -80,26 +83,36 @@ class FleetReport:
 
     def text(self) -> str:
         """The figures beside their goals."""
-        rows = [
-            f"{name:10}{each.wall_s:8.1f} s{each.cpu_s:8.1f} s CPU"
-            f"{1_000 * each.cpu_s / self.agent_count:8.2f} ms per agent"
-            for name, each in {**self.phases, "total": self.total}.items()
-        ]
-        restart = self.restart
         return "\n".join(
             [
                 f"{self.agent_count:,} agents; {self.sharing_count:,} wrote to commons, "
                 f"{self.revoked_count:,} were revoked (goal: {FULL_COUNT:,} in {WALL_GOAL_S} s)",
-                *rows,
+                *_table(self.phases, self.agent_count),
                 f"largest node: {self.largest_agent_count:,} agents, "
                 f"{self.largest_namespace_count:,} namespaces, {self.store_mb} MB store, "
                 f"{self.final_heap_mb} MB heap at the end",
-                f"its restart: {restart.wall_s} s, {restart.cpu_s} s CPU, "
-                f"{restart.heap_mb} MB heap",
+                _restart_text(self.restart),
                 f"governance log: {self.governance_entry_count:,} entries; "
                 f"retried calls: {self.retries or 'none'}",
             ]
         )
+
+
+def _total(phases: dict[str, Phase]) -> Phase:
+    done = phases.values()
+    return Phase(sum(each.wall_s for each in done), sum(each.cpu_s for each in done))
+
+
+def _table(phases: dict[str, Phase], agent_count: int) -> list[str]:
+    return [
+        f"{name:10}{each.wall_s:8.1f} s{each.cpu_s:8.1f} s CPU"
+        f"{1_000 * each.cpu_s / agent_count:8.2f} ms per agent"
+        for name, each in {**phases, "total": _total(phases)}.items()
+    ]
+
+
+def _restart_text(restart: Restart) -> str:
+    return f"its restart: {restart.wall_s} s, {restart.cpu_s} s CPU, {restart.heap_mb} MB heap"
 
 
 class _Meter:
@@ -112,31 +125,43 @@ class _Meter:
 
     def cpu_s(self) -> float:
         """Call it before killing a node."""
-        self._cpu_by_pid |= {each.pid: cpu_s(each.pid) for each in self._federation if each.pid}
+        running = (m for m in self._federation if m.process and m.process.poll() is None)
+        self._cpu_by_pid |= {each.pid: cpu_s(each.pid) for each in running}
         return time.process_time() + sum(self._cpu_by_pid.values())
 
     @contextmanager
     def phase(self, name: str) -> Iterator[None]:
         began, before = time.perf_counter(), self.cpu_s()
-        yield
-        done = Phase(round(time.perf_counter() - began, 1), round(self.cpu_s() - before, 1))
-        self.phases[name] = done
-        say(f"{name}: done in {done.wall_s} s, {done.cpu_s} s CPU")
+        try:
+            yield
+        finally:
+            done = Phase(round(time.perf_counter() - began, 1), round(self.cpu_s() - before, 1))
+            self.phases[name] = done
+        heap_mb = max(load.heap_mb(each.pid) for each in self._federation)
+        say(f"{name}: done in {done.wall_s} s, {done.cpu_s} s CPU; largest heap {heap_mb} MB")
 
 
-def measure(agent_count: int = FULL_COUNT) -> FleetReport:
-    """Runs the six steps above."""
+def measure(agent_count: int = FULL_COUNT, connection_count: int = CONNECTION_COUNT) -> FleetReport:
+    """Runs the six steps above. If it fails or is interrupted, it prints what it has measured."""
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
         federation = Federation(Path(folder))
+        meter = _Meter(federation)
         try:
-            return _run(federation, agent_count)
+            return _run(federation, meter, agent_count, connection_count)
+        except BaseException:
+            say("\n".join(["stopped in the last of these:", *_table(meter.phases, agent_count)]))
+            raise
         finally:
             federation.stop()
 
 
-def _run(federation: Federation, agent_count: int) -> FleetReport:
-    meter, retries = _Meter(federation), Counter[str]()
-    for_each = partial(load.for_each, retries=retries)
+def _run(
+    federation: Federation, meter: _Meter, agent_count: int, connection_count: int
+) -> FleetReport:
+    retries = Counter[str]()
+    for_each = partial(
+        load.for_each, retries=retries, connection_count=connection_count, used_cpu_s=meter.cpu_s
+    )
     with meter.phase("found"):
         _start(federation)
     with meter.phase("issue"):
@@ -151,6 +176,7 @@ def _run(federation: Federation, agent_count: int) -> FleetReport:
         others = [each for each in agents[1::SHARING_STEP] if each.member is not largest]
         for_each(others, _write_during_outage, "outage")
         restart = load.restart(largest)
+        say(f"kill: {largest.name} was killed; {_restart_text(restart)}")
     with meter.phase("recall"):
         for_each(agents, load.recall, "recall")
     with meter.phase("revoke"):
@@ -184,12 +210,13 @@ def _start(federation: Federation) -> None:
     )
     _launch(second)
     federation.wait(_is_ready, federation.members, "to connect", PATIENCE_S, 0.5)
-    enable_governance(federation)
+    enable_governance(federation, PATIENCE_S)
 
 
 def _launch(members: Sequence[Member]) -> None:
     for member in members:
         load.serve_http(member)
+        member.answer_s = PATIENCE_S
         member.start()
     for member in members:
         member.await_ready(PATIENCE_S)
@@ -229,10 +256,24 @@ def _revoke(connection: Connection, agent: Agent) -> None:
     raise StateError(f"{agent.name} could still write after its revocation")
 
 
-def _row_count(member: Member) -> str:
+def _row_count(member: Member) -> int:
     with load.operator(member) as client:
         lines: list[str] = client.call("exposition")["text"].splitlines()
-    return next(each for each in lines if each.startswith("hive_store_rows_total "))
+    line = next(each for each in lines if each.startswith("hive_store_rows_total "))
+    return round(float(line.split()[1]))
+
+
+def _await_equal_rows(members: Sequence[Member]) -> None:
+    """Equal row counts are a much cheaper hint than a status, but replicas can agree without."""
+    give_up_at, shown = time.perf_counter() + ROWS_WAIT_S, dict[str, int]()
+    while time.perf_counter() < give_up_at:
+        counts = {each.name: _row_count(each) for each in members}
+        if len({(each.org, counts[each.name]) for each in members}) == len(ORGS):
+            return
+        if counts != shown:
+            say(f"converge: rows {counts}")
+        shown = counts
+        time.sleep(COMPARE_PAUSE_S)
 
 
 def _converge(
@@ -244,20 +285,14 @@ def _converge(
         with load.operator(member) as client:
             return client.call("status")
 
-    def has_all_rows(member: Member) -> bool:
-        """A hint that is much cheaper than a status."""
-        pair = (each for each in members if each.org == member.org)
-        return len({_row_count(each) for each in pair}) == 1
-
-    members = federation.members
-    federation.wait(has_all_rows, federation.writers, "to catch up", PATIENCE_S, COMPARE_PAUSE_S)
-    give_up_at = time.perf_counter() + PATIENCE_S
+    members, give_up_at = federation.members, time.perf_counter() + PATIENCE_S
     while True:
+        _await_equal_rows(members)
         with ThreadPoolExecutor(len(members)) as pool:
             found = list(pool.map(status, members))
         digests = {(m.org, each["replica_digest"]) for m, each in zip(members, found, strict=True)}
         shared = {(each["shared_digest"], each["federation"]["revocations"]) for each in found}
-        if len(digests) == len({each.org for each in members}) and len(shared) == 1:
+        if len(digests) == len(ORGS) and len(shared) == 1:
             break
         if time.perf_counter() > give_up_at:
             raise StateError(f"the replicas still differ after {PATIENCE_S} s")
