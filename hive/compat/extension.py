@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from hive.compat import members
+from hive.protocol import core as core_module
 from hive.protocol.component import Component
-from hive.protocol.core import Core, Effects
+from hive.protocol.core import Core, Effects, TokenOwner, Tokens
 from hive.protocol.machine import Token
 from hive.protocol.peer import Peer
 from hive.wire.clock import Now
@@ -36,16 +38,25 @@ NAMES = {
 }
 
 
-class _OwnerName(str):
-    """An extension's name, which `core.sign` and `tokens.route` accept as the token's owner."""
+class _NamedTokens:
+    """Wraps the `Tokens` of a peer that has an extension, so that a name is accepted as owner."""
 
-    owner: Component
+    def __init__(self, tokens: Tokens) -> None:
+        self.fresh, self.resolve, self.route_delta = (
+            tokens.fresh,
+            tokens.resolve,
+            tokens.route_delta,
+        )
+        self._tokens = tokens
+        self.owners: dict[str, Component] = {}
 
-    def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
-        return self.owner.signed(token, signature, now)
+    def route(self, part: TokenOwner | str, inner: Token) -> Token:
+        return self._tokens.route(self.owners[part] if isinstance(part, str) else part, inner)
 
-    def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
-        return self.owner.verified(token, verdicts, now)
+
+# Applied here and not by a row, so that only a program with an extension pays for the wrappers.
+members.apply(core_module, "Core.sign(part)", "owner")
+members.apply(core_module, "Tokens.route(part)", "owner")
 
 
 class Extension(Component):
@@ -61,8 +72,10 @@ class Extension(Component):
 
     def __init__(self, core: Core) -> None:
         super().__init__(core)
-        self.name = owner_name = _OwnerName(self.name)
-        owner_name.owner = self
+        shared: Any = core
+        if not isinstance(shared.tokens, _NamedTokens):
+            shared.tokens = _NamedTokens(core.tokens)
+        shared.tokens.owners[self.name] = self
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         return []

@@ -28,19 +28,16 @@ class Replaced:
     """Serves a released attribute from a function or property that is imported on first use."""
 
     def __init__(self, target: str) -> None:
-        self._module, _, self._name = target.partition(":")
-
-    def _descriptor(self) -> Any:
-        return getattr(import_module(self._module), self._name)
+        self._target = target
 
     def __get__(self, instance: object, owner: type) -> Any:
-        return self._descriptor().__get__(instance, owner)
+        return _resolve(self._target).__get__(instance, owner)
 
     def __set__(self, instance: object, value: object) -> None:
-        if isinstance(descriptor := self._descriptor(), property):
+        if isinstance(descriptor := _resolve(self._target), property):
             descriptor.__set__(instance, value)
         else:
-            raise AttributeError(f"{self._name} is a released method and cannot be replaced")
+            raise AttributeError(f"the released method {descriptor.__name__} cannot be replaced")
 
 
 def _accepting(function: Callable[..., Any], old: str, new: str) -> Any:
@@ -53,7 +50,37 @@ def _accepting(function: Callable[..., Any], old: str, new: str) -> Any:
             keywords[new] = keywords.pop(old)
         return function(*arguments, **keywords)
 
+    vars(call)["released_keywords"] = {**getattr(function, "released_keywords", {}), old: new}
     return call
+
+
+def _overloaded(function: Callable[..., Any], target: str) -> Any:
+    """Passes the calls that do not fit the current signature to an adapter."""
+
+    @wraps(function)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        try:
+            return function(*arguments, **keywords)
+        except TypeError as error:
+            if error.__traceback__ and error.__traceback__.tb_next:  # raised inside the function
+                raise
+            return _resolve(target)(*arguments, **keywords)
+
+    vars(call)["released_form"] = target
+    return call
+
+
+def _wrapped(function: Callable[..., Any], target: str) -> Any:
+    @wraps(function)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        return _resolve(target)(function, *arguments, **keywords)
+
+    return call
+
+
+def _resolve(target: str) -> Any:
+    module, _, name = target.partition(":")
+    return getattr(import_module(module), name)
 
 
 def apply(module: ModuleType, member: str, target: str) -> None:
@@ -61,7 +88,10 @@ def apply(module: ModuleType, member: str, target: str) -> None:
     path, _, keyword = member.removesuffix(")").partition("(")
     *parents, name = path.split(".")
     owner: Any = reduce(getattr, parents, module)
-    if keyword:
+    if keyword in ("...", "*"):
+        adapt = _overloaded if keyword == "..." else _wrapped
+        setattr(owner, name, adapt(getattr(owner, name), target))
+    elif keyword:
         function = vars(owner).get(name) or getattr(owner, name)
         if isinstance(function, Renamed):  # wrap only the old name of a renamed method
             function = getattr(owner, name)

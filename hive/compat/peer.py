@@ -3,24 +3,75 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
 
+from hive.compat.recall import RecallCommands
 from hive.memory.delta import Header
 from hive.policy.table import PolicyTable
+from hive.protocol import refusals
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
+from hive.protocol.commands import Recall
 from hive.protocol.core import Core, Effects
 from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.kademlia import Discovery
+from hive.protocol.ingress.checks import Ingress, policy_allows
+from hive.protocol.ingress.verdicts import Judgement, Step, Verdict, View, Voided
+from hive.protocol.peer import Peer
 from hive.protocol.ports import LawPort
 from hive.protocol.state.rule_table import RuleTable
 from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import PeerId
 
-_NO_TIME = Now(MonotonicUs(0), WallUs(0))
+NO_TIME = Now(MonotonicUs(0), WallUs(0))
+
+
+def init_peer(init: Callable[..., None], self: Peer, *arguments: Any, **keywords: Any) -> None:
+    """Also routes `Recall`, which is no longer a command."""
+    init(self, *arguments, **keywords)
+    self._by_type[Recall] = RecallCommands(self)
+    vars(self.dispatcher)["_record_sync"] = self.record_sync
+
+
+def init_ingress(
+    init: Callable[..., None], self: Ingress, view: View, steps: tuple[Step, ...]
+) -> None:
+    """Adds `LawPort.denial` to step 12, if the program's port has its own."""
+    own = getattr(view.access.rules.settings, "denial", denial)
+    if getattr(own, "__func__", own) is not denial:
+        steps = tuple(replace(x, run=_law_allows) if x.run is policy_allows else x for x in steps)
+    init(self, view, steps)
+
+
+def _law_allows(judgement: Judgement, view: View) -> Verdict | None:
+    port: Any = view.access.rules.settings
+    region = judgement.writer.region if judgement.writer else ""
+    if any(port.denial(judgement.header, x, region) for x in dict.fromkeys(judgement.run.kinds)):
+        return judgement.of_one(Voided(refusals.LAW_DENIED))
+    return policy_allows(judgement, view)
+
+
+class _OlderPort:
+    """Completes a `LawPort` of release 13ec74d, which knew nothing of holders."""
+
+    def __init__(self, port: object) -> None:
+        self._port = port
+
+    def __getattr__(self, name: str) -> Any:
+        if name in ("extra_holders", "holder_prefixes", "region_prefixes"):
+            return getattr(self._port, name, lambda *arguments: ())
+        return getattr(self._port, name)
+
+
+def init_rule_table(
+    init: Callable[..., None], self: RuleTable, settings: Any, policies: PolicyTable
+) -> None:
+    init(self, settings if hasattr(settings, "extra_holders") else _OlderPort(settings), policies)
 
 
 def denial(self: object, header: Header, kind: int, region: str) -> str:
-    """Always "": only policies deny a write."""
+    """Always "": the settings deny no write."""
     return ""
 
 
@@ -31,7 +82,10 @@ class GovernedRules(RuleTable):
         super().__init__(settings, table)
         self.name, self.table = settings.name, table
 
-    denial = denial
+    def denial(self, header: Header, kind: int, region: str) -> str:
+        own = getattr(self.settings, "denial", None)
+        return str(own(header, kind, region)) if own else ""
+
     life_ms = RuleTable.retention_ms
     admissible_sets = RuleTable.region_sets
 
@@ -54,9 +108,9 @@ def also_name(self: Discovery, contact_of: Callable[[PeerId], Contact | None]) -
 
 def greet(self: ForkProofs, peer: PeerId) -> Effects:
     """`connected`, which does not use the time."""
-    return self.connected(peer, _NO_TIME)
+    return self.connected(peer, NO_TIME)
 
 
 def parted(self: FreshnessGossip, peer: PeerId) -> Effects:
     """`disconnected`, which does not use the time."""
-    return self.disconnected(peer, _NO_TIME)
+    return self.disconnected(peer, NO_TIME)

@@ -1,15 +1,18 @@
-"""Recall as an effect and an event, for programs that drive a `RecallHandler` themselves."""
+"""Recall as a command, a `Search` effect and a `Searched` event of a peer and its driver."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from importlib import import_module
 from typing import Any, Final, cast
 
+from hive.errors import HiveError
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import Candidate
 from hive.protocol import recall
-from hive.protocol.commands import Declined, Recall, Recalled
+from hive.protocol.commands import Declined, Recall, Recalled, Subscribe
+from hive.protocol.component import Component
 from hive.protocol.core import Core
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.persistence.expiry import Expiry
@@ -46,7 +49,7 @@ class Searched:
 class RecallHandler:
     def __init__(self, core: Core, agents: dict[Inception, RecordId], expiry: Expiry) -> None:
         self._core, self._agents, self._expiry = core, agents, expiry
-        self._asked: dict[RequestId, tuple[Search, list[Candidate]]] = {}
+        self._asked: dict[RequestId, tuple[Search, int, list[Candidate]]] = {}
 
     def sought(self, command: Recall, now: Now) -> str:
         record = self._agents.get(command.agent)
@@ -65,13 +68,13 @@ class RecallHandler:
             return [Reply(request, Recalled((), names, command.is_exact))]
         options = command.filter, command.is_keyword, command.folds, command.now_ms
         search = Search(request, command.text, names, command.count, command.is_exact, *options)
-        self._asked[request] = search, []
+        self._asked[request] = search, command.count, []
         return [search]
 
     def searched(self, event: Searched) -> list[Any]:
         if event.request not in self._asked:
             return []
-        search, candidates = self._asked[event.request]
+        search, count, candidates = self._asked[event.request]
         candidates += event.details or [Candidate(*hit, b"", False) for hit in event.hits]
         if event.is_partial:
             return []
@@ -80,11 +83,62 @@ class RecallHandler:
         stored = (core.reader.delta(DeltaId(id)) for each in candidates for id in each.ids)
         found = [x for x in stored if x and recall.is_recallable(core, self._expiry, x, names)]
         intact = {bytes(held.delta.id): held for held in found if recall.is_intact(held)}
-        answer = Recalled(
-            recall.select_hits(candidates, intact, search.count), names, event.is_exact
-        )
+        hits = recall.select_hits(candidates, intact, count)
+        if len(hits) < count and len(candidates) == search.count < recall.SOUGHT_COUNT_MAX:
+            wider = replace(search, count=min(4 * search.count, recall.SOUGHT_COUNT_MAX))
+            self._asked[event.request] = wider, count, []
+            return [wider]
+        answer = Recalled(hits, names, event.is_exact)
         reports = [recall.damage_report(held) for held in found if held.delta.id not in intact]
         return [*reports, Reply(event.request, answer)]
+
+
+class RecallCommands(Component):
+    """Takes `Recall` for a peer. Only a peer that has received one looks for `Searched` events."""
+
+    def __init__(self, peer: Any) -> None:
+        super().__init__(peer.core)
+        self._peer = peer
+        self.driver: Any = None
+
+    def asked(self, request: RequestId, command: Any, now: Now) -> list[Any]:
+        peer = self._peer
+        peer._route = self._route
+        peer.write_queue.expiry.set_time(now)
+        *wanted, _ = peer.replication.asked(request, Subscribe(command.agent, command.prefix), now)
+        return [*wanted, *self._start_searches(_handler_of(peer).ask(request, command, now))]
+
+    def _route(self, event: Any, now: Now) -> Any:
+        peer = self._peer
+        if not isinstance(event, Searched):
+            return type(peer)._route(peer, event, now)
+        peer.write_queue.expiry.set_time(now)
+        return self._start_searches(_handler_of(peer).searched(event))
+
+    def _start_searches(self, effects: list[Any]) -> list[Any]:
+        """`Driver` does not know the effect, so under a driver the search is started here."""
+        if self.driver is None or not effects or not isinstance(effects[0], Search):
+            return effects
+        self.driver._start(_search, self.driver, effects[0])
+        return []
+
+
+async def _search(driver: Any, search: Search) -> None:
+    options = search.count, search.is_exact, search.filter, search.is_keyword
+    try:
+        hits, is_exact = await driver.indexer.search(search.text, search.namespaces, *options)
+    except HiveError as error:
+        if waiting := driver._requests.get(search.request):
+            waiting.fail(error)
+        hits, is_exact = (), False
+    driver.post(Searched(search.request, hits, is_exact))
+
+
+def init_driver(init: Callable[..., None], self: Any, *arguments: Any, **keywords: Any) -> None:
+    """Lets the driver's index answer the peer's searches."""
+    init(self, *arguments, **keywords)
+    if commands := getattr(self.peer, "_by_type", {}).get(Recall):
+        commands.driver = self
 
 
 def matches(store: StoreReader, search: Search) -> tuple[tuple[DeltaId, int], ...]:

@@ -1,4 +1,4 @@
-"""A method of `Corpus` that search no longer uses."""
+"""A method of `Corpus` that search no longer uses, and the released form of `WordScores`."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.ranking import Candidate
+from hive.search.analysis import QueryTerms
+from hive.search.catalogue import Integers
 from hive.search.scoring import STRONG_SIMILARITY, Corpus, WordScores
 
 Mask = NDArray[np.bool_]
@@ -29,3 +31,16 @@ def candidates(
         for at, id in self.best(scores, eligible & (self.orgs == number), count)
     ]
     return sorted(found, key=lambda each: (-each.score, each.delta_id))
+
+
+def word_scores(
+    self: WordScores,
+    scores: Integers,
+    matched: NDArray[np.int16],
+    identifiers: NDArray[np.int16],
+    query: QueryTerms,
+) -> None:
+    """The released form does not say which terms a row has, so the masks are empty."""
+    masks, weights = np.zeros(len(scores), dtype=np.int64), [1] * len(query.terms)
+    has_all = matched >= max(1, len(query.terms))
+    WordScores.__init__(self, scores, matched, identifiers, query, masks, weights, has_all)

@@ -31,7 +31,7 @@ def record(commit, code):
 
     assert Path(surface.hive.__file__).is_relative_to(code)
     (FIXTURES / commit).mkdir(exist_ok=True)
-    for part in (surface.commands, surface.names, surface.signatures):
+    for part in (surface.commands, surface.names, surface.signatures, surface.members):
         save(part.__name__, part())
     if commit == PROTOCOL_6:  # it accepted a rule that can never match; its log must keep loading
         inputs = walkthrough.INPUTS

@@ -1,13 +1,17 @@
 """Describes the public surface of whichever hive is importable, as JSON on stdout.
 
-Usage: surface.py commands | names | signatures | api | missing
+Usage: surface.py commands | names | signatures | members | api | missing
 """
 
 import ast
+import dis
 import inspect
 import json
+import pkgutil
 import sys
+from contextlib import suppress
 from importlib import import_module
+from itertools import pairwise
 from pathlib import Path
 
 import click
@@ -101,6 +105,111 @@ def signatures():
     }
 
 
+def members():
+    """Per module, the parameters of each public function and the members of each public class.
+
+    "a b= *c" stands for `a`, an optional `b` and the keyword `c`; None for an attribute.
+    """
+    found = {}
+    for module, public in names().items():
+        facts = found[module] = {}
+        for name in public:
+            value = getattr(import_module(module), name)
+            if getattr(value, "__module__", None) != module:
+                continue
+            if inspect.isfunction(value):
+                facts[name] = " ".join(_parameters(value))
+            elif inspect.isclass(value):
+                facts[name] = {
+                    member: " ".join(_parameters(function)) if function else None
+                    for member in sorted(_members(value))
+                    for function in [_method(value, member)]
+                }
+    return {module: facts for module, facts in found.items() if facts}
+
+
+def _members(cls):
+    """The public names of a class, including those that its methods assign to `self`."""
+    found = set()
+    for base in (each for each in cls.__mro__ if each.__module__.startswith("hive")):
+        found |= {*vars(base), *vars(base).get("__annotations__", ())}
+        for method in filter(inspect.isfunction, vars(base).values()):
+            code = inspect.unwrap(method).__code__
+            if bytes([dis.opmap["STORE_ATTR"]]) in code.co_code[::2]:
+                found |= {
+                    store.argval
+                    for load, store in pairwise(dis.get_instructions(code))
+                    if store.opname == "STORE_ATTR" and "self" in (load.argval, *_last(load.argval))
+                }
+    return {name for name in found if name == "__init__" or name[0] != "_"}
+
+
+def _last(argument):
+    return argument[-1:] if isinstance(argument, tuple) else ()  # fused loads of Python 3.13
+
+
+def _method(cls, name):
+    with suppress(AttributeError):
+        function = getattr(cls, name)
+        if inspect.isfunction(function) or inspect.ismethod(function):
+            return function
+    return None
+
+
+def _parameters(function):
+    words = []
+    for each in inspect.signature(function).parameters.values():
+        if each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
+            words.append("*" if each.kind is each.VAR_POSITIONAL else "**")
+        elif words or each.name != "self":
+            name = "_" if each.kind is each.POSITIONAL_ONLY else each.name
+            words.append("*" * (each.kind is each.KEYWORD_ONLY) + name)
+            words[-1] += "=" * (each.default is not each.empty)
+    return words
+
+
+def _accepts(function, released):
+    """Whether a function, or its adapter in `hive.compat`, takes every call of a released form."""
+    if released == "* **":  # a wrapper hid the parameters
+        return True
+    renamed = getattr(function, "released_keywords", {})
+    new = _parameters(function)
+    positional = [each.rstrip("=") for each in new if each[0] != "*"]
+    named, given = {each.strip("*=") for each in new}, set()
+    fits = True
+    for at, word in enumerate(released.split()):
+        name = renamed.get(word.strip("*="), word.strip("*="))
+        if name[:1] == "_" and name != "_":  # a private field of a dataclass
+            continue
+        if not name:
+            fits &= word in new
+        elif word[0] == "*":
+            fits &= name in named or "**" in new
+        elif name == "_":
+            fits &= at < len(positional)
+            name = "".join(positional[at : at + 1])
+        else:
+            fits &= positional[at : at + 1] == [name] or (at >= len(positional) and "*" in new)
+        if word[-1] != "=":
+            given.add(name)
+    fits &= all(each.strip("*") in given for each in new if each[-1] not in "*=")
+    adapter = getattr(function, "released_form", None)
+    return fits or bool(adapter and _accepts(pkgutil.resolve_name(adapter), released))
+
+
+def _changed(value, released):
+    """The members of a class, or "" for a function, that no longer work as `members` recorded."""
+    if isinstance(released, str):
+        return [] if _accepts(value, released) else [""]
+    holder = object.__new__(value) if "__getattr__" in vars(value) else value
+    lost = [name for name in released if not hasattr(value, name) and not hasattr(holder, name)]
+    lost = sorted(set(lost) - _members(value)) if lost else []
+    for name, parameters in released.items():
+        if parameters is not None and (method := _method(value, name)):
+            lost += [] if _accepts(method, parameters) else [name]
+    return [f".{name}" for name in lost]
+
+
 def api():
     """The arguments and results of each HTTP route, MCP tool and operation, as sets of facts."""
     found = {}
@@ -136,18 +245,23 @@ def _facts(schema, path=""):
 
 
 def missing():
-    """Which of the names on stdin, in the format of `names`, cannot be imported."""
+    """What no longer works. Stdin has the output of `names` and a list of those of `members`."""
     found = []
-    for name, members in json.load(sys.stdin).items():
+    public, recordings = json.load(sys.stdin)
+    import_module("hive.protocol.extension")  # it restores keywords that only extensions use
+    for name, wanted in public.items():
         try:
             module = import_module(name)
         except ImportError as error:
             found.append(f"{name} ({error})")
         else:
-            found += [f"{name}:{member}" for member in members if not hasattr(module, member)]
-    return found
+            found += [f"{name}:{member}" for member in wanted if not hasattr(module, member)]
+            for member, released in (x for each in recordings for x in each.get(name, {}).items()):
+                if callable(value := getattr(module, member, None)):
+                    found += [value.__name__ + each for each in _changed(value, released)]
+    return sorted(set(found))
 
 
 if __name__ == "__main__":
-    actions = {action.__name__: action for action in (commands, names, signatures, api, missing)}
+    actions = {x.__name__: x for x in (commands, names, signatures, members, api, missing)}
     print(json.dumps(actions[sys.argv[1]]()))

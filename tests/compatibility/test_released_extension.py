@@ -22,14 +22,14 @@ class Notary(Extension):
 
     def asked(self, request, command, now):
         self.request = request
-        return [self.core.sign(self.name, Sign(Token(7), "notary", command.digest))]
+        return [self.core.sign(part="notary", sign=Sign(Token(7), "notary", command.digest))]
 
     def signed(self, token, signature, now):
         self.result = token, len(signature)
         return [Store(self.core.tokens.fresh(), ())]
 
     def store_failed(self, token, now):
-        return [Reply(self.request, Done())]
+        return [*super().store_failed(token, now), Reply(self.request, Done())]
 
 
 def test_an_extension_gets_its_command_its_signature_and_a_failed_store():

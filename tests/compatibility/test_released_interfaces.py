@@ -19,6 +19,14 @@ from tests.compatibility.release import (
 
 # Maps whose keys depend on what the network happened to do before the command ran.
 DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram_drops.")
+# Each is explained in docs/upgrading.md.
+NOT_RESTORED = {
+    "Authoring.stored",
+    "Convergence.__init__",
+    "Residency.groups",
+    "Shortlist.best",
+    *(f"{x}.{name}" for x in ("Copy", "Rotating") for name in ("desk", "kin_addresses", "upkeep")),
+}
 
 
 def test_commands_accept_the_released_flags_and_require_no_new_ones(commit):
@@ -65,13 +73,14 @@ def test_routes_tools_and_operations_keep_their_arguments_and_results(commit):
     assert not broken, "\n".join(sorted(broken))
 
 
-def test_public_names_import_from_their_released_modules():
+def test_public_names_members_and_parameters_still_work():
     names = {}
     for commit in RELEASES:
         for module, members in recorded(commit, "names").items():
             names[module] = sorted({*names.get(module, ()), *members})
-    missing = json.loads(CURRENT.python(surface.__file__, "missing", stdin=json.dumps(names)))
-    assert not missing, "add these to hive/compat/modules.txt:\n" + "\n".join(missing)
+    given = json.dumps([names, [recorded(commit, "members") for commit in RELEASES]])
+    missing = json.loads(CURRENT.python(surface.__file__, "missing", stdin=given))
+    assert set(missing) == NOT_RESTORED, "add rows to the tables in hive/compat"
 
 
 @pytest.mark.parametrize(

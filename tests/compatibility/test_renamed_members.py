@@ -57,12 +57,23 @@ def test_old_keywords_are_accepted_beside_the_new_ones(module):
     assert module.Box(bulk=2) == module.Box(size=2) == module.Box.of(bulk=2)
 
 
+def grow_twice(self, by, again):
+    return self.grow(by + again)
+
+
+def test_only_a_call_that_does_not_fit_goes_to_the_adapter(module):
+    members.apply(module, "Box.grow(...)", f"{__name__}:grow_twice")
+    assert (module.Box(1).grow(2), module.Box(1).grow(2, again=3)) == (3, 6)
+    with pytest.raises(TypeError, match="unsupported operand"):
+        module.Box(1).grow("2")
+
+
 def test_every_row_names_the_defining_module_and_a_target_that_exists():
     for module, member, target in rows("members.txt"):
         path, _, keyword = member.partition("(")
         owner = getattr(import_module(module), path.partition(".")[0])
         assert owner.__module__ == module, member
-        if keyword:
+        if keyword and ":" not in target:
             assert target in inspect.signature(pkgutil.resolve_name(f"{module}:{path}")).parameters
         elif ":" in target:
             assert pkgutil.resolve_name(target), member
