@@ -39,6 +39,7 @@ NOT_SENT_ALONE = {
     "aggregate-query",
     "aggregate-voucher",
     "aggregate-charge",
+    "workload-rules",
 }
 """Records that are only signed, or travel inside another message."""
 

@@ -7,8 +7,8 @@ import trio
 from node_world import HOUR_MS, address, federation, found, living, run, settled, until
 
 from hive import initialise
-from hive.api.memories import succession
 from hive.errors import NotFound
+from hive.node.facades.retention import Retention
 from hive.node.home import Home
 from hive.node.identity.records import compact
 from hive.node.issuer.enrolment import join
@@ -117,7 +117,7 @@ def test_deadlines_survive_a_restart_and_follow_the_current_version(tmp_path, sk
             grants = [{"prefix": "commons", "actions": ["remember", "recall", "supersede"]}]
             await node.call("agent_issue", name="editor", capabilities=grants)
             ids["kept"] = await put(node, "kept", "c")
-            monkeypatch.setattr(succession, "may_expire", lambda *arguments: True)
+            monkeypatch.setattr(Retention, "may_expire", lambda *arguments: True)
             ids["edit"] = await put(node, "edit", "c", ttl_s=3_600, agent="editor")
 
     async def read():

@@ -350,7 +350,7 @@ def test_damaged_indexes_and_tokens_can_be_deleted(laptop: Home) -> None:
 
     (tokens,) = laptop.path.glob("tokens*")
     tokens.write_bytes(b"garbage")
-    assert "delete it" in failure(laptop, "token", "list")
+    assert f"delete {tokens.name}" in failure(laptop, "token", "list")
     tokens.unlink()
     ask(laptop, "token", "create", "--agent", "me")
 

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from hive.api.admin.erasure import _holders
+from hive.node.facades.governance import Governance
 from hive.policy.cedar import validate
 from hive.policy.model import PolicyError
 from tests.policy.policy_world import Governed
@@ -22,7 +23,9 @@ def test_rule_names_do_not_depend_on_the_unicode_version():
 def test_erasure_status_lists_an_excluded_region_only_for_what_it_could_have_received():
     world = Governed()
     peer = world.eu.peer
-    call = SimpleNamespace(core=peer.core, node=SimpleNamespace(peer=peer))
+    governance = Governance(SimpleNamespace(peer=peer))
+    node = SimpleNamespace(access=peer.core.access, own=peer.core.own, governance=governance)
+    call = SimpleNamespace(node=node)
 
     def listed(id):
         return {each.name for each in _holders(call, world.eu.store.delta(id).delta.header)}

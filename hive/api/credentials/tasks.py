@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Final, TypedDict
+from typing import Annotated, Final, NotRequired, TypedDict
 
 from hive.api.arguments import require_namespace
 from hive.api.call import Call
@@ -27,6 +27,7 @@ class TaskToken(TypedDict):
     prefix: str
     actions: list[str]
     expires_at_ms: Annotated[int, "No later than the expiry of the caller's own credential."]
+    warnings: NotRequired[list[str]]
 
 
 # Read-only, because it stores nothing. An Idempotency-Key must not put the token on disk either.

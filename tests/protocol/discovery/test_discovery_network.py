@@ -253,9 +253,9 @@ def test_same_seed_gives_the_same_history() -> None:
 
 def test_history_does_not_depend_on_the_hash_seed() -> None:
     script = "from test_discovery_network import small_history; print(small_history(42))"
-    traces = []
+    root, traces = str(Path(__file__).parents[3]), []
     for hash_seed in ("1", "2"):
-        environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
+        environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": root}
         ran = subprocess.run(
             [sys.executable, "-c", script],
             cwd=Path(__file__).parent,
