@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, cast
 
 import trio
 
+from hive.custody.file import StoredKey
 from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.node import signing
@@ -37,10 +38,10 @@ from hive.protocol.core import Core
 from hive.trust.capability import Capability
 from hive.trust.chain import Chain
 from hive.trust.envelope import Signed
-from hive.trust.issuing import narrowed
+from hive.trust.issuing import narrowed, renew_agent
 from hive.trust.keys import PublicKey
 from hive.trust.links import issuable_of
-from hive.trust.records import AgentRecord
+from hive.trust.records import AgentRecord, NodeRecord
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
 from hive.wire.schema import Record
 
@@ -285,6 +286,11 @@ class Agents:
                     raise StateError(told, hint=error.hint) from None
             return made
 
+    async def issue_again(self, new: NewAgent) -> None:
+        """Signs another first record for an agent that exists, which becomes its newest."""
+        async with self.creating:
+            await self._create([new])
+
     async def add_seed(self) -> None:
         """Adds the seed for future keys. No stored agent uses it, so the table needs no rebuild."""
         is_scanned = not self._signers.derived or self.table.note(_SCANNED) == self._seeds_digest()
@@ -381,6 +387,33 @@ class Agents:
             active.renewing.set()
             active.renewing = None
 
+    async def follow_node_rotation(self) -> None:
+        """Signs the agents that this node's former key issued again, with its current key.
+
+        Revoking the former key would otherwise end them. Raises `StateError` if one is refused.
+        """
+        if (parent := self._issuer.deputy()) is None:
+            return
+        await self._sign_again(list(self._renewal.agents().values()), *parent)
+        after = ""
+        while rows := self.table.page(AgentFilter(after=after), COMMIT_COUNT):
+            await self._sign_again(list(filter(None, map(self._newest, rows))), *parent)
+            after = rows[-1].name
+
+    async def _sign_again(
+        self, agents: Sequence[Signed[AgentRecord]], node: Signed[NodeRecord], key: StoredKey
+    ) -> None:
+        await trio.lowlevel.checkpoint()
+        trust, now_ms, made = self._core.trust, signing.now_ms(), list[bytes]()
+        for each in agents:
+            trust.load(each.id, now_ms)
+            chain = trust.chain_of(each.id)
+            if chain and not trust.is_revoked(chain) and _is_under_former_key(chain, node.record):
+                made.append(renew_agent(node, key, each, not_before_ms=now_ms).to_bytes())
+        if made and (refused := [each for each in await self._admit(made) if each != "admitted"]):
+            message = f"an agent's new record was refused: {refused[0]}"
+            raise StateError(message, hint="see `hive doctor`")
+
     # Background work.
 
     async def maintain(self) -> None:
@@ -433,12 +466,17 @@ class Agents:
         for at, series in enumerate(stored.series_held(lambda key: True), 1):
             found += filter(None, [self._derived_record(series)])
             if len(found) >= 10 * COMMIT_COUNT:
-                await self.table.add((each, DERIVED, "") for each in found)
+                await self.table.add((each, DERIVED, self._found_origin(each)) for each in found)
                 found.clear()
             elif at % COMMIT_COUNT == 0:
                 await trio.lowlevel.checkpoint()
-        await self.table.add((each, DERIVED, "") for each in found)
+        await self.table.add((each, DERIVED, self._found_origin(each)) for each in found)
         await self.table.set_note(_SCANNED, marker)
+
+    def _found_origin(self, record: AgentRecord) -> str:
+        derived = self._signers.derived
+        key = derived.shared and derived.new(record.name, record.generation, is_shared=True)
+        return shared_origin(record.name) if key and key.public == record.key else ""
 
     def _authority(self) -> bytes:
         """Identifies the keys of the organisation and issuer that sign this node's agents."""
@@ -476,6 +514,18 @@ class Agents:
         if record is None or self._core.is_known_revoked(record):
             return False
         return _authority_of(self._core.trust.chain_of(record)) != authority
+
+
+def shared_origin(name: str) -> str:
+    """The origin in the rebuilt row of a workload's agent. Its record names no rule or subject."""
+    return f"workload agent {name}, found in the store"
+
+
+def _is_under_former_key(chain: Chain, node: NodeRecord) -> bool:
+    return any(
+        each.inception == node.inception and each.generation < node.generation
+        for each in chain.subjects
+    )
 
 
 def _authority_of(chain: Chain | None) -> bytes:

@@ -183,6 +183,8 @@ async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> Collect
     if Inception(new.record.inception) in node.peer.record_sync.sessions:
         agent = cast("Signed[AgentRecord]", new)
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)
+    if name == NODE:
+        await node.agents.follow_node_rotation()
     collected = await node.head_collector.collect(new.record, ROTATED)
     await node.driver.wait_for_writes()
     seal = seal_of(node.store, heads_signed_by(node.store, new.record), collected)

@@ -264,3 +264,26 @@ def test_a_node_with_issue_agent_renews_an_expiring_agent_on_use(tmp_path, skew)
                 await until(lambda: one.holds(id), "the write is replicated")
 
     run(main)
+
+
+def test_rotating_a_node_keeps_the_agents_that_it_issued(tmp_path, monkeypatch):
+    monkeypatch.setattr(agents, "COMMIT_COUNT", 2)
+    realm = found(tmp_path, ("acme",))
+
+    async def main():
+        async with federation(realm.member("acme")) as (one,):
+            home = await joined(realm, one, "acme-2", writer=True)
+            async with living(home) as two:
+                await settled([one, two])
+                await two.call("agent_issue_many", items=items(4, "acme"))
+                ids = [await writes(two, "u000", "acme")]
+                await two.call("revoke", name="u001")
+                assert (await two.call("rotate", name="node"))["is_old_key_ended"]
+                await settled([one, two])
+                ids += [await writes(two, name, "acme") for name in ("u000", "u003")]
+                ids.append((await two.call("remember", text="with a key file"))["id"])
+                with pytest.raises(Refused, match="revoked"):
+                    await writes(two, "u001", "acme")
+                await until(lambda: all(map(one.holds, ids)), "the writes are replicated")
+
+    run(main)
