@@ -84,6 +84,7 @@ def add(
     ]
     made = session.call("workload_add", capabilities=rights, **options)
     session.emit(made, _shown(made))
+    session.warn(made)
 
 
 @command("list", example="hive workload list")
@@ -91,6 +92,7 @@ def list_(session: Session) -> None:
     """List the rules, with the number of their agents and the state of their keys."""
     found = session.call("workload_list")
     session.emit(found, "\n\n".join(map(_shown, found["rules"])) or "No workload rules.")
+    session.warn(found)
 
 
 @command("remove", example="hive workload remove ci")

@@ -118,6 +118,8 @@ class SharedState:
             self.tokens.require(caller.token_hash)
         if caller.rule and caller.rule not in node.workloads.rules.active:
             raise Unauthenticated("the token's workload rule was removed", hint="sign in again")
+        if caller.rule and caller.agent:
+            node.workloads.enrolment.require_unrevoked(caller.agent)
 
 
 def agent_name(node: Node, agent: Inception) -> str:

@@ -77,9 +77,10 @@ def _narrowed_one(held: Sequence[Capability], wanted: Capability) -> Capability:
         )
         if fitted.is_subset_of(parent):
             return fitted
+    asserted = f" with the assertions {', '.join(wanted.assertions)}" if wanted.assertions else ""
     raise NotPermitted(
         f"no single capability held covers {', '.join(names_of(wanted.actions))} "
-        f"under {wanted.prefix or 'every namespace'!r}",
+        f"under {wanted.prefix or 'every namespace'!r}{asserted}",
         hint=_hint(held, wanted),
     )
 

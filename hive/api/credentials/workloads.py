@@ -98,9 +98,13 @@ async def workload_add(
             f"the keys of {issuer} cannot be read: {key_set.failure or 'it has no usable key'}",
             hint="check the issuer, `keys` and `ca_file`; a relative file is in the node's home",
         )
+    earlier = [each for each in workloads.rules.all if each.agent == rule.agent]
     await workloads.rules.change(lambda rules: with_rule(rules, rule))
-    if count := workloads.enrolment.count(rule):
-        call.warnings.append(f"{count} agents of this rule exist and keep their earlier rights")
+    if count := sum(map(workloads.enrolment.count, earlier)):
+        call.warnings.append(
+            f"{count} agents named {rule.agent} exist and keep their earlier rights; to apply "
+            "these rights to their subjects, add the rule with other agent names instead"
+        )
     return _info(call, rule)
 
 
