@@ -475,8 +475,10 @@ class Agents:
 
     def _found_origin(self, record: AgentRecord) -> str:
         derived = self._signers.derived
-        key = derived.shared and derived.new(record.name, record.generation, is_shared=True)
-        return shared_origin(record.name) if key and key.public == record.key else ""
+        if not derived.shared:
+            return ""
+        key = derived.new(record.name, record.generation, is_shared=True)
+        return shared_origin(record.name) if key.public == record.key else ""
 
     def _authority(self) -> bytes:
         """Identifies the keys of the organisation and issuer that sign this node's agents."""

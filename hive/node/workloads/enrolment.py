@@ -1,8 +1,10 @@
 """Finds or creates the agent of a verified subject.
 
 The issuer's node creates every agent, also for the other nodes, so its count is the rule's total.
-Only while it is unreachable does a node with `issue_agent` create one itself. A known agent takes
-none of the limits and locks here, so a flood of new subjects does not delay it.
+Only while it is unreachable does a node with `issue_agent` create one itself. Such a record can be
+renewed on that node alone and ends with that node's key, so the issuer replaces it when it can.
+
+Other known agents take no limit or lock here, so a flood of new subjects does not delay them.
 """
 
 from __future__ import annotations
@@ -13,16 +15,16 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, NotPermitted, ResourceError, TransportError
-from hive.node import clocks
+from hive.node import clocks, signing
 from hive.node.identity.agent_table import DERIVED
-from hive.node.identity.agents import Agents, NewAgent
+from hive.node.identity.agents import URGENT_MS, Agents, NewAgent, shared_origin
 from hive.node.issuer.service import IssuerService
 from hive.node.logs import Log
 from hive.node.workloads.messages import WorkloadReply
 from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import RULE_COUNT_MAX, Rule
 from hive.protocol.limits.token_bucket import TokenBuckets
-from hive.trust.records import AgentRecord
+from hive.trust.records import AgentRecord, NodeRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception, RecordId
 
@@ -56,7 +58,8 @@ class WorkloadEnrolment:
 
     def count(self, rule: Rule) -> int:
         """The rule's agents that this node knows, including revoked ones."""
-        return self._agents.table.count(rule.origin)
+        rebuilt = shared_origin(rule.agent).partition("*")[0]
+        return self._agents.table.count(rule.origin) + self._agents.table.count(rebuilt)
 
     def require_unrevoked(self, agent: Inception) -> None:
         """Any revocation counts, also one from a node that signed another of its records."""
@@ -76,14 +79,47 @@ class WorkloadEnrolment:
         agent = self._rules.inception_of(name)
         if self._agents.record_of(agent) is None:
             await self._create_once(rule, subject, name, agent)
+        elif self._needs_issuer_record(agent):
+            await self._move_to_issuer(rule, subject, name, agent)
         await self._add_row(agent, name, rule.origin + subject)
         return agent
 
     async def record_of(self, rule: Rule, subject: str) -> RecordId:
         """`agent_of` for another node of the organisation."""
-        record = self._agents.record_of(await self.agent_of(rule, subject))
+        agent = await self.agent_of(rule, subject)
+        await self._agents.renew_if_expiring(agent, signing.now_ms())
+        record = self._agents.record_of(agent)
         assert record is not None
         return record
+
+    def _needs_issuer_record(self, agent: Inception) -> bool:
+        """True if a node signed its record, and this is the issuer or cannot go on with it."""
+        trust, record = self._issuer.trust, self._agents.record_of(agent)
+        chain = trust.chain_of(record) if record else None
+        if chain is None or chain.subjects[-1].generation:  # only a first record can be replaced
+            return False
+        if (signer := chain.subjects[-2]).kind != NodeRecord.LABEL:
+            return False
+        if self._issuer.is_open or trust.is_revoked(chain):
+            return True
+        own = self._issuer.deputy()
+        can_renew = own is not None and own[0].record.inception == signer.inception
+        return not (can_renew or chain.is_valid_at(signing.now_ms() + URGENT_MS))
+
+    async def _move_to_issuer(self, rule: Rule, subject: str, name: str, agent: Inception) -> None:
+        """A failure is logged, and the call goes on with the present record."""
+        try:
+            async with self._creating:
+                self._agents.follow_rotation(agent)  # a newer record may be stored
+                if not self._needs_issuer_record(agent):
+                    return
+                if self._issuer.is_open:
+                    await self._agents.issue_again(_new_agent(rule, subject, name))
+                else:
+                    await self._fetch(rule, subject, agent)
+                self._agents.follow_rotation(agent)
+        except HiveError as error:
+            self._log.write("warning", "workload_not_renewed", agent=name, reason=str(error))
 
     async def _add_row(self, agent: Inception, name: str, origin: str) -> None:
         """For a record that another node signed, or that came with replicated memories."""
@@ -112,9 +148,7 @@ class WorkloadEnrolment:
                 f"rule {rule.name} {_FULL} of {rule.agent_count_max} agents",
                 hint="the operator can remove the rule and add it with a higher --max-agents",
             )
-        origin = rule.origin + subject
-        new = NewAgent(name, rule.capabilities_of(name), origin=origin, is_shared=True)
-        await self._agents.create([new])
+        await self._agents.create([_new_agent(rule, subject, name)])
         self._log.write("info", "workload_enrolled", rule=rule.name, agent=name)
 
     async def _fetch(self, rule: Rule, subject: str, agent: Inception) -> bool:
@@ -141,13 +175,17 @@ class WorkloadEnrolment:
             )
             return _IssuerUnreachable(
                 "this subject is new here, and no node with the issuer's key is reachable",
-                hint="retry; a node that was invited with `issue_agent` needs no issuer for this",
+                hint="retry, or use a node that was invited with `hive invite NODE --writer`",
             )
         await self._admit(reply.records)
         if self._agents.record_of(agent) is not None:
             return None
         kind = ResourceError if reply.may_retry or not reply.refusal else NotPermitted
         return kind(reply.refusal or "the issuer sent no valid record", hint=reply.hint or "retry")
+
+
+def _new_agent(rule: Rule, subject: str, name: str) -> NewAgent:
+    return NewAgent(name, rule.capabilities_of(name), origin=rule.origin + subject, is_shared=True)
 
 
 class _IssuerUnreachable(ResourceError):

@@ -4,16 +4,19 @@ from dataclasses import replace
 
 import pytest
 from node_operator import ask, founded
-from node_world import address, eventually, federation, found, run
+from node_world import address, eventually, federation, found, living, run, settled, until
 from oidc_issuer import running_issuer
 
 from hive import HiveError, NotPermitted, ResourceError, connect
+from hive.api.service import Api
 from hive.errors import TransportError
-from hive.node import config
+from hive.node import clocks, config
 from hive.node.home import Home
 from hive.node.issuer.client import exchange
+from hive.node.workloads import enrolment, key_sets
 from hive.node.workloads import exchange as workload_exchange
 from hive.node.workloads.messages import WorkloadRequest
+from tests.node.api.test_node_agents import joined
 
 
 def with_http(home):
@@ -100,6 +103,68 @@ def test_rules_and_their_seed_stay_within_the_organisation(tmp_path, monkeypatch
                 with pytest.raises(NotPermitted, match="not signed"):
                     await store.adopt(rules, seed)
             assert (foreign.signed, foreign.seed) == (None, b"")
+
+    with running_issuer() as issuer:
+        run(main, issuer)
+
+
+@pytest.mark.slow
+def test_an_agent_created_during_an_outage_outlives_the_node_that_created_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(workload_exchange, "DEADLINE_S", 60)
+    monkeypatch.setattr(key_sets, "WAIT_S", 60)  # a busy machine is not an outage
+    monkeypatch.setattr(enrolment, "ASK_S", 60)
+    realm = found(tmp_path, ("acme",))
+    home = realm.member("acme")
+
+    async def write(one, token):
+        api = Api(one.node)
+        return (await api.call("remember", {"text": "a note"}, await api.sign_in(token)))["id"]
+
+    async def main(issuer):
+        token = issuer.token("job:a")
+        async with federation(home) as (first,):
+            await first.call("workload_add", **issuer.rule("ci", "acme"))
+            homes = [await joined(realm, first, name, writer=name == "w") for name in ("w", "p")]
+            async with living(homes[0]) as writer, living(homes[1]) as plain:
+                await settled([first, writer, plain])
+                for each in (writer, plain):
+                    await each.node.workloads.exchange.sync()
+        async with living(homes[0]) as writer:
+            await Api(writer.node).sign_in(token)
+            async with living(home) as first, living(homes[1]) as plain:
+                await settled([first, writer, plain])
+                id = await write(writer, token)
+                await until(lambda: first.holds(id) and plain.holds(id), "it is replicated")
+                await first.call("revoke", name="w", reason="retired")
+                await until(plain.node.trust.revocation_ids, "the revocation is known")
+                freshness = plain.node.peer.core.freshness
+                await until(lambda: freshness.is_fresh(clocks.read()), "the node may write")
+                for each in (plain, first):
+                    assert each.holds(await write(each, token))
+
+    with running_issuer() as issuer:
+        run(main, issuer)
+
+
+def test_the_cap_counts_agents_after_their_table_was_lost(tmp_path, monkeypatch):
+    monkeypatch.setattr(key_sets, "WAIT_S", 60)
+    home = found(tmp_path, ("acme",)).member("acme")
+
+    async def main(issuer):
+        async with living(home, is_online=False) as one:
+            await one.call("workload_add", **issuer.rule("ci", "acme", max_agents=1))
+            await one.call("agent_issue_many", items=[{"name": "ci-not-a-workload"}])
+            await Api(one.node).sign_in(issuer.token("job:a"))
+        for file in home.path.glob("agents.sqlite*"):
+            file.unlink()
+        async with living(home, is_online=False) as one:
+            await one.node.agents.maintain()
+            await Api(one.node).sign_in(issuer.token("job:a"))
+            with pytest.raises(NotPermitted, match="cap of 1"):
+                await Api(one.node).sign_in(issuer.token("job:b"))
+            await one.call("workload_remove", name="ci")
+            added = await one.call("workload_add", **issuer.rule("new", "acme", agent="ci-*"))
+            assert added["warnings"][0].startswith("1 agents named ci-* exist")
 
     with running_issuer() as issuer:
         run(main, issuer)
