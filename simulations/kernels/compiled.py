@@ -38,8 +38,8 @@ class Overflow(StateError):
 
 
 def _cache() -> str:
-    """The folder of what these sources, imported by this name, compile to at this level."""
-    sources = hashlib.sha256(f"{__name__} {_SETTINGS.OPT}".encode() + b"\0")
+    """The folder of what these sources, imported by this name, compile to."""
+    sources = hashlib.sha256(__name__.encode() + b"\0")
     for path in sorted(Path(__file__).parent.glob("*.py")):
         sources.update(path.name.encode() + b"\0" + path.read_bytes())
     kept = Path(_SETTINGS.CACHE_DIR or Path.home() / ".cache" / "hive")
