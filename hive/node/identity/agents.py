@@ -392,7 +392,7 @@ class Agents:
 
         Revoking the former key would otherwise end them. Raises `StateError` if one is refused.
         """
-        if (parent := self._issuer.deputy()) is None:
+        if (parent := self._issuer.node_as_issuer()) is None:
             return
         await self._sign_again(list(self._renewal.agents().values()), *parent)
         after = ""

@@ -102,7 +102,7 @@ class WorkloadEnrolment:
             return False
         if self._issuer.is_open or trust.is_revoked(chain):
             return True
-        own = self._issuer.deputy()
+        own = self._issuer.node_as_issuer()
         can_renew = own is not None and own[0].record.inception == signer.inception
         return not (can_renew or chain.is_valid_at(signing.now_ms() + URGENT_MS))
 
