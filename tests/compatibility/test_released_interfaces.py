@@ -23,6 +23,7 @@ DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram
 NOT_RESTORED = {
     "Authoring.stored",
     "Convergence.__init__",
+    "Copy.is_reborn",
     "Residency.groups",
     "Shortlist.best",
     *(f"{x}.{name}" for x in ("Copy", "Rotating") for name in ("desk", "kin_addresses", "upkeep")),
