@@ -43,8 +43,10 @@ def encode_metadata(metadata: Mapping[str, Any]) -> str:
 
 def parse_metadata(untrusted: str) -> dict[str, Any]:
     """The stored object. Ingress does not read bodies, so anything else counts as no metadata."""
+    if not untrusted:
+        return {}
     try:
-        found = json.loads(untrusted) if untrusted else {}
+        found = json.loads(untrusted)
     except (ValueError, RecursionError):
         return {}
     return found if isinstance(found, dict) and is_json_value(found, DEPTH_MAX + 1) else {}

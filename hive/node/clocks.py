@@ -20,6 +20,11 @@ def read() -> Now:
     return Now(MonotonicUs(monotonic_us), WallUs(time.time_ns() // 1_000))  # noqa: TID251 (the one place)
 
 
+def thread_cpu_us() -> int:
+    """The CPU time that the calling thread has used."""
+    return time.thread_time_ns() // 1_000
+
+
 class Watch:
     """Detects a suspend or a change of the wall clock. Call `has_jumped` every few seconds."""
 

@@ -1,7 +1,7 @@
 """Runs a local recall: ranks in the search index, then drops what may no longer be returned.
 
-A recall costs one worker-thread call, which ranks, then loads and verifies each hit that is not in
-the `MemoryCache`. The checks that need the peer's state follow on the event loop.
+A recall costs one `Indexer.read`, which ranks, then loads and verifies each hit that is not in the
+`MemoryCache`. That may run in a worker thread, so the checks that need the peer's state follow it.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ class Recaller:
             ids = [id for each in candidates for id in each.ids]
             return candidates, is_exact, list(filter(None, map(load, ids)))
 
-        candidates, is_exact, found = await self._indexer.read(read, drops_erased=True)
+        candidates, is_exact, found = await self._indexer.read(read, drops_erased=True, query=query)
         if erasure_count != self._indexer.erasure_count:  # a hit may have been forgotten meanwhile
             found = [each for each in found if self._is_unchanged(each.held)]
         core, expiry = driver.peer.core, driver.peer.write_queue.expiry

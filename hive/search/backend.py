@@ -141,6 +141,12 @@ class SearchBackend(Protocol):
         Ended memories are counted apart, and an organisation's newest close match is added.
         """
 
+    def is_quick(self, query: Query) -> bool:
+        """Whether `query`, and `feed` of a few short entries, take milliseconds and no I/O.
+
+        It never blocks, and may be called only while no other method runs.
+        """
+
     def matches(self, query: str, texts: Sequence[str]) -> list[bool]:
         """Whether each text, taken alone, would be a strong match for the query."""
 

@@ -72,6 +72,11 @@ class Columns:
         return self._postings
 
     @property
+    def new_term_count(self) -> int:
+        """How many terms the next use of `postings` has to index."""
+        return self._terms_count - self._postings.term_count
+
+    @property
     def ids(self) -> NDArray[np.bytes_]:
         """Delta ids for comparing and sorting. To read one, use `delta_id`."""
         return self._ids[: self.count].view(f"S{DELTA_ID_BYTES}")[:, 0]

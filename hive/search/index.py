@@ -41,6 +41,11 @@ WORDS_DIRECTORY = "words"
 """The full-text index of snapshot formats 1 and 2. It is deleted on opening."""
 # For the memory estimate: a row without its vector, a term with its posting, a node of a graph.
 ROW_BYTES, TERM_BYTES, GRAPH_LINK_BYTES = 200, 10, 250
+# The limits of a quick query: its hits, characters and namespaces, and their rows and terms.
+QUICK_HITS_MAX, QUICK_LENGTH_MAX, QUICK_NAMESPACES_MAX = 32, 1_024, 16
+QUICK_ROWS_MAX, QUICK_TERMS_MAX = 20_000, 2**20
+QUICK_NEW_TERMS_MAX = 2**14
+"""Terms that the query would first have to add to the inverted index."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -197,6 +202,23 @@ class SearchIndex:
     def still_found(self, row_ids: Sequence[int]) -> list[int]:
         with self._lock:
             return [row_id for row_id in row_ids if self._vectors.is_live(row_id)]
+
+    def is_quick(self, query: Query) -> bool:
+        if not (
+            isinstance(self._embedder, StaticEmbedder)
+            and self._embedder.is_loaded
+            and query.count <= QUICK_HITS_MAX
+            and len(query.text) <= QUICK_LENGTH_MAX
+            and len(query.namespaces) <= QUICK_NAMESPACES_MAX
+            and not (query.filter.where or query.filter.hidden)
+        ):
+            return False
+        scope = list(filter(None, map(self._vectors.columns, query.namespaces)))
+        return (
+            sum(each.count for each in scope) <= QUICK_ROWS_MAX
+            and sum(len(each.terms) for each in scope) <= QUICK_TERMS_MAX
+            and sum(each.new_term_count for each in scope) <= QUICK_NEW_TERMS_MAX
+        )
 
     def query(self, query: Query) -> tuple[list[Candidate], bool]:
         question = read_question(query, self._embedder, self._config.words.query_terms_max)

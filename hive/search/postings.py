@@ -40,6 +40,11 @@ class Postings:
         self._segments: list[_Segment] = []
         self._count = 0
 
+    @property
+    def term_count(self) -> int:
+        """How many terms are indexed, repeats included."""
+        return sum(each.size for each in self._segments)
+
     def update(self, terms: NDArray[np.uint32], ends: NDArray[np.int64]) -> None:
         """Indexes the slots appended since the last call; `ends[slot]` is an offset in `terms`."""
         while self._count < len(ends):

@@ -2,6 +2,10 @@
 
 Indexing is off the ingest path. A search first catches up, so it finds acknowledged writes. The
 index is loaded on first use.
+
+Work on the index runs in a worker thread, except a recall that is known to be quick. A thread that
+runs beside a busy event loop passes the GIL back and forth many times, which costs more than such a
+recall. Quick recalls take turns too, so every other task runs between any two of them.
 """
 
 from __future__ import annotations
@@ -18,6 +22,7 @@ import trio
 from hive.errors import ConfigError, StoreError
 from hive.memory.authority import org_in
 from hive.memory.filters import NO_FILTER, RecallFilter
+from hive.memory.log import Held
 from hive.memory.ranking import Candidate
 from hive.node import clocks
 from hive.node.memory_cache import MemoryCache
@@ -53,12 +58,17 @@ UNSAVED_S: Final = 60
 SAVE_AFTER_ROWS: Final = 5_000
 SAVE_SHARE: Final = 50
 """The pause between snapshots, as a multiple of the time that the last one took."""
+QUICK_FEED_BYTES: Final = 8_192
+"""The size of the new bodies that a recall may index on the event loop, in at most `FEW_ROWS`."""
+QUICK_US_MAX: Final = 50_000
+SLOW_PAUSE_S: Final = 60
+"""After a recall took more CPU time than that on the event loop, threads are used for this long."""
 
 Result = TypeVar("Result")
 
 
 class Indexer(StoreFollower):
-    """Keeps one `SearchBackend` in step with the store and runs queries in worker threads."""
+    """Keeps one `SearchBackend` in step with the store and runs queries on it."""
 
     gather_s = GATHER_S
     erase_count = FORGOTTEN_ROWS
@@ -76,9 +86,10 @@ class Indexer(StoreFollower):
         super().__init__(reader, is_local=is_local)
         self.memories = MemoryCache()
         self._reranker = reranker
-        self._turn = trio.CapacityLimiter(1)
-        """The embedded index runs one query at a time. More threads would only fight for the GIL,
-        with each other and with the event loop."""
+        self._turn = trio.CapacityLimiter(1) if is_local and not reranker else None
+        """The embedded index does one thing at a time, so whoever has the turn finds it unlocked.
+        More threads would only fight for the GIL, with each other and with the event loop."""
+        self._quick_from_us = 0
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
         self._version_scan = VersionScan(reader, self._org_of)
         self._make = make
@@ -125,6 +136,9 @@ class Indexer(StoreFollower):
             self.recheck_erasures()
             await self.apply_erasures()
 
+    async def _in_thread(self, function: Callable[..., Result], *arguments: object) -> Result:
+        return await trio.to_thread.run_sync(function, *arguments, limiter=self._turn)
+
     # Following the store.
 
     def store_changed(self, erased_rows: Sequence[int]) -> None:
@@ -145,24 +159,24 @@ class Indexer(StoreFollower):
             raise StoreError(f"the recall index cannot be opened: {error}") from error
 
     async def _add(self, count: int = FEED_ROWS) -> None:
-        await trio.to_thread.run_sync(self._feed_some, count)
+        await self._in_thread(self._feed_some, count)
         if self.projection.unsaved_count > SAVE_AFTER_ROWS:
             await self._save(self.projection)
 
     async def _erase(self, rows: Sequence[int]) -> None:
         try:
-            await trio.to_thread.run_sync(self.projection.forget, rows)
+            await self._in_thread(self.projection.forget, rows)
         except (OSError, StoreError) as error:
             raise StoreError(
                 f"cannot remove forgotten memories from the recall index: {error}"
             ) from error
 
     async def _still_held(self, rows: Sequence[int]) -> Sequence[int]:
-        return await trio.to_thread.run_sync(self.projection.still_found, rows)
+        return await self._in_thread(self.projection.still_found, rows)
 
     async def _scrub(self) -> None:
         try:
-            await trio.to_thread.run_sync(lambda: self.projection.purge())
+            await self._in_thread(lambda: self.projection.purge())
         except OSError as error:
             raise _unwritable(error) from error
 
@@ -197,7 +211,7 @@ class Indexer(StoreFollower):
         if self._is_awaited():
             await trio.sleep(GATHER_S)
             count = FEW_GRAPHED_ROWS
-        grown_count = await trio.to_thread.run_sync(projection.grow_graphs, count)
+        grown_count = await self._in_thread(projection.grow_graphs, count)
         self._graphed_count += grown_count
         if max(self._graphed_count, projection.unsaved_count) > SAVE_AFTER_ROWS:
             await self._save(projection)
@@ -211,7 +225,7 @@ class Indexer(StoreFollower):
         self._graphed_count = 0
         pause_us = 0
         try:
-            await trio.to_thread.run_sync(projection.snapshot)
+            await self._in_thread(projection.snapshot)
         except (OSError, StoreError) as error:
             self._log_failure(str(error))
             pause_us = UNSAVED_S * SECOND_US
@@ -220,10 +234,12 @@ class Indexer(StoreFollower):
 
     def _feed_some(self, count: int) -> None:
         last = self._reader.last_row()  # read first: later writes belong to the next batch
-        held = self._reader.rows_after(Row(self.row), count)
-        if not held:
+        if held := self._reader.rows_after(Row(self.row), count):
+            self._feed(held, count)
+        else:
             self.row = last
-            return
+
+    def _feed(self, held: Sequence[Held], count: int) -> None:
         found = (stored_entry_of(self._reader, each, self._org_of) for each in held)
         entries = [entry for entry in found if entry is not None]
         self._is_skipping = not entries and len(held) == count
@@ -332,18 +348,25 @@ class Indexer(StoreFollower):
         return await self._read(lambda index: index.invalidations(list(rows)), removals_max=0)
 
     async def read(
-        self, function: Callable[[SearchBackend], Result], *, drops_erased: bool = False
+        self,
+        function: Callable[[SearchBackend], Result],
+        *,
+        drops_erased: bool = False,
+        query: Query | None = None,
     ) -> Result:
-        """Runs `function` in a worker thread once the index reflects all acknowledged writes.
+        """Runs `function` once the index reflects all acknowledged writes.
 
-        A caller that itself drops erased hits need not wait for a bulk removal.
+        A caller that itself drops erased hits need not wait for a bulk removal. A function that
+        only answers a `query` may run on the event loop; any other runs in a worker thread.
         """
-        return await self._read(function, FORGOTTEN_ROWS if drops_erased else sys.maxsize)
+        return await self._read(function, FORGOTTEN_ROWS if drops_erased else sys.maxsize, query)
 
     async def _read(
-        self, read: Callable[[SearchBackend], Result], removals_max: int = sys.maxsize
+        self,
+        read: Callable[[SearchBackend], Result],
+        removals_max: int = sys.maxsize,
+        query: Query | None = None,
     ) -> Result:
-        """Runs `read` in a worker thread once the index reflects all acknowledged writes."""
         due_count = len(self._erased) + (0 if self._recheck_after is None else ERASED_ROWS_MAX)
         if 0 < due_count <= removals_max:
             try:
@@ -361,14 +384,33 @@ class Indexer(StoreFollower):
         try:
             while not self.is_open or last - self.row > FEED_ROWS:
                 await self._step(self._add)
-            limiter = self._turn if self.is_local and not self._reranker else None
+            if query and self._turn and clocks.read().monotonic_us >= self._quick_from_us:
+                async with self._turn:
+                    if self.projection.is_quick(query) and self._catch_up_quickly(last):
+                        return self._on_event_loop(read)
             if self.row < last:
                 async with self._lock:  # a short backlog shares the query's thread switch
                     if self.row < last:
-                        return await trio.to_thread.run_sync(feed_and_read, limiter=limiter)
-            return await trio.to_thread.run_sync(read, self.projection, limiter=limiter)
+                        return await self._in_thread(feed_and_read)
+            return await self._in_thread(read, self.projection)
         except OSError as error:
             raise _unwritable(error) from error
+
+    def _catch_up_quickly(self, last: int) -> bool:
+        """Indexes a few short rows. It needs no lock: no erasure is applied while it runs."""
+        if self.row < last <= self.row + FEW_ROWS:
+            held = self._reader.rows_after(Row(self.row), FEW_ROWS)
+            if held and sum(len(each.delta.body) for each in held) <= QUICK_FEED_BYTES:
+                self._feed(held, FEW_ROWS)
+        return self.row >= last
+
+    def _on_event_loop(self, read: Callable[[SearchBackend], Result]) -> Result:
+        """What is stored can make a query slow unexpectedly, as a flood of near-copies does."""
+        began_us = clocks.thread_cpu_us()
+        result = read(self.projection)
+        if clocks.thread_cpu_us() - began_us > QUICK_US_MAX:
+            self._quick_from_us = clocks.read().monotonic_us + SLOW_PAUSE_S * SECOND_US
+        return result
 
 
 def _unwritable(error: OSError) -> StoreError:

@@ -81,6 +81,10 @@ class StaticEmbedder:
         self._loading = threading.Lock()
         self._loaded: tuple[NDArray[np.int8], Vocabulary] | None = None
 
+    @property
+    def is_loaded(self) -> bool:
+        return self._loaded is not None
+
     def embed(self, texts: Sequence[str]) -> NDArray[np.int8]:
         """One row a text, of length 512, components clipped to ±127."""
         table, vocabulary = self._loaded or self._load()

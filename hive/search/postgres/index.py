@@ -174,6 +174,9 @@ class PostgresIndex:
             sql = "SELECT row_id FROM entries WHERE row_id = ANY(%s::bigint[]) ORDER BY 1"
             return [row for (row,) in connection.execute(sql, [list(row_ids)])]
 
+    def is_quick(self, query: Query) -> bool:
+        return False
+
     def query(self, query: Query) -> tuple[list[Candidate], bool]:
         question = read_question(query, self._embedder, self._config.words.query_terms_max)
         sketch, filter = self._loaded_sketch(), query.filter
