@@ -383,8 +383,9 @@ def with_revocation(
 def revocation_reason(call: Call, held: Held, now_ms: int) -> str:
     """Why its author's key had been revoked by a time; "" if it was not, or only rotated."""
     trust = call.node.trust
-    chain = trust.chain_of(RecordId(held.delta.header.leaf)) if trust.revocation_index else None
-    signed = map(trust.recalled, trust.revocations_of(chain) if chain else ())
+    if not (trust.revocation_index and (chain := trust.chain_of(RecordId(held.delta.header.leaf)))):
+        return ""
+    signed = map(trust.recalled, trust.revocations_of(chain))
     records = [x.record for x in signed if x and isinstance(x.record, RevocationRecord)]
     is_now = now_ms == call.now_ms  # an issuer's clock may be ahead
     reasons = [x.reason for x in records if x.reason != ROTATED and (is_now or x.at_ms <= now_ms)]

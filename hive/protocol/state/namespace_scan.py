@@ -18,8 +18,8 @@ def namespaces_under(
 ) -> Iterator[str]:
     """The namespaces at or below any of the prefixes and after a name, sorted and each once."""
     wanted = dict.fromkeys(prefixes)
-    if "" in wanted:
-        return _pages(reader, "", after)
+    if "" in wanted or len(wanted) == 1:
+        return _pages(reader, min(wanted), after)
     tops = (each for each in wanted if not any(up in wanted for up in prefixes_of(each)[1:]))
     return iter(heapq.merge(*(_pages(reader, prefix, after) for prefix in tops)))
 

@@ -199,11 +199,14 @@ def normalised(total: NDArray[np.int64]) -> NDArray[np.int64]:
 
 def _normalised_one(total: NDArray[np.int64]) -> NDArray[np.int8]:
     """`normalised` for one vector, in a third of the time."""
-    if (shift := int(np.abs(total).max()).bit_length() - SUM_BITS_MAX) > 0:
+    largest = int(np.abs(total).max())
+    if (shift := largest.bit_length() - SUM_BITS_MAX) > 0:
         total = total >> shift
     length = max(1, math.isqrt(total.dot(total)))
     scaled = (total * (2 * VECTOR_LENGTH) + length) // (2 * length)
-    return np.minimum(np.maximum(scaled, -COMPONENT_MAX), COMPONENT_MAX).astype(np.int8)
+    if largest * VECTOR_LENGTH > COMPONENT_MAX * length:  # rarely
+        scaled = scaled.clip(-COMPONENT_MAX, COMPONENT_MAX)
+    return scaled.astype(np.int8)
 
 
 def _installed_directory() -> Path:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final, cast
 
 import trio
 from hypercorn.events import Event, RawData, Updated
 from hypercorn.trio.tcp_server import TCPServer
+
+from hive.server.http.direct import DirectServer
 
 SEND_S: Final = 10
 """How long a client may take to accept each `CHUNK_BYTES` of a response."""
@@ -55,10 +57,34 @@ class Connection(trio.abc.HalfCloseableStream):
 
 
 class HttpServer(TCPServer):
-    """Hypercorn's server for one connection, with fewer sends and task switches per request."""
+    """Hypercorn's server for one connection, with fewer sends and task switches per request.
+
+    A `DirectServer` has the connection first, for as long as the requests are plain.
+    """
 
     _head = b""
     _idle_scope: trio.CancelScope | None = None
+
+    async def _read_data(self) -> None:
+        await self.idle_task.stop()  # the timer that `run` starts for the first request
+        protocol, app = self.protocol, cast("Any", self.app).app
+        scope: dict[str, Any]
+        scope = {"client": protocol.client, "server": protocol.server, "state": protocol.state}
+        scope |= {"scheme": "https" if protocol.ssl else "http", "root_path": ""}
+        direct = DirectServer(self.stream, app, self.config, scope)
+        watching = trio.CancelScope()
+        self._task_group.spawn(self._stop_with_the_node, direct, watching)
+        is_handed_over = await direct.serve()
+        watching.cancel()
+        if is_handed_over:
+            self._close_if_idle_until(direct.idle_deadline)
+            await protocol.handle(RawData(direct.unread))
+            await super()._read_data()
+
+    async def _stop_with_the_node(self, direct: DirectServer, scope: trio.CancelScope) -> None:
+        with scope:
+            await self.context.terminated.wait()
+            direct.stop()
 
     async def protocol_send(self, event: Event) -> None:
         """Sends the head of a response of known length together with its body."""
@@ -69,22 +95,23 @@ class HttpServer(TCPServer):
             elif head or event.data:
                 await super().protocol_send(RawData(head + event.data))
         elif isinstance(event, Updated):
-            await self._set_idle(event.idle)
+            if self._idle_scope:
+                self._idle_scope.cancel()
+            if event.idle:
+                self._close_if_idle_until(trio.current_time() + self.config.keep_alive_timeout)
         else:
             await super().protocol_send(event)
 
-    async def _set_idle(self, is_idle: bool) -> None:
-        if self._idle_scope is None:
-            await self.idle_task.stop()  # the timer that `run` starts for the first request
-        else:
-            self._idle_scope.cancel()
+    def _close_if_idle_until(self, deadline: float) -> None:
         self._idle_scope = trio.CancelScope()
-        if is_idle:
-            self._task_group.spawn(self._close_when_idle, self._idle_scope)
+        self._task_group.spawn(self._close_when_idle, self._idle_scope, deadline)
 
-    async def _close_when_idle(self, scope: trio.CancelScope) -> None:
+    async def _close_when_idle(self, scope: trio.CancelScope, deadline: float) -> None:
         with scope:
-            await self._idle_timeout()
+            with trio.move_on_at(deadline):
+                await self.context.terminated.wait()
+            with trio.CancelScope(shield=True):
+                await self._initiate_server_close()
 
 
 def _is_head_before_body(data: bytes) -> bool:

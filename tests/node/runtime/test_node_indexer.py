@@ -7,6 +7,7 @@ import shutil
 import threading
 import unicodedata
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -32,6 +33,7 @@ from hive.node.runtime.indexer import (
     Indexer,
 )
 from hive.protocol.ports import DropBody, PutDelta, PutForget, Row, Truncate
+from hive.search.backend import Query, SearchBackend
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.hnsw import VectorsConfig
 from hive.search.index import Entry, SearchIndex, SearchIndexConfig
@@ -376,3 +378,64 @@ def test_keys_store_and_index_are_private_in_an_existing_public_folder(tmp_path:
         path.name: path.stat().st_mode & 0o077 for path in (home.keys, home.store, home.recall)
     }
     assert modes == dict.fromkeys(modes, 0)
+
+
+def test_only_quick_queries_run_on_the_event_loop(monkeypatch: Any) -> None:
+    store, deltas = MemoryStore(), chain_of(FEW_ROWS + 4)
+    following = Indexer(store, lambda: SearchIndex(None, StaticEmbedder()))
+    query = Query("memory", (deltas[0].header.namespace,), 10)
+
+    async def is_on_loop(asked: Query | None) -> bool:
+        def read(index: SearchBackend) -> threading.Thread:
+            assert index.last_row == store.last_row()
+            index.query(query)
+            return threading.current_thread()
+
+        return await following.read(read, query=asked) is threading.current_thread()
+
+    async def scenario() -> None:
+        monkeypatch.setattr(indexer, "QUICK_US_MAX", 10**9)
+        assert not await is_on_loop(query), "the model has to be loaded"
+        store.apply(put(deltas[:2]))
+        assert await is_on_loop(query)
+        store.apply(put(deltas[2:]))
+        assert not await is_on_loop(query), "many rows have to be indexed"
+        for long in (None, replace(query, count=100), replace(query, text="memory " * 200)):
+            assert not await is_on_loop(long)
+        with monkeypatch.context() as patch:
+            patch.setattr("hive.search.index.QUICK_ROWS_MAX", 1)
+            assert not await is_on_loop(query)
+        monkeypatch.setattr(indexer, "QUICK_US_MAX", -1)
+        monkeypatch.setattr(indexer, "SLOW_PAUSE_S", 10**6)
+        assert await is_on_loop(query)
+        assert not await is_on_loop(query), "the last one was slow"
+
+    trio.run(scenario)
+
+
+def test_a_quick_query_lets_the_event_loop_run_while_a_thread_has_the_index() -> None:
+    entered, may_leave = threading.Event(), threading.Event()
+
+    class Slow(SearchIndex):
+        def purge(self) -> None:
+            entered.set()
+            assert may_leave.wait(60)
+
+        def is_quick(self, query: Query) -> bool:
+            return True
+
+    following = Indexer(MemoryStore(), lambda: Slow(None, StaticEmbedder()))
+
+    async def ask() -> None:
+        assert await following.read(lambda _: may_leave.is_set(), query=Query("x", (), 1))
+
+    async def scenario() -> None:
+        await following.catch_up()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(following.scrub)
+            await trio.to_thread.run_sync(entered.wait)
+            nursery.start_soon(ask)
+            await trio.testing.wait_all_tasks_blocked()
+            may_leave.set()
+
+    trio.run(scenario)
