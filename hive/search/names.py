@@ -18,12 +18,13 @@ SUBJECT_WORDS_MAX: Final = 8
 QUERY_WORDS_MAX: Final = 48
 SCANNED_CHARACTERS_MAX: Final = 8_192
 
+# Atomic groups, because Python 3.11.2 matches too much with a possessive quantifier on a group.
 _CAPITALISED: Final = (
     "[A-Z\u00c0-\u00d6\u00d8-\u00de\u0100-\u017f\u0386-\u03ab\u0400-\u042f](?<!\\w.)"
-    "(?:\\.|\\w*+(?:[-'\u2019](?!s\\b)\\w++)*+)"
+    "(?:\\.|\\w*+(?>(?:[-'\u2019](?!s\\b)\\w++)*))"
 )
 _LINK: Final = " (?:of the|of|the|de|del|la|da|du|van|von|der|for|and|&) "
-_NAME: Final = re.compile(f"{_CAPITALISED}(?:(?:{_LINK}| ){_CAPITALISED}| \\d++\\b)*+")
+_NAME: Final = re.compile(f"{_CAPITALISED}(?>(?:(?:{_LINK}| ){_CAPITALISED}| \\d++\\b)*)")
 _LINKS: Final = re.compile(_LINK)
 _IDENTIFIER: Final = re.compile(r"\b[a-z]++(?:[-_]?\d|_)[\w-]*+")
 _TITLE: Final = re.compile(r"[#\s]*+([^\n:(,]{1,100}+)(?:[(,][^\n:]{0,60}+)?(?:\n|: )")

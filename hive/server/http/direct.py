@@ -19,7 +19,7 @@ from starlette.types import ASGIApp, Message, Scope
 HEAD_BYTES_MAX: Final = 16 * 1_024
 RECEIVE_BYTES: Final = 64 * 1_024
 _START: Final = b"POST /v1/"
-_HEAD: Final = re.compile(rb"POST (/v1/\w++) HTTP/1\.1\r\n((?:[\w-]++: [ -~]*+\r\n)++)\r\n")
+_HEAD: Final = re.compile(rb"POST (/v1/\w++) HTTP/1\.1\r\n((?:[\w-]++: [ -~]*+\r\n)+)\r\n")
 _HEAD_END: Final = re.compile(rb"\n\r?\n")
 _LEFT_TO_HYPERCORN: Final = frozenset({b"transfer-encoding", b"expect", b"upgrade"})
 _CLOSED: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
