@@ -75,11 +75,13 @@ class Skew:
 
     def __init__(self) -> None:
         self.ms = 0
+        self.monotonic_ms = 0
+        """Added to monotonic time alone, to keep it from going back under a running node."""
 
     def read(self) -> Now:
         now = _real_clock()
         return Now(
-            MonotonicUs(now.monotonic_us + self.ms * 1_000 + MONTH_US),
+            MonotonicUs(now.monotonic_us + (self.ms + self.monotonic_ms) * 1_000 + MONTH_US),
             WallUs(now.wall_us + self.ms * 1_000),
         )
 

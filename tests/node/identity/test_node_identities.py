@@ -114,9 +114,10 @@ def test_a_running_node_can_write_after_its_clock_was_ahead_and_is_corrected(
         async with living(Home(tmp_path / "home"), is_online=False) as node:
             core = node.node.peer.core
             for ahead_ms in (int(days * 24) * HOUR_MS, HOUR_MS):
+                skew.monotonic_ms += max(0, skew.ms - ahead_ms) + 60_000
                 skew.ms = ahead_ms
                 await node.node.renewer.renew_what_is_due()
-            await until(lambda: core.freshness.is_fresh(clocks.read()), "it hears its own issuer")
+                await until(lambda: core.freshness.is_fresh(clocks.read()), "it is fresh")
             assert (await node.call("remember", text="it is right again"))["sequence"] == 1
 
     run(main)

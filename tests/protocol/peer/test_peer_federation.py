@@ -176,7 +176,7 @@ def test_a_node_whose_routing_table_timed_out_finds_peers_again(
     is_twin: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if is_twin:
-        monkeypatch.setattr(Directory, "enter_again", lambda self, now: [])
+        monkeypatch.setattr(Directory, "rejoin", lambda self, now: [])
     world = Deaf(found("acme", "bell", "corp"))
     world.is_deaf = False
     nodes = [world.add("acme", f"acme-{number}") for number in range(4)]
