@@ -13,7 +13,7 @@ from hive.protocol.core import Effects
 from hive.protocol.ports import DropBody, PutDelta, PutRecord, PutRun
 from hive.wire.clock import SECOND_US, Now
 from simulations.invariants.guarantees import REVOKED_WITHIN_US
-from simulations.invariants.table_sizes import largest_table
+from simulations.invariants.table_sizes import ENTRY_COUNT_MAX, largest_table
 from simulations.sweeps.mutants import TellsNoRevocations
 from simulations.sweeps.scenario import parse
 from simulations.sweeps.trial import Trial, case_of
@@ -152,7 +152,8 @@ def test_what_the_machine_of_datagrams_remembers_counts_too() -> None:
     assert not trial.run().violations
     changed = next(node for node in trial.world.nodes if node.changed_count)
     assert changed.datagrams is not None
-    assert 0 < largest_table(changed.datagrams.machine)[0] < 100
+    # The largest is the table of token buckets, which has a fixed size.
+    assert 0 < largest_table(changed.datagrams.machine)[0] <= ENTRY_COUNT_MAX
     changed.datagrams.machine._renewals.extend([changed.id] * 5_000)
     trial.promises.conclude()
     assert [(each.promise, each.text) for each in trial.promises.violations] == [
