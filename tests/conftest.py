@@ -44,7 +44,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 LONGEST_FILES = (
-    "test_install.py",
     "test_simulation_twins.py",
     "test_simulation_trees.py",
     "test_simulation_mutants.py",

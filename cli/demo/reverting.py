@@ -17,7 +17,7 @@ from hive.testbed.member import POLL_S, Member
 from .stage import Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/trades"
-HEAL_S: Final = 60.0
+HEAL_S: Final = 120.0
 
 
 def take_snapshot(member: Member) -> Path:

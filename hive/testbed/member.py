@@ -19,7 +19,8 @@ from hive.node.home import Home
 
 START_S: Final = 60.0
 STOP_S: Final = 10.0
-ANSWER_S: Final = 20.0
+ANSWER_S: Final = 90.0
+"""The first read after a revert waits for the search index to be rebuilt."""
 POLL_S: Final = 0.02
 LOG_LINES_SHOWN: Final = 12
 
