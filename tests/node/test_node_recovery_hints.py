@@ -348,8 +348,9 @@ def test_damaged_indexes_and_tokens_can_be_deleted(laptop: Home) -> None:
     shutil.rmtree(re.search(r"delete\s+(\S+)", failure(laptop, "kg", "query", "boiler"))[1])
     assert "cellar" in typed(laptop, "kg", "query", "boiler").stdout
 
-    (tokens,) = laptop.path.glob("tokens*")
-    tokens.write_bytes(b"garbage")
+    for file in laptop.path.glob("tokens.sqlite*"):  # SQLite's side files may remain
+        file.unlink()
+    (tokens := laptop.path / "tokens.sqlite").write_bytes(b"garbage")
     assert f"delete {tokens.name}" in failure(laptop, "token", "list")
     tokens.unlink()
     ask(laptop, "token", "create", "--agent", "me")
