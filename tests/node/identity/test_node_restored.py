@@ -28,8 +28,9 @@ def put_back(home: Home, backup: Path) -> None:
     fresh = home.path / "store.restored"
     with LmdbStore(home.store) as newer:
         restore(backup, fresh, newer=newer)
-    for folder in (home.recall, home.store):
-        shutil.rmtree(folder)
+    if home.recall.exists():  # a node that stops soon after its start has not made an index yet
+        shutil.rmtree(home.recall)
+    shutil.rmtree(home.store)
     fresh.rename(home.store)
 
 
