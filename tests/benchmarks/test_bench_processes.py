@@ -1,8 +1,5 @@
 """The benchmarks of whole processes, at sizes that only show that they work."""
 
-import shutil
-from pathlib import Path
-
 import pytest
 
 from hive.errors import ConfigError, StateError
@@ -31,10 +28,30 @@ def test_a_folder_without_hypercore_is_refused(tmp_path):
         replication.measure(hypercore=tmp_path)
 
 
+def script(path, text):
+    path.write_text(text)
+    path.chmod(0o700)
+    return path
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("#!/bin/sh\necho hello\n", "is not a hive program"),
+        ("#!/bin/sh\necho No module named hive >&2; exit 1\n", "1: No module named hive"),
+        ("#!/moved/venv/bin/python\n", "or its interpreter"),
+    ],
+)
+def test_a_wrong_baseline_is_refused_before_a_node_starts(tmp_path, monkeypatch, text, message):
+    monkeypatch.setattr(replication, "HivePair", lambda *_: pytest.fail("a node was started"))
+    with pytest.raises(ConfigError, match=message):
+        compare.measure(baseline=script(tmp_path / "old", text))
+
+
 @pytest.mark.slow
-def test_a_baseline_that_recalls_nothing_gets_no_figure():
-    with pytest.raises(StateError, match="true did not recall"):
-        startup.measure(1, baseline=Path(shutil.which("true")))
+def test_a_baseline_that_recalls_nothing_gets_no_figure(tmp_path):
+    with pytest.raises(StateError, match="old did not recall"):
+        startup.measure(1, baseline=script(tmp_path / "old", "#!/bin/sh\necho recall\n"))
 
 
 @pytest.mark.slow
