@@ -94,9 +94,8 @@ def http_options(
 
 def _bearer(token: object) -> str:
     if not (isinstance(token, str) and _TOKEN.fullmatch(token.strip())):
-        raise Unauthenticated(
-            "a URL needs a valid token", hint="pass token=, from `hive token create --agent NAME`"
-        )
+        hint = "pass token= (for `hive mcp`, set HIVE_TOKEN), from `hive token create --agent NAME`"
+        raise Unauthenticated("a URL needs a valid token", hint=hint)
     return f"Bearer {token.strip()}"
 
 

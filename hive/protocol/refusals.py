@@ -268,9 +268,9 @@ REVOKED = _reason(
     Fault.NOBODY,
     "A record in the author's or writer's chain was revoked or sealed before this delta.",
     "If this node also holds the issuer key, start a new generation with `hive keys rotate`. "
-    "Otherwise, or if the identity was `retired`, ask for an invite under another name. If the "
-    "key was rotated on another machine, recover the new key with `hive keys recover`. Repeat any "
-    "forgets issued since the revocation.",
+    "Without the issuer key, or if the identity was `retired`, ask for an invite under another "
+    "name. If the key was rotated on another machine, recover the new key with "
+    "`hive keys recover`. Repeat any forgets issued since the revocation.",
 )
 WITHDRAWN = _reason(
     "withdrawn",

@@ -119,7 +119,7 @@ class Guard:
     def _admitted(self, account: str) -> Iterator[None]:
         if self._running[account] >= CONCURRENT_COUNT_MAX:
             message = f"more than {CONCURRENT_COUNT_MAX} requests at once"
-            hint = "close unused streams, then retry"
+            hint = "retry in a second, with fewer calls at once; open streams count too"
             raise Rejected(429, ResourceError(message, hint=hint), is_shed=True)
         if not self._buckets.take(account, int(trio.current_time() * 10**6)):
             hint = "retry in a second; the operator can raise http_requests_per_s"

@@ -226,6 +226,7 @@ def test_hints_name_tools_and_no_commands(host):
     for hint in (for_model(each, table, {}) for each in remedies if each):
         assert hint
         assert "`hive " not in hint
+        assert not hint.lower().startswith("otherwise")  # refers to a clause that was dropped
         assert set(re.findall(r"memory_\w+", hint)) <= set(table)
 
 
