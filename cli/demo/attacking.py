@@ -27,13 +27,13 @@ from hive.testbed.member import Member
 from hive.wire.ids import FederationId, Inception, PeerId, RecordId
 
 from .intruder import Intruder, Puppet, after, intruding, puppet, until
-from .stage import Stage, require
+from .stage import PATIENCE_S, Stage, require
 
 VICTIM: Final = "acme-1"
 HOST: Final = "corp"
 SHORT_LIFE_MS: Final = 2_500
 LONG_LIFE_MS: Final = 3_600_000
-VERDICT_S: Final = 8.0
+VERDICT_S: Final = PATIENCE_S
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,11 +8,11 @@ from hive.errors import NotPermitted
 from hive.testbed.federation import COMMONS, Federation
 from hive.testbed.member import DemoFailed, Member
 
-from .stage import Stage, require
+from .stage import PATIENCE_S, Stage, require
 
 SECRET: Final = "The board will bid 41 million for the ferry line."
 NOTICE: Final = "The board meets on Thursday."
-SPREAD_S: Final = 20.0
+SPREAD_S: Final = PATIENCE_S
 
 
 def play(stage: Stage, federation: Federation) -> None:

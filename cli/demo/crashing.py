@@ -8,18 +8,18 @@ from typing import Final
 
 from hive.errors import HiveError
 from hive.testbed.federation import COMMONS, Federation
-from hive.testbed.member import Member
+from hive.testbed.member import POLL_S, Member
 
 from . import graph, reverting
 from .joining import live_count
-from .stage import Stage, require
+from .stage import PATIENCE_S, Stage, require
 
 VICTIM: Final = "bell-1"
 WRITER_COUNT: Final = 4
 HAMMER_S: Final = 1.5
 MISSED_COUNT: Final = 256
-NOTICE_S: Final = 40.0
-CATCH_UP_S: Final = 40.0
+NOTICE_S: Final = PATIENCE_S
+CATCH_UP_S: Final = PATIENCE_S
 
 
 class Hammer(threading.Thread):
@@ -95,10 +95,12 @@ def _kill_in_mid_write(stage: Stage, victim: Member) -> list[str]:
         hammer.start()
     with stage.busy("running four concurrent writers"):
         time.sleep(HAMMER_S)
+        while any(each.is_alive() and not each.acknowledged for each in hammers):
+            time.sleep(POLL_S)  # a writer ends if its call times out
     in_flight = sum(hammer.is_in_flight and hammer.is_alive() for hammer in hammers)
     victim.kill()
     for hammer in hammers:
-        hammer.join(10)
+        hammer.join(PATIENCE_S)
     acknowledged = [delta for hammer in hammers for delta in hammer.acknowledged]
     require(len(acknowledged) > 0, "nothing was acknowledged before the kill")
     require(in_flight > 0, "no write was in flight when the node was killed")

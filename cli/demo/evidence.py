@@ -7,12 +7,12 @@ from typing import Any, Final
 from hive.testbed.federation import COMMONS, Federation
 from hive.testbed.member import Member
 
-from .stage import Stage, require
+from .stage import PATIENCE_S, Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/findings"
 FINDING: Final = "Valve nine holds at 12 bar."
 DECISION: Final = "Run the night shift at full pressure."
-SPREAD_S: Final = 20.0
+SPREAD_S: Final = PATIENCE_S
 
 
 def play(stage: Stage, federation: Federation) -> None:

@@ -11,9 +11,9 @@ from hive.testbed.federation import Federation
 from hive.testbed.member import Member
 
 from .corpus import Memory
-from .stage import Stage, require
+from .stage import PATIENCE_S, Stage, require
 
-FORGET_S: Final = 20.0
+FORGET_S: Final = PATIENCE_S
 
 
 def play(stage: Stage, federation: Federation, memory: Memory) -> None:

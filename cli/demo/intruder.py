@@ -36,7 +36,9 @@ from hive.wire import merkle
 from hive.wire.clock import Hlc
 from hive.wire.ids import FederationId, Inception, PeerId, RecordId
 
-CONNECT_S: Final = 20.0
+from .stage import PATIENCE_S
+
+CONNECT_S: Final = PATIENCE_S
 POLL_S: Final = 0.02
 
 

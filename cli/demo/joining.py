@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import time
+from typing import Final
 
 from hive.testbed.federation import COMMONS, Federation
 from hive.testbed.member import Member
 
-from .stage import Stage, require
+from .stage import PATIENCE_S, Stage, require
 
-JOIN_S = 30.0
+JOIN_S: Final = PATIENCE_S
 
 
 def play(stage: Stage, federation: Federation) -> None:

@@ -8,13 +8,13 @@ from hive.errors import Refused
 from hive.testbed.federation import COMMONS, Federation, enable_governance
 from hive.testbed.member import DemoFailed
 
-from .stage import Stage, require
+from .stage import PATIENCE_S, Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/eu"
 POLICY: Final = f'namespace = "{NAMESPACE}/*"\nregions = ["eu-*"]\n'
 INTRUDER: Final = "corp-rogue"
 """Enrolled in the attack step, and offline since."""
-WAIT_S: Final = 60.0
+WAIT_S: Final = PATIENCE_S
 
 
 def play(stage: Stage, federation: Federation) -> None:

@@ -14,10 +14,10 @@ from hive.store.lmdb.store import DATA_FILE
 from hive.testbed.federation import COMMONS, Federation
 from hive.testbed.member import POLL_S, Member
 
-from .stage import Stage, require
+from .stage import PATIENCE_S, Stage, require
 
 NAMESPACE: Final = f"{COMMONS}/trades"
-HEAL_S: Final = 120.0
+HEAL_S: Final = PATIENCE_S
 
 
 def take_snapshot(member: Member) -> Path:

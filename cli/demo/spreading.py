@@ -18,12 +18,12 @@ from hive.testbed.federation import COMMONS, Federation
 from hive.testbed.member import Member
 
 from .corpus import Memory, Text
-from .stage import Stage, percentile, require
+from .stage import PATIENCE_S, Stage, percentile, require
 
 BATCH_COUNT: Final = 64
 SAMPLE_COUNT: Final = 240
 PAUSE_S: Final = 0.015
-SETTLE_S: Final = 60.0
+SETTLE_S: Final = PATIENCE_S
 MEDIAN_MS_MOST: Final = 50.0
 TAIL_MS_MOST: Final = 200.0
 VERIFY_RATE: Final = 17_500.0

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from time import perf_counter
+from typing import Final
 
 from rich.console import Console
 from rich.markup import escape
@@ -15,6 +16,9 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from hive.testbed.member import DemoFailed
 
 from ..output import plain
+
+PATIENCE_S: Final = 180.0
+"""The limit of every wait. Only a failure reaches it, also on a busy machine."""
 
 
 @dataclass(frozen=True, slots=True)
