@@ -7,6 +7,7 @@ a guard port that this process keeps bound, which stops other callers from picki
 
 from __future__ import annotations
 
+import atexit
 import os
 import socket
 from collections import deque
@@ -29,9 +30,14 @@ _offsets: Final = counting(os.getpid() * RESERVED_MAX)
 def free_addresses(count: int) -> list[str]:
     """Reserves loopback ports that are free for both UDP and TCP."""
     ports = [_reserve() for _ in range(count)]
-    while len(_guards) > max(RESERVED_MAX, count):
-        _guards.popleft().close()
+    _release(max(RESERVED_MAX, count))
     return [f"{HOST}:{port}" for port in ports]
+
+
+@atexit.register
+def _release(kept_count: int = 0) -> None:
+    while len(_guards) > kept_count:
+        _guards.popleft().close()
 
 
 def _reserve() -> int:
