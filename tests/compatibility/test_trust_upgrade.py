@@ -1,6 +1,7 @@
 """Upgrades a federation in which the release leaked private data and obeyed a foreign forget."""
 
 import pytest
+from node_world import bytes_under
 
 from hive import HiveError, connect
 from hive.testbed.loopback import free_addresses
@@ -22,10 +23,6 @@ def state(world, node, id):
 
 def findings(world, node):
     return {each["code"]: each["detail"] for each in call(world, node, "doctor")["findings"]}
-
-
-def files_of(home):
-    return b"".join(path.read_bytes() for path in home.rglob("*") if path.is_file())
 
 
 @pytest.mark.slow
@@ -69,11 +66,11 @@ def test_upgrade_keeps_erasures_and_foreign_data_until_it_is_purged(release, rel
     assert "hive down" in bell.type("purge", "--yes").stderr
     world.stop("bell")
     assert "--yes" in bell.type("purge").stderr
-    assert b"41 million" in files_of(bell.home)
+    assert b"41 million" in bytes_under(bell.home)
     assert bell.ask("purge", "--yes")["namespaces"] == {"acme/board": 3}
     world.start("bell")
     assert "foreign_data" not in findings(world, "bell")
     assert state(world, "bell", shared) == "live"
-    left = files_of(bell.home)
+    left = bytes_under(bell.home)
     for trace in (b"million", b"acme/board", bytes.fromhex(leaked), bytes.fromhex(dropped)):
         assert trace not in left

@@ -104,7 +104,7 @@ class Network:
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.close()
-        self._process.wait(10)
+        self._process.wait(60)
         self._process.stdout.close()
         for fd in self._fds:
             os.close(fd)

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 from network_federation import federation, places
+from node_world import bytes_under
 
 from hive.errors import NotFound, QuorumNotMet, Refused
 from tests.cli.shell import done
@@ -68,8 +69,7 @@ def test_eu_data_leaves_the_us_and_does_not_return(hosts):
     eventually(lambda: hosts.holds(us, free) and not hosts.holds(us, old))
     assert sorted(recalled(eu, "acme/eu")) == sorted([old, new])
     assert us.call("status")["policy"]["handover"] == []
-    files = [path for path in us.home.path.rglob("*") if path.is_file()]
-    assert not any(bytes.fromhex(new) in path.read_bytes() for path in files)
+    assert bytes.fromhex(new) not in bytes_under(us.home.path)
 
 
 def test_healthcare_needs_the_assertion_in_every_region(hosts):

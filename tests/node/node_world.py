@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -68,6 +69,17 @@ async def until(check: Callable[[], T], what: str, within_s: float = PATIENCE_S)
         with trio.move_on_after(0.02):
             await trio.Event().wait()
     return found
+
+
+def bytes_under(folder: Path | str) -> bytes:
+    """The content of all files in a folder, in which a running node may be replacing some."""
+    contents = []
+    for parent, _, names in os.walk(folder):
+        for path in filter(Path.is_file, (Path(parent, name) for name in names)):
+            with suppress(FileNotFoundError):
+                contents.append(path.read_bytes())
+    assert contents, f"{folder} has no files"
+    return b"".join(contents)
 
 
 class Skew:

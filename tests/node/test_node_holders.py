@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from node_processes import processes
-from node_world import address, eventually, federation, found, run, until
+from node_world import address, bytes_under, eventually, federation, found, run, until
 
 from hive.memory.authoring import Draft
 from hive.memory.bodies import ForgetBody
@@ -35,10 +35,6 @@ def nodes(launcher, tmp_path_factory):
         yield shells
 
 
-def files_of(node):
-    return b"".join(path.read_bytes() for path in node.home.rglob("*") if path.is_file())
-
-
 def arrives(id, *nodes):
     eventually(lambda: not any(each.type("show", id).exit_code for each in nodes), "it arrives")
 
@@ -51,7 +47,7 @@ def test_private_data_reaches_no_file_of_another_organisation(nodes):
     )["id"]
     arrives(secret, twin)
     arrives(public, twin, bell)
-    at_twin, at_bell = files_of(twin), files_of(bell)
+    at_twin, at_bell = bytes_under(twin.home), bytes_under(bell.home)
     assert b"we made an offer" in at_bell
     for trace in (b"41 million", b"acme/board", bytes.fromhex(secret)[:16]):
         assert trace in at_twin
@@ -70,7 +66,7 @@ def test_forgetting_or_updating_another_organisations_memory_exits_3(nodes):
     assert bell.type("update", id, "the ferry has sunk").exit_code == 3
     for node in nodes:
         assert node.ask("show", id)["state"] == "live"
-        assert b"has sunk" not in files_of(node)
+        assert b"has sunk" not in bytes_under(node.home)
 
 
 @pytest.mark.parametrize("reason", [UNICODE_15, "de\u0301ja\u0300 vu"])

@@ -89,7 +89,7 @@ def test_a_node_that_would_join_a_full_cell_is_placed_in_another_of_its_cluster(
             place = (await joined(realm, one, "acme-3")).place
             assert place.cell.startswith("cell-1/further-")
             for number in range(CROWD + 2 - NEWCOMERS_MAX + 1):
-                await one.call("revoke", name=f"crowd-{number}")
+                await one.call("revoke", name=f"crowd-{number}", wait_s=1)
             assert (await joined(realm, one, "acme-4")).place.cell == "cell-1", "the revoked left"
             with pytest.raises(NotPermitted, match="is not a valid zone"):
                 await impolite(realm, one)

@@ -1,7 +1,7 @@
 """Recall on whole nodes: flooding, updates and erasure."""
 
 import trio
-from node_world import living
+from node_world import bytes_under, living
 
 from hive import connect, initialise
 from hive.node.home import Home
@@ -50,7 +50,7 @@ def test_purge_removes_terms_and_vectors_from_every_index_file(tmp_path):
     (home.recall / "words" / "of-an-older-release.term").write_bytes(traces[0])
 
     def on_disk():
-        content = b"".join(path.read_bytes() for path in home.recall.rglob("*") if path.is_file())
+        content = bytes_under(home.recall)
         return [trace in content for trace in traces]
 
     async def main():

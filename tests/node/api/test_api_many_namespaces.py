@@ -1,5 +1,7 @@
 """A call reads only the namespaces that it touches, and its answer does not change for that."""
 
+from contextvars import ContextVar
+
 from node_world import living, run
 
 from hive.api.graph.evidence import FEW_NAMESPACES
@@ -29,9 +31,12 @@ def test_a_recall_in_one_namespace_finds_evidence_in_others_without_listing_all(
             await one.call("recall", text="ferry", prefix="home/users/u1")
 
             listed, namespaces = [], one.node.store.namespaces
+            is_own_call = ContextVar("is_own_call", default=False)
+            is_own_call.set(True)  # the node's background tasks list namespaces too
 
             def counted(*arguments):
-                listed.extend(found := namespaces(*arguments))
+                found = namespaces(*arguments)
+                listed.extend(found if is_own_call.get() else ())
                 return found
 
             one.node.store.namespaces = counted

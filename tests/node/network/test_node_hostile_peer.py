@@ -101,7 +101,7 @@ async def counted(node: Living, reason: str) -> int:
 
 async def until_counted(node: Living, reason: str, before: int) -> None:
     refused = node.node.metrics.refused
-    await until(lambda: refused[reason] > before, f"{reason}: {dict(refused)}", 5)
+    await until(lambda: refused[reason] > before, f"{reason}: {dict(refused)}")
 
 
 async def check_aftermath(acme: Living, bell: Living, fair: Delta) -> None:

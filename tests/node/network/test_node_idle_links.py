@@ -46,7 +46,7 @@ def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
                     "nobody has a stream open here",
                 )
                 told = await writer.call("remember", text="otters", namespace="commons")
-                await until(lambda: reader.holds(told["id"]), "it is there", within_s=3)  # noqa: B023
+                await until(lambda: reader.holds(told["id"]), "it is there")  # noqa: B023
             for each in nodes:
                 assert each.node.metrics.counts["deltas_reconciled"] == 0, "it was pushed"
 

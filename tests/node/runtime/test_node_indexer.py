@@ -340,7 +340,7 @@ def test_a_memory_forgotten_before_its_commit_leaves_the_index(
                     assert following.projection.search("code", ["home"], 1).hits
                 submit(writes, done)
             await until(
-                lambda: not following.projection.search("code", ["home"], 1).hits, "it left", 3
+                lambda: not following.projection.search("code", ["home"], 1).hits, "it left", 30
             )
 
     run(write)

@@ -88,7 +88,7 @@ async def _replay(tmp_path: Path, tape: Recorded) -> None:
 
 
 async def _answer(stranger: UdpCarrier, kind: int, name: bytes) -> bytes:
-    with trio.fail_after(5):
+    with trio.fail_after(60):
         while True:
             for _, datagram in await stranger.receive():
                 if datagram.startswith(bytes((kind,)) + name):

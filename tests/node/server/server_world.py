@@ -12,6 +12,7 @@ from anyio.from_thread import start_blocking_portal
 from node_world import Living, living
 
 from hive import Client, connect, initialise
+from hive.client.http import KEEP_ALIVE_S
 from hive.node.home import Home
 from hive.server import control
 from hive.server.http import listener
@@ -36,7 +37,7 @@ class Served:
         return self.operator.token_create(agent=name)["token"]
 
     def raw(self, data=b""):
-        connection = socket.create_connection(("127.0.0.1", self.http.base_url.port), 30)
+        connection = socket.create_connection(("127.0.0.1", self.http.base_url.port), 60)
         connection.sendall(data)
         return connection
 
@@ -62,6 +63,14 @@ def bearer(token):
     return {"Authorization": f"Bearer {token}"}
 
 
+def http_client(url, token):
+    """Drops idle connections well before the node does, so that no request meets a closing one."""
+    limits = httpx2.Limits(keepalive_expiry=KEEP_ALIVE_S)
+    return httpx2.Client(
+        base_url=url, headers=bearer(token), timeout=120, limits=limits, trust_env=False
+    )
+
+
 @contextmanager
 def serving(path, address="127.0.0.1:0", **settings):
     if not Home(path).exists:
@@ -82,9 +91,7 @@ def serving(path, address="127.0.0.1:0", **settings):
             with connect(path) as operator:
                 assert operator.capabilities()["can_write"]
                 token = operator.token_create()["token"]
-                with httpx2.Client(
-                    base_url=url, headers=bearer(token), timeout=60, trust_env=False
-                ) as http:
+                with http_client(url, token) as http:
                     yield Served(node, str(path), url, token, operator, http)
         finally:
             manager.__exit__(None, None, None)

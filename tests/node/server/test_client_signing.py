@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 import trio
+from node_world import bytes_under
 
 from hive import (
     AsyncClient,
@@ -97,11 +98,11 @@ def with_header(**changes):
 def test_the_client_signs_every_kind_of_write_and_the_home_has_no_secret(served, agent):
     rows = served.rows
     with connect(served.url, token=agent.token, key=agent.key) as client:
-        first = client.remember("cafe\u0301", tags=["t"], metadata={"a": 1}, ttl_s=60)
+        first = client.remember("cafe\u0301", tags=["t"], metadata={"a": 1}, ttl_s=600)
         second = client.update(first["id"][:12], title="new")
         client.update(first["id"], text="newest", valid_from_ms="now")
         client.remember("v1", key="k", scope_id="ann@example.org")
-        assert client.remember("v2", key="k", scope_id="ann@example.org", ttl_s=60)["supersedes"]
+        assert client.remember("v2", key="k", scope_id="ann@example.org", ttl_s=600)["supersedes"]
         items = [{"text": f"item {n}", "parents": [first["id"]]} for n in range(70)]
         ids = client.remember_many(items[:3])
         assert client.remember_many(items, once=True)[:3] == ids
@@ -121,8 +122,7 @@ def test_the_client_signs_every_kind_of_write_and_the_home_has_no_secret(served,
     assert served.rows == rows + 86
     assert b"item 69" not in agent.key.read_bytes()
     with AgentKey(agent.key) as key:
-        files = [path for path in Path(served.home).rglob("*") if path.is_file()]
-        assert not any(key.signer.seed in path.read_bytes() for path in files)
+        assert key.signer.seed not in bytes_under(served.home)
         assert served.living.node.signers.find(key.signer.public.digest) is None
 
 

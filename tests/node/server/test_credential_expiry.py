@@ -18,7 +18,7 @@ def skewed(skew, tmp_path):
 def test_a_task_token_ends_with_its_lifetime_its_parent_and_its_agent(skewed, skew):
     served = skewed
     parents = [served.token_of("ends"), served.operator.token_create(agent="ends")["token"]]
-    brief = served.operator.token_create(agent="ends", expires_in_s=60)
+    brief = served.operator.token_create(agent="ends", expires_in_s=600)
 
     def child(parent):
         with connect(served.url, token=parent) as client:

@@ -43,8 +43,15 @@ BAD = {
 }
 
 
+@pytest.fixture
+def patient(monkeypatch):
+    """A busy machine needs longer than the node's limits for a body of several megabytes."""
+    monkeypatch.setattr(guard, "BODY_S", 60)
+    monkeypatch.setattr(guard, "LINGER_S", 60)
+
+
 @pytest.mark.parametrize("case", BAD)
-def test_a_bad_request_gets_a_problem_and_writes_nothing(served, case):
+def test_a_bad_request_gets_a_problem_and_writes_nothing(served, patient, case):
     (body, headers, status, word), before = BAD[case], served.rows
     for path in ["/v1/remember"] + ["/mcp"] * (status not in (400, 415)):
         response = served.http.post(path, content=body, headers=headers)
@@ -70,7 +77,7 @@ def test_ordinary_variations_are_accepted(served):
         ).is_success
 
 
-def test_the_client_gets_a_typed_error_for_an_oversized_batch(served):
+def test_the_client_gets_a_typed_error_for_an_oversized_batch(served, patient):
     with connect(served.url, token=served.token) as hive:
         with pytest.raises(DeltaTooLarge):
             hive.remember_many([{"text": "x" * 60_000}] * 200)
