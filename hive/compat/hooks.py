@@ -32,6 +32,11 @@ def store_failed(self: Component, token: Token, now: Now) -> Effects:
     return list(owner.store_failed(self, token, Refusal(refusals.STORE_FAILED), now))
 
 
+def authoring_stored(self: Authoring, flight: Token, now: Now | None = None) -> Effects:
+    """Release 13ec74d passed no time."""
+    return Authoring.stored(self, flight, now or self.core.now or NO_TIME)
+
+
 def authoring_store_failed(self: Authoring, flight: Token, refusal: Refusal) -> Effects:
     return Authoring.store_failed(self, flight, refusal, self.core.now or NO_TIME)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 from hive.compat import constructors, metering
 from hive.compat.constructors import nothing
@@ -23,7 +23,7 @@ from hive.wire.ids import PeerId
 
 
 class _Standalone(Neighbours):
-    """Without a `Peer`, it passes ticks and datagrams on to membership and discovery."""
+    """Passes ticks and datagrams on to membership and discovery, in place of `Peer.handle`."""
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -42,6 +42,15 @@ class _Standalone(Neighbours):
             handle = super().datagram if kind in self.datagrams else self._directories.datagram
             effects = tolls.charge_replies(event.sender, handle(event, now), now)
         return tolls.take_deposits(event.sender, effects, now, is_spared=False)
+
+
+@property  # type: ignore[misc]
+def of_peer(self: Any) -> Neighbours:
+    """A peer's `Neighbours` with its released duties. It shares the component's state."""
+    if "_released_neighbours" not in vars(self):
+        self._released_neighbours = _Standalone.__new__(_Standalone)
+        self._released_neighbours.__dict__ = vars(self._neighbours)
+    return cast("Neighbours", self._released_neighbours)
 
 
 def init(

@@ -99,7 +99,7 @@ class Assembly:
         self.components: list[Component] = [
             self.membership,
             self.directories,
-            self.neighbours,
+            self._neighbours,
             self.replication,
             self.record_sync,
             self.freshness_gossip,
@@ -214,7 +214,7 @@ class Assembly:
             core, config, handshakes, self.directories, ports.members, seed
         )
         self.hierarchy = self.membership.hierarchy
-        self.neighbours = Neighbours(
+        self._neighbours = Neighbours(
             config.introduction,
             handshakes,
             self.record_sync,
@@ -222,6 +222,7 @@ class Assembly:
             self.directories,
             seed,
         )
+        self.bootstrap = self._neighbours.bootstrap
         self.replication: Replication = Replication(
             core,
             config,

@@ -2,14 +2,18 @@
 
 from contextlib import closing
 from dataclasses import fields
+from importlib import import_module
 from types import SimpleNamespace
 
 import numpy as np
 import pytest
+import trio
 from node_world import living, run
 
 from hive.memory.filters import NO_FILTER
-from hive.node.home import Home, initialise
+from hive.node.home import AGENT_PREFIX, NODE, Home, initialise
+from hive.node.identity import restore, rotation
+from hive.node.issuer.cosigning import end_of
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol import refusals
@@ -33,8 +37,9 @@ from hive.protocol.reach.routing import Routing
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
 from hive.protocol.state.holders import Holders
-from hive.search.analysis import QueryTerms
+from hive.search.analysis import QueryTerms, analyse_query
 from hive.search.scoring import WordScores
+from hive.store.memory_store import MemoryStore
 from hive.trust.capability import covers_namespace
 from tests.protocol.ingress.ingress_gate import EU, SENDER, Gate
 from tests.protocol.peer.peer_federation import found
@@ -195,6 +200,103 @@ def test_parts_of_a_peer_take_their_released_arguments():
     assert [each for x in peer.extensions.values() for each in x.store_failed(token, now)] == []
 
 
+@pytest.mark.parametrize("has_time", [True, False])
+def test_authoring_stored_takes_its_released_arguments(has_time):
+    world, node, agent = alone()
+    authorship, stored = node.peer.authorship, []
+    authorship.stored = lambda token, now: stored.append(token) or []  # holds the news back
+    world.remember(node, agent, "otters")
+    world.run(1)
+    del authorship.stored
+    assert authorship.in_flight()
+    for token in stored:
+        authorship.stored(flight=token, **({"now": world.now(node)} if has_time else {}))
+    assert not authorship.in_flight()
+
+
+def test_the_neighbours_of_a_peer_still_drive_membership_and_discovery():
+    world, node, _ = alone()
+    peer, neighbours = node.peer, node.peer.neighbours
+    neighbours.datagram(ev.DatagramOpened(STRANGER, ev.DISCOVERY, b"junk"), world.now(node))
+    assert peer.discovery.counts.malformed == 1
+    world.now_us = due = peer.hierarchy.deadline
+    assert neighbours.deadline <= due
+    neighbours.ticked(world.now(node))
+    assert peer.hierarchy.deadline != due
+
+
+def own_node(node, made):
+    """Fills `made` with only the members that the released protocols had."""
+    shared = "peer store desk driver signers sessions upkeep log kin_addresses admit admits"
+    for name in f"{shared} home keyring stop is_reborn".split():
+        setattr(made, name, getattr(node, name))
+    return made
+
+
+class OwnCopy(restore.Copy):
+    pass
+
+
+@pytest.mark.parametrize("cls", [SimpleNamespace, OwnCopy])
+def test_a_programs_own_node_rotates_a_key_and_takes_a_new_identity(cls, tmp_path, monkeypatch):
+    initialise(tmp_path / "home")
+    monkeypatch.setattr(restore, "RETRY_S", 0)
+
+    async def unsealed(node, collected):
+        return ()
+
+    async def main():
+        async with living(Home(tmp_path / "home"), is_online=False) as one:
+            own, trust = own_node(one.node, cls()), one.node.trust
+            (name,) = own.upkeep.agents()
+            assert rotation.member(own, AGENT_PREFIX + name).record.name == name
+            with monkeypatch.context() as patch:
+                patch.setattr("hive.api.admin.identities.end_former_generations", unsealed)
+                await one.call("rotate", name="node")
+            rotated = rotation.member(own, NODE).record
+            assert end_of(trust, rotated) is None
+            assert await rotation.end_former_generations(own) == ()
+            assert end_of(trust, rotated) is not None
+            await one.call("remember", text="the agent can still write")
+
+            own.stop, key = trio.Event(), own.keyring.signer(NODE).public
+            await restore.await_rebirth(own)
+            assert (own.is_reborn, own.stop.is_set()) == (True, True)
+            assert own.keyring.signer(NODE).public != key
+
+    run(main)
+
+
+def test_rotation_finds_an_agent_through_a_programs_own_upkeep():
+    own = SimpleNamespace(upkeep=SimpleNamespace(agents=lambda: {"ann": "her record"}))
+    assert rotation.member(own, AGENT_PREFIX + "ann") == "her record"
+
+
+def test_the_simulators_checks_take_the_arguments_of_the_first_release():
+    convergence = import_module("hive.simulations.convergence").Convergence
+    residency = import_module("hive.simulations.residency").Residency({"commons/eu": ("eu",)})
+    names = ["commons/eu/a", "commons", "commons/eu"]
+    assert residency.groups(names) == [(None, ["commons"]), (("eu",), names[::2])]
+
+    world, node, agent = alone()
+    world.remember(node, agent, "otters", namespace="acme/notes")
+    world.run(1)
+
+    def agreement(org):
+        """Compares the writer's store with an empty one of `org`."""
+        nodes = [
+            SimpleNamespace(number=n, store=store, identity=SimpleNamespace(**who, region="eu"))
+            for n, store, who in (
+                (0, node.store, {"name": "one", "org": "acme"}),
+                (1, MemoryStore(), {"name": "two", "org": org}),
+            )
+        ]
+        both = SimpleNamespace(nodes=nodes, federation=world.federation)
+        return [each.holds for each in convergence(both, nodes, None, residency).replicas()]
+
+    assert (agreement("acme"), agreement("bell")) == ([False], [])
+
+
 def test_metering_charges_through_its_released_methods():
     world, node, _ = alone()
     tolls, now, too_large = node.peer.tolls, world.now(node), 2**40
@@ -220,7 +322,7 @@ def test_word_scores_take_their_released_fields():
 
 
 @pytest.mark.slow
-def test_a_shortlist_loads_the_rows_that_it_is_given(postgres_url):
+def test_a_shortlist_selects_and_loads_rows(postgres_url):
     from hive.search.postgres.conditions import visible
     from hive.search.postgres.index import PostgresIndex
     from hive.search.postgres.shortlist import Shortlist
@@ -238,3 +340,9 @@ def test_a_shortlist_loads_the_rows_that_it_is_given(postgres_url):
             assert (pairs := shortlist.neighbours([3])) == {(2, 3), (3, 4)}
             assert shortlist.load([3], pairs, EMBEDDER.dimensions).count == 3
             assert shortlist.load([], None, EMBEDDER.dimensions).count == 0
+
+            terms = analyse_query("line 3", 8).terms
+            rows, statistics = shortlist.best(terms, None, 2, scans=False)
+            assert (rows, statistics.count, sorted(statistics.frequencies)) == ([3], 5, [1, 5])
+            rows, _ = shortlist.best(terms, EMBEDDER.embed(["line 5"])[0], 1, scans=True)
+            assert rows == [3, 5]

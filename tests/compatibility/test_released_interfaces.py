@@ -19,15 +19,6 @@ from tests.compatibility.release import (
 
 # Maps whose keys depend on what the network happened to do before the command ran.
 DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram_drops.")
-# Each is explained in docs/upgrading.md.
-NOT_RESTORED = {
-    "Authoring.stored",
-    "Convergence.__init__",
-    "Copy.is_reborn",
-    "Residency.groups",
-    "Shortlist.best",
-    *(f"{x}.{name}" for x in ("Copy", "Rotating") for name in ("desk", "kin_addresses", "upkeep")),
-}
 
 
 def test_commands_accept_the_released_flags_and_require_no_new_ones(commit):
@@ -81,7 +72,7 @@ def test_public_names_members_and_parameters_still_work():
             names[module] = sorted({*names.get(module, ()), *members})
     given = json.dumps([names, [recorded(commit, "members") for commit in RELEASES]])
     missing = json.loads(CURRENT.python(surface.__file__, "missing", stdin=given))
-    assert set(missing) == NOT_RESTORED, "add rows to the tables in hive/compat"
+    assert missing == [], "add rows to the tables in hive/compat"
 
 
 @pytest.mark.parametrize(

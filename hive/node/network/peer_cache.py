@@ -179,7 +179,7 @@ class OrgPeers:
     def remembered(self, own: tuple[str, int] | None) -> list[Write]:
         """Saves the contacts' addresses, and returns the write that stores this organisation's."""
         met = (each.endpoint for each in self._contacts())
-        former = self._peer.neighbours.bootstrap.former
+        former = self._peer.bootstrap.former
         self._peer_cache.remember((at.host, at.port) for at in (*met, *former))
         found = list(dict.fromkeys((*self._known(), *self._confirmed(own))))
         return [PutMeta(KIN_META, "\n".join(found[:ADDRESS_COUNT_MAX]).encode())]

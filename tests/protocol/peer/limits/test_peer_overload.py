@@ -91,7 +91,7 @@ def test_greetings_to_unresponsive_seeds_back_off() -> None:
     """The seeds may be overloaded, and each greeting costs them a handshake."""
     node = World(found("acme")).add("acme", "acme-1")
     seed = ev.Endpoint("198.51.100.7", 9)
-    greetings = node.peer.neighbours.bootstrap
+    greetings = node.peer.bootstrap
     second = 1_000_000
     greetings.begin([seed], Now(MonotonicUs(0), WallUs(0)))
     greeted_at = []

@@ -1,0 +1,60 @@
+"""Lets key rotation run on a program's own implementation of the released `Rotating` or `Copy`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any, Final
+
+from hive.node.identity.agents import Agents
+from hive.node.issuer.head_collector import HeadCollector
+
+_RELEASED_NAMES: Final = {
+    "issuer_service": "desk",
+    "org_peer_addresses": "kin_addresses",
+    "has_new_identity": "is_reborn",
+}
+
+
+def init_agents(init: Callable[..., None], self: Agents, *arguments: Any, **keywords: Any) -> None:
+    """Makes the agents reachable from `upkeep`, which is all that a released program has."""
+    init(self, *arguments, **keywords)
+    vars(self._renewal)["_all_agents"] = self
+
+
+class _KeyFileAgents:
+    """The agents of an `upkeep` that no `Node` built. As in the releases, each has a key file."""
+
+    def __init__(self, upkeep: Any) -> None:
+        self.signed = lambda name: upkeep.agents().get(name)
+
+    async def follow_node_rotation(self) -> None:
+        """Only `Agents` issues with the node's key, so there is no record to sign again."""
+
+
+class _ReleasedNode:
+    """Gives an object with the released members the current ones."""
+
+    def __init__(self, node: Any) -> None:
+        vars(self)["_node"] = node
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._node, _RELEASED_NAMES.get(name, name))
+
+    def __setattr__(self, name: str, value: object) -> None:
+        setattr(self._node, _RELEASED_NAMES.get(name, name), value)
+
+    @property
+    def agents(self) -> Any:
+        return getattr(self.upkeep, "_all_agents", None) or _KeyFileAgents(self.upkeep)
+
+    @property
+    def head_collector(self) -> HeadCollector:
+        """It asks the connected holders, and does not wait for the node to join."""
+        no_cache: Any = SimpleNamespace(greeted=())
+        return HeadCollector(self.driver, lambda: bool(self.peer.core.connected), no_cache)
+
+
+def with_current_members(function: Callable[..., Any], node: Any, *rest: Any, **named: Any) -> Any:
+    is_current = hasattr(node, "head_collector")
+    return function(node if is_current else _ReleasedNode(node), *rest, **named)
