@@ -4,18 +4,28 @@
 It answers `Verify`, `Sign` and `SignAs` itself. A world extends `_perform_one` with its network and
 with the effects that it records. `EngineHarness` takes its time from the simulator's `Engine`, and
 `QueueHarness` from a plain queue that delivers simultaneous events in the order they were posted.
+`LockstepHarness` has no queue: it jumps to the earliest deadline and ticks every machine.
 """
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from heapq import heappop, heappush
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from hive.errors import HiveError
 from hive.protocol.events import SignAs, Store, Stored, StoreFailed
-from hive.protocol.machine import Check, Machine, Sign, SignatureMade, Ticked, Verified, Verify
+from hive.protocol.machine import (
+    Check,
+    Machine,
+    Sign,
+    SignatureMade,
+    Ticked,
+    Verified,
+    Verify,
+    earliest,
+)
 from hive.store.memory_store import MemoryStore
 from hive.wire.clock import MonotonicUs, Now, WallUs
 
@@ -48,9 +58,9 @@ class Harness(ABC, Generic[H]):
     @abstractmethod
     def _now(self, host: H) -> Now: ...
 
-    @abstractmethod
     def _set_timer(self, host: H, delay_us: int) -> None:
-        """Arranges for `_receive(host, Ticked())` after the delay."""
+        """Arranges for `_receive(host, Ticked())` after the delay. Needed by `_arm`."""
+        raise NotImplementedError
 
     def _holds(self, check: Check) -> bool:
         """True if the signature is valid. Needed if the machine verifies."""
@@ -171,3 +181,31 @@ class QueueHarness(Harness[H]):
         if type(event) is Ticked:
             self._fire_timer(host)
         self._feed(host, event)
+
+
+class LockstepHarness(Harness[H]):
+    """For a few machines on a network without latency, whose messages the world delivers itself."""
+
+    now_us = 0
+
+    @abstractmethod
+    def _all_hosts(self) -> Iterable[H]: ...
+
+    def _now(self, host: H) -> Now:
+        return Now(MonotonicUs(self.now_us), WallUs(self.wall_start_us + self.now_us))
+
+    def _arm(self, host: H, deadline: int | None, now: Now) -> None:
+        """`_run_to` reads the deadlines, so a test may also call a machine directly."""
+
+    def _run_to(self, end_us: int) -> None:
+        while True:
+            due_us = earliest(*(host.machine.deadline for host in self._all_hosts()))
+            if due_us is None or due_us > end_us:
+                self.now_us = end_us
+                return
+            self.now_us = max(self.now_us, due_us)
+            self._tick_all()
+
+    def _tick_all(self) -> None:
+        for host in self._all_hosts():
+            self._feed(host, _TICKED)

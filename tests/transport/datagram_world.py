@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from hive.protocol.machine import Ticked
 from hive.transport.addresses import Address
 from hive.transport.datagram import DatagramMachine
 from hive.transport.datagram_config import DatagramConfig
@@ -29,6 +28,7 @@ from hive.trust.sealing import DatagramKey
 from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import Inception, PeerId, digest
 from hive.wire.randomness import Stream
+from simulations.engine.harness import LockstepHarness
 
 KIND = 16
 
@@ -39,7 +39,7 @@ def now_at(at_us: int) -> Now:
 
 @dataclass
 class Host:
-    """One machine, its address, and a composer that admits records it can read."""
+    """One machine, its address, and a peer that admits the records it can read."""
 
     name: str
     world: World
@@ -73,16 +73,7 @@ class Host:
         self.machine = DatagramMachine(self.config, self.identity, stream)
 
     def handle(self, event: Event) -> list[Effect]:
-        effects = self.machine.handle(event, now_at(self.world.now_us))
-        for effect in effects:
-            if isinstance(effect, Transmit):
-                self.world.send(self.address, effect)
-            else:
-                self.news.append(effect)
-        for effect in effects:
-            if isinstance(effect, Greeted):
-                self.handle(self.verdict(effect))
-        return effects
+        return self.world.feed(self, event)
 
     def verdict(self, greeted: Greeted) -> ContactAdmitted | ContactRefused | RecordsWanted:
         read = re.fullmatch(rb"record\|(\w+)\|([0-9a-f]{64}) *", greeted.untrusted_records[0])
@@ -125,7 +116,7 @@ class Host:
 
 
 @dataclass
-class World:
+class World(LockstepHarness):
     """Datagrams in flight, in order; `lose` and `source` let a test be the network."""
 
     hosts: list[Host] = field(default_factory=list)
@@ -138,6 +129,25 @@ class World:
         host = Host(name, self, **choices)  # type: ignore[arg-type]
         self.hosts.append(host)
         return host
+
+    def feed(self, host: Host, event: Event) -> list[Effect]:
+        """Returns the effects of this event, without those of the verdicts on greetings."""
+        self._batches = []
+        self._feed(host, event)
+        return self._batches[0]
+
+    def _all_hosts(self):
+        return self.hosts
+
+    def _perform(self, host, effects):
+        self._batches.append(effects)
+        for effect in effects:
+            if isinstance(effect, Transmit):
+                self.send(host.address, effect)
+            else:
+                host.news.append(effect)
+            if isinstance(effect, Greeted):
+                self._answer(host, host.verdict(effect))
 
     def send(self, source: Address, transmit: Transmit) -> None:
         number = len(self.recorded)
@@ -158,15 +168,12 @@ class World:
 
     def run(self, duration_us: int) -> None:
         """Delivers and ticks at the machines' own deadlines."""
-        end = self.now_us + duration_us
+        self._batches, self._tick_count = [], 0
         self.deliver()
-        for _ in range(10_000):
-            deadlines = [at for host in self.hosts if (at := host.machine.deadline) is not None]
-            if not deadlines or min(deadlines) > end:
-                self.now_us = end
-                return
-            self.now_us = max(self.now_us, *[min(deadlines)])
-            for host in self.hosts:
-                host.handle(Ticked())
-            self.deliver()
-        raise AssertionError("the deadlines never end")
+        self._run_to(self.now_us + duration_us)
+
+    def _tick_all(self):
+        self._tick_count += 1
+        assert self._tick_count < 10_000, "the deadlines never end"
+        super()._tick_all()
+        self.deliver()

@@ -8,7 +8,7 @@ import pytest
 from membership_network import SECOND, Identity, Network, now_at
 
 from hive.errors import ConfigError
-from hive.protocol.machine import Received, Send, Sign, SignatureMade, Ticked, Verified, Verify
+from hive.protocol.machine import Received, Send, Sign, Ticked, Verified, Verify
 from hive.protocol.membership.author import Author
 from hive.protocol.membership.cell import Cell, scope_of
 from hive.protocol.membership.config import SwimConfig
@@ -37,6 +37,7 @@ from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member
 from hive.wire.clock import MonotonicUs, WallUs
 from hive.wire.ids import PeerId
+from simulations.engine.harness import LockstepHarness
 
 LAN = SwimConfig.for_lan()
 MILLISECOND = 1_000
@@ -53,7 +54,7 @@ def tell(swim: Swim, sender: Identity, *statements: object, at: int = 0) -> tupl
     return swim.handle(Received(sender.peer, body), now_at(at))
 
 
-class Lone:
+class Lone(LockstepHarness):
     """A single SWIM machine driven by the test. Its peers are identities with no machines."""
 
     def __init__(self, names: tuple[str, ...], config: SwimConfig = LAN, orgs: int = 1) -> None:
@@ -61,8 +62,7 @@ class Lone:
         self.others = [
             Identity.named(name, f"org{number % orgs}") for number, name in enumerate(names)
         ]
-        self.swim = Swim(config, self.own.introduction, seed=b"seed")
-        self.now = 0
+        self.swim = self.machine = Swim(config, self.own.introduction, seed=b"seed")
         self.sent: list[tuple[object, object]] = []
         self.signs: list[Sign] = []
         self.news: list[object] = []
@@ -72,28 +72,31 @@ class Lone:
             self.tell(other, other.says(other.peer, Standing.ALIVE, 1))
 
     def feed(self, event: object) -> None:
-        events = [event]
-        while events:
-            for effect in self.swim.handle(events.pop(0), now_at(self.now)):  # type: ignore[arg-type]
-                match effect:
-                    case Send(receiver, payload):
-                        self.sent.append((receiver, message_from_untrusted(payload)))
-                    case Verify(token, checks):
-                        events.append(Verified(token, (True,) * len(checks)))
-                    case Sign(token, label, digest):
-                        self.signs.append(effect)
-                        events.append(SignatureMade(token, self.own.signature(label, digest)))
-                    case _:
-                        self.news.append(effect)
+        self._feed(self, event)
+
+    def _all_hosts(self):
+        return [self]
+
+    def _holds(self, check):
+        return True
+
+    def _sign(self, host, effect):
+        self.signs.append(effect)
+        return self.own.signature(effect.label, effect.digest)
+
+    def _perform_one(self, host, effect):
+        if isinstance(effect, Send):
+            self.sent.append((effect.receiver, message_from_untrusted(effect.payload)))
+        elif isinstance(effect, Verify | Sign):
+            super()._perform_one(host, effect)
+        else:
+            self.news.append(effect)
 
     def tell(self, sender: Identity, *statements: object) -> None:
         self.feed(Received(sender.peer, Gossip(tuple(statements)).to_body()))  # type: ignore[arg-type]
 
     def tick_until(self, at: int) -> None:
-        while (due := self.swim.deadline) is not None and due <= at:
-            self.now = max(self.now, due)
-            self.feed(Ticked())
-        self.now = at
+        self._run_to(at)
 
     def standing(self, other: Identity) -> Standing:
         member = self.swim.view.get(other.peer)
@@ -111,7 +114,7 @@ def test_statements_of_one_gossip_interval_share_a_signature() -> None:
     before = len(lone.signs)
     for other in lone.others[1:]:
         lone.tell(lone.others[0], lone.others[0].says(other.peer, Standing.SUSPECT, 1))
-    lone.tick_until(lone.now + 20 * SECOND)
+    lone.tick_until(lone.now_us + 20 * SECOND)
     assert sum(isinstance(news, MemberDied) for news in lone.news) >= 5
     told = [m for _, m in lone.sent if isinstance(m, Gossip)]
     batched = {s for message in told for s in message.statements if s.count > 1}
@@ -210,7 +213,7 @@ def test_the_incarnation_after_a_restart_exceeds_all_earlier_refutations() -> No
 
 def probed(lone: Lone) -> object:
     """Advances 600 ms and returns the receiver of the last ping."""
-    lone.tick_until(lone.now + 600 * MILLISECOND)
+    lone.tick_until(lone.now_us + 600 * MILLISECOND)
     pings = [receiver for receiver, message in lone.sent if isinstance(message, Ping)]
     return pings[-1]
 
@@ -225,7 +228,7 @@ def test_signed_nacks_confirm_a_suspicion_immediately() -> None:
     asked = [(r, m) for r, m in lone.sent if isinstance(m, PingRequest)]
     by_peer = {other.peer: other for other in lone.others}
     subject = by_peer[asked[0][1].subject]
-    started = lone.now
+    started = lone.now_us
     for receiver, request in asked:
         helper = by_peer[receiver]  # type: ignore[index]
         said = helper.says(subject.peer, Standing.SUSPECT, 1)

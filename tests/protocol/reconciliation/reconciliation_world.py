@@ -31,6 +31,7 @@ from hive.store.memory_store import MemoryStore
 from hive.wire.clock import Hlc, MonotonicUs, Now, WallUs
 from hive.wire.ids import DeltaId, Digest, FederationId, Inception, PeerId, RecordId
 from hive.wire.randomness import Stream
+from simulations.engine.harness import LockstepHarness
 
 FEDERATION = FederationId(b"f" * 32)
 START_US = 1_800_000_000_000_000
@@ -179,8 +180,10 @@ class Replica:
         return replica_digest(self.store, self.store.namespaces())
 
 
-class World:
+class World(LockstepHarness):
     """Delivers messages immediately unless `loses` drops them, and jumps between deadlines."""
+
+    wall_start_us = START_US
 
     def __init__(self, *replicas: Replica) -> None:
         self.replicas = {replica.id: replica for replica in replicas}
@@ -193,12 +196,17 @@ class World:
         return Now(MonotonicUs(self.now_us), WallUs(START_US + self.now_us))
 
     def feed(self, replica: Replica, event: Event) -> None:
-        for effect in replica.machine.handle(event, self.now()):
-            if isinstance(effect, Send):
-                self._queue.append((replica.id, effect))
-                self.sent.append((replica.id, effect))
-            else:
-                replica.news.append(effect)
+        self._feed(replica, event)
+
+    def _all_hosts(self):
+        return self.replicas.values()
+
+    def _perform_one(self, replica, effect):
+        if isinstance(effect, Send):
+            self._queue.append((replica.id, effect))
+            self.sent.append((replica.id, effect))
+        else:
+            replica.news.append(effect)
 
     def settle(self) -> None:
         while self._queue:
@@ -218,17 +226,12 @@ class World:
         self.settle()
 
     def run(self, span_us: int) -> None:
-        end_us = self.now_us + span_us
-        while True:
-            times = [each.machine.deadline for each in self.replicas.values()]
-            next_us = min((at for at in times if at is not None), default=end_us)
-            if next_us > end_us:
-                self.now_us = end_us
-                return
-            self.now_us = max(self.now_us, next_us)
-            for replica in self.replicas.values():
-                self.feed(replica, Ticked())
-                self.settle()
+        self._run_to(self.now_us + span_us)
+
+    def _tick_all(self):
+        for replica in self.replicas.values():
+            self.feed(replica, Ticked())
+            self.settle()
 
     def reconcile(self, replica: Replica, other: Replica) -> None:
         self.feed(replica, ReconcileRequested(other.id))

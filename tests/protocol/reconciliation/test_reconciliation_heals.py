@@ -6,21 +6,21 @@ delay, and ingress accepts 4,000 deltas/s in order of arrival. Each side wrote t
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from heapq import heappop, heappush
+from dataclasses import dataclass
 
 import pytest
 from reconciliation_world import START_US, Replica, chain_of, memory, peer, pen_of
 
 from hive.memory.delta import Delta, parse_delta_untrusted
 from hive.memory.log import Head, head_after
-from hive.protocol.machine import Received, Send, Ticked
+from hive.protocol.machine import Received, Send
 from hive.protocol.messages import Deltas
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.events import Event, PeerConnected, PeerGone, Taken
-from hive.wire.clock import HOUR_US, MILLISECOND_US, SECOND_US, MonotonicUs, Now, WallUs
+from hive.wire.clock import HOUR_US, MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId, PeerId
 from hive.wire.schema import label_of_untrusted
+from simulations.engine.harness import QueueHarness
 
 BYTES_PER_S = 400_000
 DELAY_US = 20 * MILLISECOND_US
@@ -28,7 +28,7 @@ DELTAS_PER_S = 4_000
 CHAINS, LENGTH = 100, 24
 
 
-@dataclass
+@dataclass(eq=False)
 class Side:
     """A replica behind a link and an ingress, each with its own queue."""
 
@@ -36,122 +36,97 @@ class Side:
     link_free_us: int = 0
     ingress_free_us: int = 0
     deltas_sent: int = 0
+    is_up: bool = True
+    tick_at: int | None = None
+
+    @property
+    def machine(self):
+        return self.replica.machine
 
 
-@dataclass(order=True)
-class Happening:
-    at_us: int
-    number: int
-    side: int = field(compare=False)
-    event: Event | bytes = field(compare=False)
-
-
-class Partition:
+class Partition(QueueHarness):
     """Two replicas that reconnect, while one of them keeps writing."""
+
+    wall_start_us = START_US
 
     def __init__(self, config: ReconciliationConfig) -> None:
         self.sides = [Side(Replica(peer(number), config=config)) for number in (1, 2)]
-        self.now_us = SECOND_US
+        super().__init__(dict(enumerate(self.sides)), SECOND_US)
         self.delays_us: list[int] = []
-        self._queue: list[Happening] = []
-        self._count = 0
         self._pushed: dict[DeltaId, int] = {}
         self._live_head: Head | None = None
         for place, side in enumerate(self.sides):
             for number in range(CHAINS):
                 for delta in week(100 * place + number):
-                    self._feed_all(place, side.replica.admit(delta))
+                    self._feed_all(side, side.replica.admit(delta))
 
     def connect(self) -> None:
-        for place, side in enumerate(self.sides):
-            self._feed(place, PeerConnected(self._other(side).id))
+        for side in self.sides:
+            self._feed(side, PeerConnected(self._other(side).replica.id))
 
     def cut(self) -> None:
         """Breaks the stream and drops the messages in flight."""
         self._queue.clear()
-        for place, side in enumerate(self.sides):
-            self._feed(place, PeerGone(self._other(side).id))
+        for side in self.sides:
+            side.tick_at = None  # its timer was in the queue
+            self._feed(side, PeerGone(self._other(side).replica.id))
 
     def write_live(self) -> None:
         """Writes a delta on one side and pushes it over the same link."""
         draft = [memory(f"live {self.now_us}")]
         (delta,) = chain_of(pen_of(999), draft, self._live_head, START_US + 200 * HOUR_US)
         self._live_head = head_after(delta)
-        self._feed_all(0, self.sides[0].replica.admit(delta))
+        self._feed_all(self.sides[0], self.sides[0].replica.admit(delta))
         self._pushed[delta.id] = self.now_us
-        self._send(0, Deltas((delta.to_bytes(),)).to_body())
+        self._send(self.sides[0], Deltas((delta.to_bytes(),)).to_body())
 
     def run(self, span_us: int) -> None:
-        end_us = self.now_us + span_us
-        while True:
-            dues = [side.replica.machine.deadline for side in self.sides]
-            next_us = min((due for due in dues if due is not None), default=end_us)
-            if self._queue and self._queue[0].at_us <= max(next_us, self.now_us):
-                happening = heappop(self._queue)
-                if happening.at_us > end_us:
-                    heappush(self._queue, happening)
-                    break
-                self.now_us = max(self.now_us, happening.at_us)
-                self._happen(happening)
-                continue
-            if next_us > end_us:
-                break
-            self.now_us = max(self.now_us, next_us)
-            for place in range(2):
-                self._feed(place, Ticked())
-        self.now_us = end_us
+        self._run_to(self.now_us + span_us)
 
     @property
     def is_healed(self) -> bool:
         return self.sides[0].replica.digest() == self.sides[1].replica.digest()
 
-    def _happen(self, happening: Happening) -> None:
-        place, event = happening.side, happening.event
+    def _deliver(self, side: Side, event: Event | bytes) -> None:
+        sender = self._other(side).replica.id
         if not isinstance(event, bytes):
-            self._feed(place, event)
-            return
-        sender = self._other(self.sides[place]).id
-        if label_of_untrusted(event) != Deltas.LABEL:
-            self._feed(place, Received(sender, event))
-            return
-        for envelope in Deltas.from_body_untrusted(event).envelopes:
-            self._take(place, sender, parse_delta_untrusted(envelope))
+            super()._deliver(side, event)
+        elif label_of_untrusted(event) != Deltas.LABEL:
+            self._feed(side, Received(sender, event))
+        else:
+            for envelope in Deltas.from_body_untrusted(event).envelopes:
+                self._take(side, sender, parse_delta_untrusted(envelope))
 
-    def _take(self, place: int, sender: PeerId, delta: Delta) -> None:
+    def _take(self, side: Side, sender: PeerId, delta: Delta) -> None:
         """Models ingress as a FIFO queue with a fixed rate."""
-        side = self.sides[place]
         side.ingress_free_us = max(side.ingress_free_us, self.now_us) + SECOND_US // DELTAS_PER_S
         if delta.id in self._pushed:
             pushed_us = self._pushed.pop(delta.id)
             self.delays_us.append(side.ingress_free_us - pushed_us)
         changed = side.replica.admit(delta)
         for event in [*changed, Taken(sender, 1)] if changed else []:
-            self._later(side.ingress_free_us, place, event)
+            self._put(side.ingress_free_us - self.now_us, self._key(side), event)
 
-    def _feed_all(self, place: int, events: list[Event]) -> None:
+    def _feed_all(self, side: Side, events: list[Event]) -> None:
         for event in events:
-            self._feed(place, event)
+            self._feed(side, event)
 
-    def _feed(self, place: int, event: Event) -> None:
-        now = Now(MonotonicUs(self.now_us), WallUs(START_US + self.now_us))
-        for effect in self.sides[place].replica.machine.handle(event, now):
-            if isinstance(effect, Send):
-                self._send(place, effect.payload)
+    def _perform_one(self, side: Side, effect) -> None:
+        if isinstance(effect, Send):
+            self._send(side, effect.payload)
 
-    def _send(self, place: int, payload: bytes) -> None:
-        side = self.sides[place]
+    def _send(self, side: Side, payload: bytes) -> None:
         if label_of_untrusted(payload) == Deltas.LABEL:
             side.deltas_sent += len(Deltas.from_body_untrusted(payload).envelopes)
         side.link_free_us = max(side.link_free_us, self.now_us)
         side.link_free_us += len(payload) * SECOND_US // BYTES_PER_S
-        self._later(side.link_free_us + DELAY_US, 1 - place, payload)
+        self._put(side.link_free_us + DELAY_US - self.now_us, 1 - self._key(side), payload)
 
-    def _later(self, at_us: int, place: int, event: Event | bytes) -> None:
-        self._count += 1
-        heappush(self._queue, Happening(at_us, self._count, place, event))
+    def _key(self, side: Side) -> int:
+        return self.sides.index(side)
 
-    def _other(self, side: Side) -> Replica:
-        return self.sides[1 - self.sides.index(side)].replica
+    def _other(self, side: Side) -> Side:
+        return self.sides[1 - self._key(side)]
 
 
 def week(number: int) -> list[Delta]:
