@@ -9,7 +9,8 @@ import click
 
 from ..command import command, group
 from ..custody import CUSTODY, call_with_custody
-from ..inputs import ALLOW, INVITE_BYTES_MAX, NAMESPACE, NEW_FILE, OLD_FILE, read_file_bounded
+from ..grants import allow_option, assertion_option, hours_option
+from ..inputs import INVITE_BYTES_MAX, NAMESPACE, NEW_FILE, OLD_FILE, read_file_bounded
 from ..output import table
 from ..session import Session
 from ..times import moment
@@ -35,28 +36,12 @@ def agent() -> None:
 
 @command("issue", example="hive agent issue scribe --allow acme/research=remember,recall")
 @click.argument("name", type=NAMESPACE)
-@click.option(
-    "--allow",
-    "allowed",
-    type=ALLOW,
-    multiple=True,
-    metavar="PREFIX=ACTIONS",
-    help="Grant a capability (repeatable).  [default: all the issuer's, without assertions]",
+@allow_option(
+    help="Grant a capability (repeatable).  [default: all the issuer's, without assertions]"
 )
 @click.option("--region", "regions", multiple=True, help="Allow use only from this region.")
-@click.option(
-    "--assertion",
-    "assertions",
-    multiple=True,
-    help="An assertion that the issuer makes about the agent.",
-)
-@click.option(
-    "--hours",
-    type=click.IntRange(1, 24),
-    default=24,
-    show_default=True,
-    help="Lifetime of the first record. It is renewed automatically until `hive revoke`.",
-)
+@assertion_option(help="An assertion that the issuer makes about the agent.")
+@hours_option(help="Lifetime of the first record. It is renewed automatically until `hive revoke`.")
 @click.option(
     "--custody",
     metavar="URI",
@@ -135,21 +120,14 @@ def join(session: Session, invite: Path, custody: str = "") -> None:
     example="hive agent issue-many names.txt --private acme/users --tokens --json",
 )
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
-@click.option(
-    "--allow",
-    "allowed",
-    type=ALLOW,
-    multiple=True,
-    metavar="PREFIX=ACTIONS",
-    help="Grant a capability to every agent (repeatable).",
-)
+@allow_option(help="Grant a capability to every agent (repeatable).")
 @click.option(
     "--private",
     type=NAMESPACE,
     metavar="PREFIX",
     help="Let each agent write, recall and forget its own memories under PREFIX/NAME.",
 )
-@click.option("--assertion", "assertions", multiple=True, help="An assertion about every agent.")
+@assertion_option(help="An assertion about every agent.")
 @click.option("--tokens", is_flag=True, help="Also create and print a bearer token for each.")
 def issue_many(
     session: Session,

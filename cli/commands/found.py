@@ -8,6 +8,7 @@ import click
 
 from ..command import command, group
 from ..custody import CUSTODY
+from ..grants import assertion_option
 from ..inputs import NAME, NAMESPACE, NEW_FILE, OLD_FILE
 from ..session import Session
 
@@ -82,12 +83,7 @@ def found() -> None:
     multiple=True,
     help="Restrict the organisation to these regions.  [default: all]",
 )
-@click.option(
-    "--assertion",
-    "assertions",
-    multiple=True,
-    help="An assertion that the organisation's issuer may make.",
-)
+@assertion_option(help="An assertion that the organisation's issuer may make.")
 @click.option(
     "--nodes",
     type=click.IntRange(1, 1_000_000),

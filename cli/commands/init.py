@@ -9,6 +9,7 @@ import click
 from ..command import command
 from ..custody import CUSTODY
 from ..flags import warn_ignored
+from ..grants import assertion_option
 from ..inputs import CELL, NAME, NAMESPACE, OLD_FILE, SEED
 from ..new_node import ADVERTISE, LISTEN, UP, check_listen, finish
 from ..session import Session
@@ -28,9 +29,7 @@ from ..session import Session
     multiple=True,
     help="A namespace to own (repeatable).  [default: the org's name, and commons]",
 )
-@click.option(
-    "--assertion", "assertions", multiple=True, help="An assertion that this issuer may make."
-)
+@assertion_option(help="An assertion that this issuer may make.")
 @click.option("--region", default="local", show_default=True, help="The node's region.")
 @click.option("--zone", default="zone-1", show_default=True, help="The node's failure zone.")
 @click.option(

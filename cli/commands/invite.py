@@ -12,7 +12,8 @@ import click
 from ..command import command
 from ..files import write_once
 from ..flags import refuse_flags, warn_ignored
-from ..inputs import ALLOW, CELL, NAMESPACE, NEW_FILE
+from ..grants import allow_option, assertion_option, hours_option
+from ..inputs import CELL, NAMESPACE, NEW_FILE
 from ..new_node import is_loopback
 from ..session import Session
 
@@ -69,27 +70,11 @@ _WITHOUT_EFFECT = {
 )
 @click.option("--zone", default="", help="Require this zone.  [default: chosen at `hive join`]")
 @click.option("--cell", type=CELL, help="Require this cell, such as rhine/a.")
-@click.option(
-    "--allow",
-    "allowed",
-    type=ALLOW,
-    multiple=True,
-    metavar="PREFIX=ACTIONS",
-    help="Grant one of the issuer's capabilities to the agent, or to the node for its agents.",
+@allow_option(
+    help="Grant one of the issuer's capabilities to the agent, or to the node for its agents."
 )
-@click.option(
-    "--assertion",
-    "assertions",
-    multiple=True,
-    help="An assertion to add to each --allow, or that the organisation may make.",
-)
-@click.option(
-    "--hours",
-    type=click.IntRange(1, 24),
-    default=24,
-    show_default=True,
-    help="Hours until the invite expires.",
-)
+@assertion_option(help="An assertion to add to each --allow, or that the organisation may make.")
+@hours_option(help="Hours until the invite expires.")
 @click.option(
     "-o", "--output", type=NEW_FILE, help="Write the invite to this file.  [default: stdout]"
 )

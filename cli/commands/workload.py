@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from ..command import command, group
+from ..grants import assertion_option
 from ..inputs import ALLOW
 from ..output import outline
 from ..session import Session
@@ -45,7 +46,7 @@ def workload() -> None:
     help="Grant a capability (repeatable). {agent} in PREFIX stands for the agent's name.",
 )
 @click.option("--region", "regions", multiple=True, help="Allow use only from this region.")
-@click.option("--assertion", "assertions", multiple=True, help="An assertion about every agent.")
+@assertion_option(help="An assertion about every agent.")
 @click.option(
     "--agent",
     default="",
