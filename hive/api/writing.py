@@ -98,27 +98,9 @@ async def remember(
     **attributes: Unpack[Attributes],
 ) -> Remembered:
     """Store one signed memory, durably. With `key`, it replaces the memory that has this key."""
+    given = {**locals(), **attributes}
+    item = cast("Item", {name: given[name] for name in Item.__annotations__ if name in given})
     call.require_durability(durability, timeout_s)
-    item = Item(
-        text=text,
-        source=source,
-        tags=tags,
-        parents=parents,
-        valid_from_ms=valid_from_ms,
-        valid_until_ms=valid_until_ms,
-        title=title,
-        kind=kind,
-        priority=priority,
-        confidence=confidence,
-        metadata=metadata,
-        created_at_ms=created_at_ms,
-        key=key,
-        if_absent=if_absent,
-        if_version=if_version,
-        expires_at_ms=expires_at_ms,
-        ttl_s=ttl_s,
-        **attributes,
-    )
     (put,) = await Batch(call, namespace, once=once, numbered=False).store([item])
     done = cast("Remembered", call.written(put.id))
     if key is not None:
