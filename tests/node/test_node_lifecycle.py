@@ -66,7 +66,7 @@ def test_the_stop_operation_shuts_the_node_down_cleanly(tmp_path: Path, start: S
     assert not Home(tmp_path / "home").socket.exists()
 
 
-def test_status_reports_the_state_behind_ingress_steps_7_8_12_and_13(tmp_path: Path) -> None:
+def test_status_names_the_implementations_of_ingress_checks_and_time(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         named = hive.status()["implementations"]

@@ -87,8 +87,8 @@ class Indexer(StoreFollower):
         self.memories = MemoryCache()
         self._reranker = reranker
         self._turn = trio.CapacityLimiter(1) if is_local and not reranker else None
-        """The embedded index does one thing at a time, so whoever has the turn finds it unlocked.
-        More threads would only fight for the GIL, with each other and with the event loop."""
+        """Admits one thread at a time to the embedded index, which therefore never waits for the
+        index's lock. More threads would only compete with the event loop for the GIL."""
         self._quick_from_us = 0
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, reader.record))
         self._version_scan = VersionScan(reader, self._org_of)

@@ -76,7 +76,7 @@ class PostgresFollower(StoreFollower):
         self.may_rewrite = True
         """False while the role is known to lack the right to vacuum."""
         self.on_stale = on_stale
-        """Called when the server turns out to lack an erasure pass that had succeeded."""
+        """Called when Postgres may hold erased data again, and so needs another erasure pass."""
         self._store, self._driver, self._zone = store, driver, settings.postgres_zone
         self._reported_row = 0
         """The last row for which receipts may be signed."""

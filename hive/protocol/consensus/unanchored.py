@@ -36,7 +36,8 @@ class UnanchoredLogs:
         self._is_initial = True
         self._urgent: dict[Digest, None] = {}
         self._watched: dict[Digest, tuple[int, int]] = {}
-        """The sequence that was seen unanchored, or 0, and when it becomes overdue."""
+        """For each log that another node writes: its length when it was found unanchored (0 before
+        the first check), and the time after which this node may anchor it instead."""
         self._backlog: list[Digest] = []
 
     def scope_of(self, namespace: str) -> str | None:

@@ -115,7 +115,7 @@ class Pins(Protocol):
 
 
 class ErasureReceipts(Component):
-    """Both sides of the exchange."""
+    """Requests erasure receipts from other holders, and signs this node's own."""
 
     version = EXTENSIONS
     frames = (ErasureQuery, ErasureReport)

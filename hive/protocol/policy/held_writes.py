@@ -72,7 +72,10 @@ class HeldDraft(Part):
 @record("held-write", 1, bytes_max=2 * CONTENT_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class HeldWrite(Record, Command):
-    """As a command: store this before it is proposed. `sequence` is its log's length then."""
+    """A write that waits for approval. As a command, it is stored before it is proposed.
+
+    `sequence` is the length of the author's log at that time.
+    """
 
     proposal: Proposal
     sequence: Annotated[int, Integer()]

@@ -38,7 +38,7 @@ def test_a_forget_refuses_on_every_interface(served, name, value):
 
 
 @pytest.mark.parametrize("since", [0, SECONDS * 1_000, "20200517", "2020-05", "2020-05-17"])
-def test_a_forget_accepts_clear_times(served, since):
+def test_a_forget_accepts_unambiguous_times(served, since):
     served.operator.remember("kept", once=True)
     found = served.operator.forget_matching(since=since, dry_run=True)
     assert found["targets"]

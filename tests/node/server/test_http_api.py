@@ -72,7 +72,7 @@ def test_monitoring(served, monkeypatch):
     assert served.http.get("/healthz", headers=bearer("none")).status_code == 200
 
 
-def test_the_reference_has_every_agent_operation_and_loads_nothing(served):
+def test_the_api_page_lists_every_agent_operation_and_needs_no_external_file(served):
     paths, page = served.http.get("/openapi.json").json()["paths"], served.http.get("/docs").text
     for name, each in operations().items():
         assert (f"/v1/{name}" in paths) == (f"/v1/{name}<" in page) == each.agents

@@ -152,7 +152,8 @@ def test_an_ordinary_duplicate_prunes_the_unsettled_edge() -> None:
 
 
 def test_a_cycle_of_settled_edges_is_broken_only_by_a_shaping_delta() -> None:
-    """Otherwise concurrent deltas would each prune the cycle at a different edge."""
+    """One delta in 32 is *shaping*, and an edge that it used is *settled*. If any delta could
+    prune, concurrent ones would each cut the cycle at a different edge."""
     bench = Bench(ALICE, BOB, CAROL)
     bench.arrive(SHAPING, ALICE)
     bench.arrive(1, BOB)
