@@ -15,6 +15,9 @@ _RELEASED_NAMES: Final = {
     "has_new_identity": "is_reborn",
 }
 
+upkeep = property(lambda self: self._upkeep, lambda self, value: setattr(self, "_upkeep", value))
+"""The current protocol has no such member, so a program's subclass stores it here."""
+
 
 def init_agents(init: Callable[..., None], self: Agents, *arguments: Any, **keywords: Any) -> None:
     """Makes the agents reachable from `upkeep`, which is all that a released program has."""
