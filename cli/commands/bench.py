@@ -101,9 +101,10 @@ _QUESTION_SETS: Final = [
 _KEEP: Final = click.Option(
     ["--keep"],
     type=click.Path(file_okay=False, resolve_path=True, path_type=Path),
-    help="Keep the home and the database in this directory, and resume from what it holds.",
+    help="Keep the data in this directory, and resume from what it holds.",
 )
 OPTIONS: Final = {
+    "fleet": [_KEEP],
     "postgres": [_KEEP],
     "quality": _QUESTION_SETS,
     "agents": [_BASELINE],

@@ -2,19 +2,28 @@
 
 import pytest
 
+from hive.errors import ConfigError
 from simulations.benchmarks.federation import fleet
 from simulations.benchmarks.single_node import scale
 
 pytestmark = pytest.mark.slow
 
 
-def test_two_thousand_agents_of_three_organisations_write_survive_a_kill_and_recall():
-    report = fleet.measure(agent_count=2_000)
+def test_two_thousand_agents_of_three_organisations_write_survive_a_kill_and_recall(tmp_path):
+    report = fleet.measure(agent_count=2_000, keep=tmp_path / "f")
     assert (report.agent_count, report.revoked_count) == (2_000, 2)
     assert report.largest_namespace_count == 667 + 1
     assert report.sharing_count > 20
     assert report.governance_entry_count > 1
     assert "2,000 agents" in report.text()
+
+    with pytest.raises(ConfigError, match="a fleet of 2,000 agents"):
+        fleet.measure(agent_count=30, keep=tmp_path / "f")
+    with pytest.raises(ConfigError, match="holds no fleet"):
+        fleet.measure(agent_count=2_000, keep=tmp_path)
+    resumed = fleet.measure(agent_count=2_000, keep=tmp_path / "f")
+    assert resumed.phases["write"] == report.phases["write"]
+    assert resumed.largest_namespace_count == report.largest_namespace_count
 
 
 def test_the_scale_benchmark_measures_each_call_on_both_nodes():

@@ -11,31 +11,35 @@ are spread evenly over the six. Everything goes through the public API, with def
 4. Each agent recalls its memory.
 5. One agent in a thousand is revoked, and its next write must be refused.
 6. The two nodes of each organisation must hold the same, and all six the same `commons`.
+
+With `keep`, a later run starts the same nodes again and goes on after the last finished stage.
 """
 
 from __future__ import annotations
 
-import tempfile
+import json
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from contextlib import ExitStack, contextmanager
+from dataclasses import asdict, dataclass, field
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-from hive.errors import StateError
-from hive.testbed.federation import COMMONS, ORGS, Federation, enable_governance
+from hive.errors import ConfigError, StateError
+from hive.testbed.federation import COMMONS, FIRST, ORGS, SECOND, Federation, enable_governance
 from hive.testbed.member import Member
 
 from ..fixtures import agent_load as load
 from ..fixtures.agent_load import PATIENCE_S, SHARED, Agent, Connection, Restart, say
 from ..fixtures.program import cpu_s
+from .fleet_report import FULL_COUNT, FleetReport, Phase, restart_text, table
 
-FULL_COUNT: Final = 100_000
-WALL_GOAL_S: Final = 20 * 60
+PROGRESS_FILE: Final = "progress.json"
+STAGE_AGENT_COUNT: Final = 20_000
 SHARING_STEP: Final = 100
 REVOKED_STEP: Final = 1_000
 CONNECTION_COUNT: Final = 4
@@ -45,83 +49,57 @@ ROWS_WAIT_S: Final = 120
 """The longest wait for equal row counts before the digests are compared anyway."""
 
 
-@dataclass(frozen=True, slots=True)
-class Phase:
-    """`cpu_s` is that of all nodes and of the load generator."""
+@dataclass(slots=True)
+class _Progress:
+    """What the finished stages have left. A kept folder has it in `progress.json`."""
 
-    wall_s: float
-    cpu_s: float
+    agents: list[tuple[str, str, str]] = field(default_factory=list)
+    """The node, name and token of each."""
+    stages: list[str] = field(default_factory=list)
+    phases: dict[str, Phase] = field(default_factory=dict)
+    retries: Counter[str] = field(default_factory=Counter)
+    restart: Restart | None = None
 
+    @classmethod
+    def load(cls, folder: Path, agent_count: int) -> _Progress:
+        file = folder / PROGRESS_FILE
+        if not any(folder.iterdir()):
+            return cls()
+        try:
+            kept = json.loads(file.read_bytes())
+            phases = {name: Phase(**each) for name, each in kept["phases"].items()}
+            restart = Restart(**kept["restart"]) if kept["restart"] else None
+            found = cls(kept["agents"], kept["stages"], phases, Counter(kept["retries"]), restart)
+        except (OSError, ValueError, KeyError, TypeError) as error:
+            message = f"{folder} is not empty, and holds no fleet that can be resumed"
+            raise ConfigError(message, hint="keep an empty directory") from error
+        if len(found.agents) != agent_count:
+            raise ConfigError(
+                f"{folder} holds a fleet of {len(found.agents):,} agents",
+                hint=f"resume it with --set agent_count={len(found.agents)}",
+            )
+        return found
 
-@dataclass(frozen=True, slots=True)
-class FleetReport:
-    """The result of `hive bench fleet`. A failed check raises instead."""
-
-    agent_count: int
-    sharing_count: int
-    revoked_count: int
-    phases: dict[str, Phase]
-    retries: dict[str, int]
-    largest_agent_count: int
-    largest_namespace_count: int
-    restart: Restart
-    final_heap_mb: int
-    store_mb: int
-    governance_entry_count: int
-
-    @property
-    def total(self) -> Phase:
-        return _total(self.phases)
-
-    @property
-    def goal_met(self) -> bool:
-        return self.total.wall_s <= WALL_GOAL_S
-
-    def as_dict(self) -> dict[str, object]:
-        """Plain values for `--json`."""
-        return {**asdict(self), "total": asdict(self.total), "goal_met": self.goal_met}
-
-    def text(self) -> str:
-        """The figures beside their goals."""
-        return "\n".join(
-            [
-                f"{self.agent_count:,} agents; {self.sharing_count:,} wrote to commons, "
-                f"{self.revoked_count:,} were revoked (goal: {FULL_COUNT:,} in {WALL_GOAL_S} s)",
-                *_table(self.phases, self.agent_count),
-                f"largest node: {self.largest_agent_count:,} agents, "
-                f"{self.largest_namespace_count:,} namespaces, {self.store_mb} MB store, "
-                f"{self.final_heap_mb} MB heap at the end",
-                _restart_text(self.restart),
-                f"governance log: {self.governance_entry_count:,} entries; "
-                f"retried calls: {self.retries or 'none'}",
-            ]
-        )
-
-
-def _total(phases: dict[str, Phase]) -> Phase:
-    done = phases.values()
-    return Phase(sum(each.wall_s for each in done), sum(each.cpu_s for each in done))
-
-
-def _table(phases: dict[str, Phase], agent_count: int) -> list[str]:
-    return [
-        f"{name:10}{each.wall_s:8.1f} s{each.cpu_s:8.1f} s CPU"
-        f"{1_000 * each.cpu_s / agent_count:8.2f} ms per agent"
-        for name, each in {**phases, "total": _total(phases)}.items()
-    ]
-
-
-def _restart_text(restart: Restart) -> str:
-    return f"its restart: {restart.wall_s} s, {restart.cpu_s} s CPU, {restart.heap_mb} MB heap"
+    def save(self, folder: Path) -> None:
+        kept = {
+            "agents": self.agents,
+            "stages": self.stages,
+            "phases": {name: asdict(each) for name, each in self.phases.items()},
+            "retries": self.retries,
+            "restart": self.restart and asdict(self.restart),
+        }
+        draft = folder / f"{PROGRESS_FILE}.new"
+        draft.touch(mode=0o600)
+        draft.write_text(json.dumps(kept), encoding="utf-8")
+        draft.replace(folder / PROGRESS_FILE)
 
 
 class _Meter:
     """Times phases, and adds up the CPU time of processes that come and go."""
 
-    def __init__(self, federation: Federation) -> None:
-        self._federation = federation
+    def __init__(self, federation: Federation, phases: dict[str, Phase]) -> None:
+        self._federation, self._phases = federation, phases
         self._cpu_by_pid: dict[int, float] = {}
-        self.phases: dict[str, Phase] = {}
 
     def cpu_s(self) -> float:
         """Call it before killing a node."""
@@ -131,74 +109,112 @@ class _Meter:
 
     @contextmanager
     def phase(self, name: str) -> Iterator[None]:
-        began, before = time.perf_counter(), self.cpu_s()
+        """Adds the time of the block to that of the phase."""
+        earlier = self._phases.get(name, Phase(0, 0))
+        began, before = time.perf_counter() - earlier.wall_s, self.cpu_s() - earlier.cpu_s
         try:
             yield
         finally:
             done = Phase(round(time.perf_counter() - began, 1), round(self.cpu_s() - before, 1))
-            self.phases[name] = done
+            self._phases[name] = done
         heap_mb = max(load.heap_mb(each.pid) for each in self._federation)
         say(f"{name}: done in {done.wall_s} s, {done.cpu_s} s CPU; largest heap {heap_mb} MB")
 
 
-def measure(agent_count: int = FULL_COUNT, connection_count: int = CONNECTION_COUNT) -> FleetReport:
+def measure(
+    agent_count: int = FULL_COUNT,
+    connection_count: int = CONNECTION_COUNT,
+    keep: Path | None = None,
+) -> FleetReport:
     """Runs the six steps above. If it fails or is interrupted, it prints what it has measured."""
-    with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
-        federation = Federation(Path(folder))
-        meter = _Meter(federation)
+    with ExitStack() as stack:
+        folder = keep or Path(stack.enter_context(TemporaryDirectory(prefix="hive-bench-")))
+        folder.mkdir(parents=True, exist_ok=True)
+        federation, progress = Federation(folder), _Progress.load(folder, agent_count)
+        stack.callback(federation.stop)
         try:
-            return _run(federation, meter, agent_count, connection_count)
+            return _run(federation, progress, agent_count, connection_count)
         except BaseException:
-            say("\n".join(["stopped in the last of these:", *_table(meter.phases, agent_count)]))
+            say("\n".join(["stopped after these:", *table(progress.phases, agent_count)]))
             raise
-        finally:
-            federation.stop()
 
 
 def _run(
-    federation: Federation, meter: _Meter, agent_count: int, connection_count: int
+    federation: Federation, progress: _Progress, agent_count: int, connection_count: int
 ) -> FleetReport:
-    retries = Counter[str]()
+    meter = _Meter(federation, progress.phases)
     for_each = partial(
-        load.for_each, retries=retries, connection_count=connection_count, used_cpu_s=meter.cpu_s
+        load.for_each,
+        retries=progress.retries,
+        connection_count=connection_count,
+        used_cpu_s=meter.cpu_s,
     )
-    with meter.phase("found"):
-        _start(federation)
-    with meter.phase("issue"):
-        agents = _issue(federation.members, agent_count)
-    with meter.phase("write"):
-        for_each(agents, partial(load.remember, durability="quorum:2"), "write")
-        for_each(agents[::SHARING_STEP], _share, "commons")
-    largest = federation.members[0]
-    with meter.phase("kill"):
+    if progress.agents:
+        with meter.phase("resume"):
+            _resume(federation)
+    else:
+        with meter.phase("found"):
+            _start(federation)
+        with meter.phase("issue"):
+            issued = _issue(federation.members, agent_count)
+        progress.agents = [(each.member.name, each.name, each.token) for each in issued]
+        progress.save(federation.folder)
+    agents = [Agent(federation[node], name, token) for node, name, token in progress.agents]
+    largest, revoked = federation.members[0], agents[::REVOKED_STEP]
+    others = [each for each in agents[1::SHARING_STEP] if each.member is not largest]
+
+    def kill() -> None:
         meter.cpu_s()
         largest.kill()
-        others = [each for each in agents[1::SHARING_STEP] if each.member is not largest]
         for_each(others, _write_during_outage, "outage")
-        restart = load.restart(largest)
-        say(f"kill: {largest.name} was killed; {_restart_text(restart)}")
-    with meter.phase("recall"):
-        for_each(agents, load.recall, "recall")
-    with meter.phase("revoke"):
-        revoked = agents[::REVOKED_STEP]
-        for_each(revoked, _revoke, "revoke", connection_count=1)
+        progress.restart = load.restart(largest)
+        say(f"kill: {largest.name} was killed; {restart_text(progress.restart)}")
+
+    def stage(phase: str, title: str, work: Callable[[], None]) -> None:
+        if title not in progress.stages:
+            with meter.phase(phase):
+                work()
+            progress.stages.append(title)
+            progress.save(federation.folder)
+
+    def in_stages(phase: str, act: Callable[[Connection, Agent], None]) -> None:
+        count = -(-len(agents) // STAGE_AGENT_COUNT)
+        for at in range(count):
+            title = f"{phase} {at + 1}/{count}"
+            stage(phase, title, partial(for_each, agents[at::count], act, title))
+
+    in_stages("write", partial(load.remember, durability="quorum:2"))
+    stage("write", "commons", partial(for_each, agents[::SHARING_STEP], _share, "commons"))
+    stage("kill", "kill", kill)
+    in_stages("recall", load.recall)
+    stage("revoke", "revoke", partial(for_each, revoked, _revoke, "revoke", connection_count=1))
     with meter.phase("converge"):
         status = _converge(federation, agents, len(revoked))
         with load.operator(largest) as client:
             entry_count = client.call("governance_status")["index"]
+    assert progress.restart is not None
     return FleetReport(
         agent_count=len(agents),
         sharing_count=len(agents[::SHARING_STEP]) + len(others),
         revoked_count=len(revoked),
-        phases=meter.phases,
-        retries=dict(retries),
+        phases=progress.phases,
+        retries=dict(progress.retries),
         largest_agent_count=sum(each.member is largest for each in agents),
         largest_namespace_count=len(status["store"]["namespaces"]),
-        restart=restart,
+        restart=progress.restart,
         final_heap_mb=load.heap_mb(largest.pid),
         store_mb=status["store"]["bytes_used"] // 10**6,
         governance_entry_count=entry_count,
     )
+
+
+def _resume(federation: Federation) -> None:
+    for number, nodes in enumerate((FIRST, SECOND), start=1):
+        for org, region in nodes:
+            name = f"{org}-{number}"
+            federation.members.append(Member(org, name, region, federation.folder / name))
+    _launch(federation.members)
+    federation.wait(_is_ready, federation.members, "to connect", PATIENCE_S, 0.5)
 
 
 def _start(federation: Federation) -> None:
