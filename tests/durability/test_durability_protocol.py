@@ -17,7 +17,7 @@ from hive.protocol.durability.commands import (
     NotDurable,
 )
 from hive.protocol.durability.lag import LogHeads, WantLogHeads
-from hive.protocol.durability.signing import WantReceipt
+from hive.protocol.durability.signing import WATCH_US, WantReceipt
 from hive.protocol.events import FrameReceived
 from tests.policy.policy_world import Governed, holds
 from tests.protocol.peer.peer_federation import key
@@ -174,7 +174,8 @@ def test_retries_come_later_while_receipts_are_slow(world):
 
     slow = [first_pause_us(1.5) for _ in range(5)]
     assert slow[1] <= RETRY_US < slow[-1] <= RETRY_US_MAX
-    assert [first_pause_us(0.01) for _ in range(12)][-1] <= RETRY_US
+    assert RETRY_US_MAX < [first_pause_us(2.5) for _ in range(8)][-1] < WATCH_US
+    assert [first_pause_us(0.01) for _ in range(20)][-1] <= RETRY_US
 
 
 def test_a_node_that_is_no_holder_learns_nothing(world):

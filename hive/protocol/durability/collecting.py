@@ -33,6 +33,7 @@ from hive.wire.version import EXTENSIONS
 SPARE_COUNT: Final = 2
 RETRY_US: Final = SECOND_US // 2
 RETRY_US_MAX: Final = 2 * SECOND_US
+"""Slow receipts can double this. A holder keeps a request for longer still (`WATCH_US`)."""
 SMOOTHING: Final = 8
 """Each wait has this inverse weight in the mean wait, as in TCP's round-trip estimate."""
 WAIT_COUNT_MAX: Final = 4_096
@@ -142,7 +143,7 @@ class ReceiptCollector(Component):
                 wait.targets += (rest[start:] + rest[:start])[:count]
             self.pin(wait.targets, now)
         wait.attempts += 1
-        pause_us = min(max(RETRY_US * wait.attempts, 2 * self._mean_wait_us), RETRY_US_MAX)
+        pause_us = max(min(RETRY_US * wait.attempts, RETRY_US_MAX), 2 * self._mean_wait_us)
         wait.retry_at_us = min(now.monotonic_us + pause_us, wait.until_us)
         return self._request(wait, [*wait.targets, self.core.own.peer], now)
 
