@@ -5,7 +5,7 @@ import threading
 
 import pytest
 import trio
-from node_world import federation, found, living, run, until
+from node_world import bytes_under, federation, found, living, run, until
 
 from hive.api.call import Caller, find_agent
 from hive.api.service import Api
@@ -66,7 +66,7 @@ def test_two_organisations_agree_and_cannot_rewrite_each_other(tmp_path):
             await until(lambda: acme.holds(forget["id"]), "acme has bell's forget")
             await acme.node.driver.wait_for_writes()
             await acme.node.graph.scrub()
-            content = b"".join(path.read_bytes() for path in acme.node.home.graph.iterdir())
+            content = bytes_under(acme.node.home.graph)
             assert (b"mallory" in content, b"secret-patent" in content) == (True, False)
 
     run(main)

@@ -200,7 +200,7 @@ def test_a_restored_backup_starts_new_logs_where_the_original_wrote_more(tmp_pat
             ids.append(await remember(one, "after the backup"))
             await no_forks([one, other], ids)
         shutil.rmtree(acme.store)
-        shutil.rmtree(acme.recall)
+        shutil.rmtree(acme.recall, ignore_errors=True)  # it may have made no index yet
         restore(tmp_path / "backup", acme.store)
         async with federation(acme, bell) as (one, other):
             assert [line["reason"] for line in one.logged("new_identity")]

@@ -7,6 +7,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
+from node_world import free_port
 
 from hive.node import clocks
 
@@ -69,7 +70,8 @@ def running_issuer():
         def log_message(self, *arguments):
             pass
 
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+    # Port 0 could repeat the URL of an earlier issuer, whose rules a shared node still has.
+    with ThreadingHTTPServer(("127.0.0.1", free_port()), Handler) as server:
         issuer = Issuer(f"http://127.0.0.1:{server.server_port}")
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
