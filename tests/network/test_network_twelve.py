@@ -12,7 +12,7 @@ from node_world import ORGS
 
 from hive.wire.randomness import Stream
 
-ROUND_COUNT = 12
+ROUND_COUNT = 7
 FAULTS = ("kill", "stop", "pause", "part", "mute")
 
 

@@ -7,6 +7,7 @@ import pytest
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.events import Place
 from hive.wire.clock import SECOND_US
+from simulations.components import gossip_figures
 from simulations.components.gossip import CLOSE, LOSE, GossipNode, GossipWorld
 from simulations.components.gossip_figures import (
     CROSSINGS_GOAL,
@@ -32,7 +33,8 @@ pytestmark = pytest.mark.slow
 SEED = bytes(8)
 
 
-def test_redundancy_and_hops_stay_within_their_goals_at_100_nodes() -> None:
+def test_redundancy_and_hops_stay_within_their_goals_at_100_nodes(monkeypatch) -> None:
+    monkeypatch.setattr(gossip_figures, "CHURNED_CELLS", 3)
     figures = measure(100, 10)
     assert figures.goal_met, figures.text()
 

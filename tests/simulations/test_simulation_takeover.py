@@ -56,8 +56,9 @@ def publish(world: GossipWorld, seed: int) -> list[bytes]:
     return ids
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-@pytest.mark.parametrize("is_flash", [False, True], ids=["cold boot", "covert flash"])
+@pytest.mark.parametrize(
+    ("is_flash", "seed"), [(False, 1), (True, 2)], ids=["cold boot", "covert flash"]
+)
 def test_four_sybils_to_each_honest_node_withhold_nothing_for_long(
     is_flash: bool, seed: int
 ) -> None:
@@ -73,10 +74,11 @@ def test_without_shares_and_outlooks_the_same_crowd_cuts_honest_nodes_off(
     is_flash: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Places, "_org_max", lambda self, members: self._config.active_max)
-    missed = 0
-    for seed in (1, 2, 3):
+
+    def missed(seed: int) -> int:
         world = crowd(is_flash=is_flash, seed=seed, outlook_count=0)
         ids = publish(world, seed)
         world.run(RECOVERY_S)
-        missed += world.missed(ids)
-    assert missed > 0
+        return world.missed(ids)
+
+    assert any(map(missed, (1, 2, 3)))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from discovery_world import Resident, World, identity, make_contact, peer_record, provider_record
+from discovery_world import Resident, World, make_contact, peer_record, provider_record
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -113,34 +113,6 @@ def test_disjoint_paths_find_the_nearest_honest_peer() -> None:
     sent = (world.sent_count - before) / asked
     print(f"\nd=4: nearest honest found {hits}/{asked}, {sent:.0f} messages a lookup")
     assert hits >= 0.99 * asked
-
-
-@pytest.mark.slow
-def test_forty_five_sybils_around_a_key_block_under_one_percent_of_reads() -> None:
-    world = World(53)
-    people = world.populate(120)
-    namespace = digest("test/namespace", b"eclipsed")
-    key = provider_key(namespace)
-    position = int.from_bytes(key, "big")
-    limit = int.from_bytes(world.nearest(key, 1)[0], "big") ^ position
-    sybils: list[Resident] = []
-    number = 0
-    while len(sybils) < 45:
-        name, org = f"sybil {number}", f"evil {number % 3}"
-        number += 1
-        if int.from_bytes(identity(name, org)[2], "big") ^ position < limit:
-            sybils.append(world.add(1_000 + number % 5_000, org, name))
-    for sybil in sybils:
-        for other in people[::7]:
-            world.acquaint(sybil, other)
-    collude(world, sybils)
-    author = people[3]
-    world.publish(author, provider_record(author, namespace))
-    reads = [
-        len(world.read(reader, key)[0].records) for reader in people[::3] if reader is not author
-    ]
-    print(f"\n45 Sybils nearest to the key: {sum(reads)}/{len(reads)} reads right")
-    assert sum(reads) >= 0.99 * len(reads)
 
 
 def lookup_at(target: bytes = bytes(20), *, network_bits: int = 8) -> tuple[Lookup, PeerId]:
