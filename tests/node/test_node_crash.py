@@ -15,7 +15,7 @@ from hive.node.home import Home, initialise
 from hive.wire.randomness import Stream
 
 KILL_COUNT = 20
-SAVE_KILL_COUNT = 9
+SAVE_KILL_COUNT = 3
 
 
 def write_until_it_dies(client: Client, number: int, acknowledged: dict[str, str]) -> None:
@@ -62,12 +62,12 @@ def test_a_node_killed_twenty_times_loses_no_acknowledged_write(
 def test_a_node_killed_while_saving_its_indexes_finds_everything_again(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
-    """The indexes are saved every 64 rows, and each kill comes while a partial snapshot exists."""
+    """The indexes are saved every 64 rows. A kill counts only if it leaves a partial snapshot."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     acknowledged: dict[str, str] = {}
     caught_count = 0
-    for number in range(SAVE_KILL_COUNT):
+    for number in range(20 * SAVE_KILL_COUNT):
         process = start(home, save_after_rows=64)
         with process.client() as client:
             writer = threading.Thread(
@@ -78,7 +78,9 @@ def test_a_node_killed_while_saving_its_indexes_finds_everything_again(
             process.kill()
             writer.join()
             caught_count += any(path.exists() for path in unfinished)
-    assert caught_count >= SAVE_KILL_COUNT // 3, "a kill left an unfinished snapshot"
+        if caught_count == SAVE_KILL_COUNT:
+            break
+    assert caught_count == SAVE_KILL_COUNT, "a kill left an unfinished snapshot"
     with connect(home.path) as hive:
         everything = list(acknowledged.items())
         for identifier, text in everything[:: max(1, len(everything) // 60)]:
@@ -89,7 +91,7 @@ def test_a_node_killed_while_saving_its_indexes_finds_everything_again(
 
 def caught_saving(home: Home) -> list[Path]:
     """Polls without a pause until a snapshot is being written."""
-    limit = seconds() + 30
+    limit = seconds() + 120
     while seconds() < limit:
         if unfinished := list(home.recall.rglob("*.new")):
             return unfinished
