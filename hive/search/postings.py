@@ -22,7 +22,7 @@ FREQUENCY_MAX: Final = 255
 
 
 @dataclass(frozen=True, slots=True)
-class _Segment:
+class Segment:
     """Postings of the slots from `first_slot` on. Those of `terms[i]` begin at `starts[i]`."""
 
     first_slot: int
@@ -37,7 +37,7 @@ class Postings:
     """Maps a term to the slots that contain it. Callers mask out forgotten slots."""
 
     def __init__(self) -> None:
-        self._segments: list[_Segment] = []
+        self._segments: list[Segment] = []
         self._count = 0
 
     @property
@@ -56,13 +56,8 @@ class Postings:
                 merged = self._segments.pop()
                 first, start = merged.first_slot, start - merged.size
             lengths = np.diff(ends[first:end], prepend=start)
-            self._segments.append(_build(first, terms[start:stop], lengths))
+            self._segments.append(build_segment(first, terms[start:stop], lengths))
             self._count = end
-
-    def append(self, terms: NDArray[np.uint32], lengths: NDArray[np.int64]) -> None:
-        """Indexes the next slots as one segment. It replaces `update` if no column is kept."""
-        self._segments.append(_build(self._count, terms, lengths))
-        self._count += len(lengths)
 
     def lookup(
         self, wanted: NDArray[np.uint32], count_min: int = 1
@@ -90,13 +85,16 @@ class Postings:
         return bool(self._segments) and self._segments[-1].size <= limit
 
 
-def _build(first_slot: int, terms: NDArray[np.uint32], lengths: NDArray[np.int64]) -> _Segment:
+def build_segment(
+    first_slot: int, terms: NDArray[np.uint32], lengths: NDArray[np.int64]
+) -> Segment:
+    """Indexes consecutive slots. `lengths` says how many of the terms each slot has."""
     slots = np.arange(first_slot, first_slot + len(lengths), dtype=np.uint64).repeat(lengths)
     keys = np.sort(terms.astype(np.uint64) << 32 | slots)
     bounds = run_bounds(keys)
     keys = keys[bounds[:-1]]
     starts = run_bounds(keys >> 32)
-    return _Segment(
+    return Segment(
         first_slot,
         len(terms),
         (keys[starts[:-1]] >> 32).astype(np.uint32),

@@ -66,7 +66,8 @@ class Estimate:
         self._vector: NDArray[np.int8] | None = None
         self._postings = sketch.postings(question.words.terms, self._size)
         self._slots_by_term: dict[int, Integers] = {}
-        self._is_sparse = 4 * np.count_nonzero(allowed) < self._size
+        self._few = np.flatnonzero(allowed) if 8 * np.count_nonzero(allowed) < self._size else None
+        """The allowed slots, if there are so few that passes over all slots would be wasteful."""
         self.has_context = config.context_percent > 0 and bool(
             (sketch.has_neighbour[: self._size] & allowed).any()
         )
@@ -77,6 +78,7 @@ class Estimate:
             self._allowed = np.zeros(self._size, dtype=np.bool_)
             self._allowed[has_all] = allowed[has_all]
             self._base *= self._allowed
+            self._few = np.flatnonzero(self._allowed)
         self._close = self._scale_words()
         self._add_bonuses(has_all)
         self._scores = self._base
@@ -90,14 +92,16 @@ class Estimate:
 
     def compare(self, vector: NDArray[np.int8] | None) -> None:
         """Adds the similarity to the vector, as estimated from the sign bits."""
-        self._vector, scores = vector, self._base.copy()
-        if vector is not None:
-            signs = self._sketch.signs[:, : self._size]
-            if self._is_sparse:
-                slots = np.flatnonzero(self._allowed)
-                scores[slots] += _by_hamming(signs.take(slots, axis=1), vector, self._gain)
-            else:
-                scores += _by_hamming(signs, vector, self._gain)
+        self._vector, signs, slots = vector, self._sketch.signs, self._few
+        if vector is None:
+            scores = self._base.copy()
+        elif slots is None:
+            scores = _by_hamming(signs[:, : self._size], vector, self._gain)
+            scores += self._base
+        else:
+            scores = self._base.copy()
+            # `take` would first copy a slice of `signs`, which is not contiguous.
+            scores[slots] += _by_hamming(signs.take(slots, axis=1), vector, self._gain)
         self._finish(scores)
 
     def compare_exactly(self, row_ids: Integers, products: Scores) -> None:
@@ -128,7 +132,7 @@ class Estimate:
         if not self._query.is_pooled:
             org_depth = max(org_depth, 2 * self._query.count)
         is_waiting = np.ones(len(self._sketch.org_numbers), dtype=np.bool_)
-        ranked, cut, is_complete = self._ranked(None, depth, copies_max, with_copies)
+        ranked, cut, is_complete = self._ranked(self._few, depth, copies_max, with_copies)
         groups = [ranked[:depth]]
         # Each round serves the organisations that have enough rows among the best that are left.
         while len(ranked):
@@ -155,10 +159,16 @@ class Estimate:
 
     def is_common(self, names: list[int], org: bytes) -> list[bool]:
         """Whether each name is in too many rows of the organisation to link any."""
-        number = self._sketch.org_numbers[org]
+        number, orgs = self._sketch.org_numbers[org], self._sketch.orgs
+
+        def has_too_many(slots: Integers) -> bool:
+            is_own = self._allowed.take(slots) & (orgs.take(slots) == number)
+            return int(np.count_nonzero(is_own)) > NAME_COPIES_MAX
+
         return [
-            int(np.count_nonzero(self._sketch.orgs.take(slots) == number)) > NAME_COPIES_MAX
-            for slots in self._rows_with(names)
+            len(slots) > NAME_COPIES_MAX
+            and (has_too_many(slots[: 2 * NAME_COPIES_MAX]) or has_too_many(slots))
+            for slots in self._slots_with(names)
         ]
 
     def linked(self, terms: list[int]) -> list[int]:
@@ -181,26 +191,29 @@ class Estimate:
         return found
 
     def _rows_with(self, terms: list[int]) -> list[Integers]:
+        return [slots[self._allowed.take(slots)] for slots in self._slots_with(terms)]
+
+    def _slots_with(self, terms: list[int]) -> list[Integers]:
+        """The slots with each term, allowed or not."""
         known = self._slots_by_term
         if missing := [term for term in terms if term not in known]:
             found = self._sketch.postings(missing, self._size)
             known.update((term, slots) for term, (slots, _) in zip(missing, found, strict=True))
-        return [
-            slots[self._allowed.take(slots)] if len(slots := known[term]) else slots
-            for term in terms
-        ]
+        return [known[term] for term in terms]
 
     def _score_words(self) -> tuple[Scores, Statistics]:
         allowed, lengths = self._allowed, self._sketch.lengths[: self._size]
         count = int(np.count_nonzero(allowed))
-        total_length = max(1, int(lengths @ allowed))
+        counted = lengths if self._few is None else lengths.take(self._few)
+        if count < len(counted):
+            counted = counted * allowed
+        total_length = max(1, int(counted.sum()))
         k1, b = K1 / OCCURRENCE, B_PERCENT / 100
         scores, frequencies = np.zeros(self._size, dtype=np.float32), []
         for slots, occurrences in self._postings:
-            is_allowed = allowed.take(slots)
-            frequencies.append(int(np.count_nonzero(is_allowed)))
-            if frequencies[-1] < len(slots):
+            if count < self._size and not (is_allowed := allowed.take(slots)).all():
                 slots, occurrences = slots[is_allowed], occurrences[is_allowed]
+            frequencies.append(len(slots))
             parts, counts = lengths.take(slots), occurrences.astype(np.float32)
             parts *= k1 * b * count / total_length
             parts += k1 * (1 - b)

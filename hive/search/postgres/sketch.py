@@ -7,7 +7,7 @@ filters. The sketch is never saved: it is read from Postgres, so an erasure has 
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -16,7 +16,7 @@ from numpy.typing import NDArray
 
 from hive.memory.filters import RecallFilter
 from hive.search.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
-from hive.search.postings import Postings
+from hive.search.postings import Postings, build_segment
 from hive.search.scoring import TRAILER_TERMS
 
 SEGMENT_TERMS: Final = 1 << 20
@@ -25,6 +25,7 @@ SEGMENT_TERMS: Final = 1 << 20
 Name = TypeVar("Name", str, bytes)
 Posting = tuple[Integers, NDArray[np.uint8]]
 """The ascending slots that contain a term, and how often each does."""
+_Piece = tuple[int, NDArray[np.integer], NDArray[np.uint8]]
 _NO_POSTING: Final[Posting] = np.zeros(0, dtype=np.int64), np.zeros(0, dtype=np.uint8)
 
 
@@ -40,6 +41,25 @@ class SketchRow(NamedTuple):
     signs: bytes
     label_terms: bytes
     terms: bytes
+
+
+class _Sealed:
+    """A finished segment. Slots are relative to its first, so they usually fit in 16 bits."""
+
+    def __init__(self, first_slot: int, terms: NDArray[np.uint32], lengths: Integers) -> None:
+        built = build_segment(0, terms, lengths)
+        self.first_slot, self._terms = first_slot, built.terms
+        self._starts = built.starts.astype(np.min_scalar_type(len(terms)))
+        self._slots = built.slots.astype(np.min_scalar_type(len(lengths)))
+        self._frequencies = built.frequencies
+
+    def lookup(self, wanted: NDArray[np.uint32]) -> Iterator[_Piece]:
+        """As `Postings.lookup`."""
+        starts = self._starts.take(self._terms.searchsorted(wanted)).tolist()
+        stops = self._starts.take(self._terms.searchsorted(wanted, "right")).tolist()
+        for number, (start, stop) in enumerate(zip(starts, stops, strict=True)):
+            if start < stop:
+                yield number, self._slots[start:stop], self._frequencies[start:stop]
 
 
 def label_terms(labels: Iterable[int]) -> list[int]:
@@ -82,7 +102,8 @@ class Sketch:
         self._namespace_numbers: dict[str, int] = {}
         self._namespace_names: list[str] = []
         self._last_in_source: tuple[int | None, int] = None, 0
-        self._sealed, self._sealed_count = Postings(), 0
+        self._sealed: list[_Sealed] = []
+        self._sealed_count = 0
         self._recent = Postings()
         self._recent_terms = np.zeros(0, dtype=np.uint32)
         self._recent_ends = np.zeros(0, dtype=np.int64)
@@ -128,7 +149,11 @@ class Sketch:
             by_namespace = _table(self._namespace_numbers, namespaces)
             by_org = _table(self.org_numbers, filter.orgs or self.org_numbers)
         for table, column in ((by_namespace, self.namespaces), (by_org, self.orgs)):
-            if not table.all():
+            if table.all():
+                continue
+            if np.count_nonzero(table) == 1:  # ten times faster
+                found &= column[:count] == int(table.argmax())
+            else:
                 found &= table.take(column[:count])
         if filter.since_ms is not None:
             found &= self.created[:count] >= filter.since_ms
@@ -148,19 +173,20 @@ class Sketch:
     def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
         """The postings of each term among the first `count` slots, forgotten ones included."""
         wanted = np.array(terms, dtype=np.uint32)
-        pieces: dict[int, list[tuple[NDArray[np.int32], NDArray[np.uint8]]]] = {}
+        pieces: dict[int, list[_Piece]] = {}
         with self._lock:
             self._recent.update(self._recent_terms, self._recent_ends)
-            for index, offset in ((self._sealed, 0), (self._recent, self._sealed_count)):
-                for number, some, counts in index.lookup(wanted):
-                    pieces.setdefault(number, []).append(
-                        (some + offset if offset else some, counts)
-                    )
+            lookups = [(each.first_slot, each.lookup(wanted)) for each in self._sealed]
+            for offset, hits in (*lookups, (self._sealed_count, self._recent.lookup(wanted))):
+                for number, some, counts in hits:
+                    pieces.setdefault(number, []).append((offset, some, counts))
         found = [_NO_POSTING] * len(terms)
-        for number, pairs in pieces.items():
-            slots = np.concatenate([some for some, _ in pairs], dtype=np.int64)
+        for number, own in pieces.items():
+            offsets, parts, frequencies = zip(*own, strict=True)
+            slots = np.repeat(np.array(offsets, dtype=np.int64), list(map(len, parts)))
+            slots += np.concatenate(parts)
             end = slots.searchsorted(count)
-            found[number] = slots[:end], np.concatenate([counts for _, counts in pairs])[:end]
+            found[number] = slots[:end], np.concatenate(frequencies)[:end]
         return found
 
     def _append(self, rows: Sequence[tuple[Any, ...]]) -> None:
@@ -199,7 +225,7 @@ class Sketch:
         terms = np.concatenate((self._recent_terms, np.frombuffer(b"".join(rows), "<u4")))
         ends = np.concatenate((self._recent_ends, ends))
         if len(terms) >= SEGMENT_TERMS:
-            self._sealed.append(terms, np.diff(ends, prepend=0))
+            self._sealed.append(_Sealed(self._sealed_count, terms, np.diff(ends, prepend=0)))
             self._sealed_count += len(ends)
             self._recent, terms, ends = Postings(), terms[:0].copy(), ends[:0].copy()
         self._recent_terms, self._recent_ends = terms, ends
