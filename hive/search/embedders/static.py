@@ -41,6 +41,8 @@ WORD_CHARACTERS_MAX = 40
 WORDS_CACHED_MAX = 16_384
 LOAD_ROWS = 100
 SUM_BITS_MAX = 24
+SHORT_PIECES_MAX = 512
+"""The weighted sum of so many pieces is below 2^24, and therefore exact in single precision."""
 
 _WORD = re.compile(r"[^\W_]+")
 _CAMEL = re.compile(r"[A-Z](?<=[a-z].)")
@@ -92,9 +94,13 @@ class StaticEmbedder:
             total = _weighted_sum(table, Counter(vocabulary.pieces(texts[0])))
             return _normalised_one(total.astype(np.int64))[None]
         totals = np.zeros((len(texts), DIMENSIONS), dtype=np.int64)
+        short: dict[int, list[int]] = {}
         for row, text in enumerate(texts):
-            if counts := Counter(vocabulary.pieces(text)):
-                totals[row] = _weighted_sum(table, counts)
+            if len(pieces := vocabulary.pieces(text)) <= SHORT_PIECES_MAX:
+                short[row] = pieces
+            else:
+                totals[row] = _weighted_sum(table, Counter(pieces))
+        totals[list(short)] = _short_sums(table, list(short.values()))
         return normalised(totals).astype(np.int8)
 
     def embed_weighted(self, weights: Mapping[str, int]) -> NDArray[np.int8]:
@@ -183,6 +189,19 @@ def _weighted_sum(table: NDArray[np.int8], counts: Counter[int]) -> NDArray[np.f
     rows = table.take(np.fromiter(counts, np.intp, len(counts)), axis=0)
     total: NDArray[np.floating] = np.array(weights, kind).dot(rows.astype(kind))
     return total
+
+
+def _short_sums(table: NDArray[np.int8], texts: list[list[int]]) -> NDArray[np.float32]:
+    """`_weighted_sum` of each short text. One sort counts the pieces of all, which is faster."""
+    starts = np.arange(len(texts) + 1, dtype=np.int64) * PIECES_COUNT
+    keys = starts[:-1].repeat(np.fromiter(map(len, texts), np.intp))
+    keys += np.fromiter(itertools.chain(*texts), np.int64, len(keys))
+    keys, counts = np.unique(keys, return_counts=True)
+    ids, weights = keys % PIECES_COUNT, np.floor(np.sqrt(counts << 16)).astype(np.float32)
+    totals = np.zeros((len(texts), DIMENSIONS), dtype=np.float32)
+    for row, (start, end) in enumerate(itertools.pairwise(keys.searchsorted(starts).tolist())):
+        totals[row] = weights[start:end].dot(table.take(ids[start:end], axis=0).astype(np.float32))
+    return totals
 
 
 def normalised(total: NDArray[np.int64]) -> NDArray[np.int64]:
