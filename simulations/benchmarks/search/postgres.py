@@ -4,8 +4,10 @@
 2. The store is copied to Postgres and indexed, as by `hive postgres sync`.
 3. The truth is computed by scoring every row for each query, with the embedded index's code.
 4. A node process answers the queries, and again while it runs an erasure pass.
+5. With `added_count`, steps 1 and 2 add so many memories, which gives the rate at the full size.
 
 With `keep`, the first three steps resume, and a later run skips them. `queries_count=0` only loads.
+Added memories stay, so the next run computes the truth again.
 """
 
 from __future__ import annotations
@@ -101,11 +103,13 @@ class PostgresReport:
 
     memories_count: int
     indexed_per_s: float
+    """For the added memories if there are any, and otherwise for the whole load."""
     peak_mb: float
     """The most private memory seen in the node process. The store's mapped file is not counted."""
     queries: dict[str, Figures]
     costs: dict[str, Cost] = field(default_factory=dict)
     erasure: ErasureFigures | None = None
+    added_count: int = 0
 
     @property
     def goal_met(self) -> bool:
@@ -126,8 +130,9 @@ class PostgresReport:
 
     def text(self) -> str:
         """The report, one figure to a line."""
+        added = f"then {self.added_count} more at " if self.added_count else ""
         lines = [
-            f"{self.memories_count} memories, {self.indexed_per_s:.0f} copied and indexed/s "
+            f"{self.memories_count} memories, {added}{self.indexed_per_s:.0f} copied and indexed/s "
             f"(goal {INDEXED_GOAL_PER_S}), node peak {self.peak_mb:.0f} MB (goal {MEMORY_GOAL_MB})",
             *(f"{name}: {cost}" for name, cost in self.costs.items()),
         ]
@@ -151,6 +156,7 @@ def measure(
     queries_count: int = 100,
     erasure_count: int = 1,
     keep: Path | None = None,
+    added_count: int = 0,
 ) -> PostgresReport:
     """`erasure_count` memories are written and forgotten before the pass; 0 skips it."""
     with ExitStack() as stack:
@@ -172,7 +178,11 @@ def measure(
                 erasure = node.erase(erasure_count, calls["no filter"]) if erasure_count else None
                 peak_mb = node.note_memory()
         rate = bench.saved["indexed_count"] / costs["copy and index"].wall_s
-        return PostgresReport(memories_count, rate, peak_mb, figures, costs, erasure)
+        size = memories_count + bench.saved.get("added_count", 0)
+        if added_count:
+            costs |= bench.add(server, added_count)
+            rate = added_count / costs["copy and index more"].wall_s
+        return PostgresReport(size, rate, peak_mb, figures, costs, erasure, added_count)
 
 
 def batch(sentences: Sequence[str], number: int) -> tuple[str, list[dict[str, Any]]]:
@@ -211,6 +221,10 @@ class _Bench:
         """Each kind of query. The questions are first sentences, which no memory contains."""
         stream, documents = Stream(b"bench", "postgres queries"), self._documents
         texts = [documents[stream.below(len(documents))].sentence for _ in range(count)]
+        # Another Python has other docstrings, and the kept truth is for the kept questions.
+        kept = self.saved.get("questions", [])
+        self.saved["questions"] = kept + texts[len(kept) :]
+        texts = self.saved["questions"][:count]
         options = {name: {"tags": each.tags} for name, each in FILTERS.items()}
         found: dict[str, list[Call]] = {
             name: [("recall", {"text": text, **each}) for text in texts]
@@ -222,22 +236,39 @@ class _Bench:
         return found | {"two words": [("search", {"text": text}) for text in pairs]}
 
     def write(self) -> None:
-        if "write" in self.saved["steps"]:
-            return
+        if "write" not in self.saved["steps"]:
+            self.saved["steps"]["write"] = asdict(self._write(lambda stored: self._count))
+            self._save()
+
+    def add(self, server: Server, count: int) -> dict[str, Cost]:
+        """Writes and indexes more memories. The time includes opening the node and the model."""
+        self.saved.pop("truth", None)
+        self.saved["added_count"] = self.saved.get("added_count", 0) + count
+        self._save()
+        costs = {"write more": self._write(lambda stored: stored + count)}
+        self._use(server.url())
+        with (
+            _timed(costs, "copy and index more", os.getpid(), server),
+            connect(self._home.path) as client,
+        ):
+            _sync(client)
+        return costs
+
+    def _write(self, end_of: Callable[[int], int]) -> Cost:
+        """`end_of` maps the number of rows in the store to the number that it should have."""
         self._use("")
         sentences = [x for each in self._documents for x in each.rest.split(". ") if len(x) > 30]
         with connect(self._home.path) as client:
             began = time.perf_counter(), time.process_time()
             count = client.call("status")["store"]["last_row"]
-            while count < self._count:
+            end = end_of(count)
+            while count < end:
                 number, first = divmod(count, BATCH_COUNT)
                 namespace, items = batch(sentences, number)
-                items = items[first:][: self._count - count]
+                items = items[first:][: end - count]
                 client.call("remember_many", items=items, namespace=namespace)
                 count += len(items)
-            cost = Cost(time.perf_counter() - began[0], time.process_time() - began[1])
-        self.saved["steps"]["write"] = asdict(cost)
-        self._save()
+            return Cost(time.perf_counter() - began[0], time.process_time() - began[1])
 
     def truth(self, server: Server, calls: dict[str, list[Call]]) -> dict[str, Answers]:
         """For each kind of query, the exact answers and their times."""
@@ -267,8 +298,7 @@ class _Bench:
             resumed = first if self.saved.get("is_indexing") else 0
             self.saved["is_indexing"] = True
             self._save()
-            while not client.call("postgres_sync")["is_synced"]:
-                pass
+            _sync(client)
         self.saved["indexed_count"] = self._count - resumed
         self.saved["steps"] |= {name: asdict(cost) for name, cost in costs.items()}
         self._save()
@@ -351,6 +381,11 @@ def _timed(costs: dict[str, Cost], name: str, node_pid: int, server: Server) -> 
     began = [read() for read in clocks]
     yield
     costs[name] = Cost(*(read() - start for read, start in zip(clocks, began, strict=True)))
+
+
+def _sync(client: Client) -> None:
+    while not client.call("postgres_sync")["is_synced"]:
+        pass
 
 
 def _ask(client: Client, call: Call) -> tuple[Hits, float]:
