@@ -90,6 +90,27 @@ def test_copies_and_floods_do_not_crowd_out_other_statements(index):
     assert {theirs[0].delta_id, entries[-1].delta_id} <= {hit.delta_id for hit in ours}
 
 
+def test_a_turn_that_matches_best_with_its_neighbours_is_found(index):
+    items = [(f"{word} report {n}", {}) for word in ("valve", "pump", "seal") for n in range(150)]
+    items += [(f"valve pump inspection, sheet {n}", {}) for n in range(20)]
+    turns = ("valve valve valve, they said", "pump pump pump, we heard", "seal seal seal, as ever")
+    filler = " ".join(f"word{n}" for n in range(12))
+    items += [(f"{x} {filler}", {"source": f"chat#{n}"}) for n, x in enumerate(turns)]
+    items += [(f"{filler} {filler} {n}", {}) for n in range(300)]
+    reference = SearchIndex(None, EMBEDDER)
+    reference.feed(fill(index, items))
+    expected = rows(reference, "valve pump seal", count=1)[:1]
+    assert (expected, rows(index, "valve pump seal", count=1)[:1]) == ([472], [472])
+
+
+def test_postings_are_the_same_across_sealed_segments(index, monkeypatch):
+    monkeypatch.setattr("hive.search.postgres.sketch.SEGMENT_TERMS", 2_000)
+    fill(index, [("zebra" if n % 97 == 0 else f"horse number {n}", {}) for n in range(1_100)])
+    assert len(index._sketch._sealed) > 1
+    found = rows(index, "zebra", is_keyword=True, count=20)
+    assert sorted(found) == list(range(1, 1_101, 97))
+
+
 def test_rights_are_exact_among_20_000_namespaces(index):
     names = [f"acme/{n}" for n in range(20_000)]
     fill(

@@ -3,7 +3,8 @@
 The estimate follows `retrieval`, in units of the best BM25 score. BM25 and the bonuses are computed
 for every match. Similarity is estimated twice: for all rows from the Hamming distance between sign
 bits, and for the best of them from the product of their signs with the query's full vector.
-Context and the second hop are left to the final ranking.
+Words also count for adjacent rows of one source. Other context and the second hop are left to the
+final ranking.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from hive.memory.ranking import RankingConfig, inverse_document_frequency
 from hive.search.backend import Query
 from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.postgres.sketch import Sketch, sign_words
+from hive.search.postings import run_bounds
 from hive.search.question import Question
 from hive.search.retrieval import (
     DATE_EDGE_MS,
@@ -27,7 +29,18 @@ from hive.search.retrieval import (
     NAME_ROWS_MAX,
     SUBJECT_PERCENT,
 )
-from hive.search.scoring import B_PERCENT, K1, OCCURRENCE, SIMILARITY_GAIN, UNIT, Statistics
+from hive.search.scoring import (
+    B_PERCENT,
+    COMMON_COUNT_MIN,
+    COMMON_PERCENT,
+    FULL_LENGTH,
+    K1,
+    LENGTH_PERCENT,
+    OCCURRENCE,
+    SIMILARITY_GAIN,
+    UNIT,
+    Statistics,
+)
 
 Scores = NDArray[np.float32]
 
@@ -71,6 +84,10 @@ class Estimate:
         self.has_context = config.context_percent > 0 and bool(
             (sketch.has_neighbour[: self._size] & allowed).any()
         )
+        self._links: Mask | None = None
+        """Whether each slot continues the one before it, and two spare places."""
+        if self.has_context and not query.is_keyword:
+            self._links = np.append(sketch.has_neighbour[: self._size], [False, False])
         self._base, self.statistics = self._score_words()
         """BM25 and bonuses."""
         has_all = self._containing(len(self._postings))
@@ -209,18 +226,49 @@ class Estimate:
             counted = counted * allowed
         total_length = max(1, int(counted.sum()))
         k1, b = K1 / OCCURRENCE, B_PERCENT / 100
+        common_min = max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
         scores, frequencies = np.zeros(self._size, dtype=np.float32), []
         for slots, occurrences in self._postings:
             if count < self._size and not (is_allowed := allowed.take(slots)).all():
                 slots, occurrences = slots[is_allowed], occurrences[is_allowed]
             frequencies.append(len(slots))
-            parts, counts = lengths.take(slots), occurrences.astype(np.float32)
-            parts *= k1 * b * count / total_length
-            parts += k1 * (1 - b)
-            parts += counts
-            counts *= max(1, inverse_document_frequency(count, frequencies[-1]))
-            np.add.at(scores, slots, np.divide(counts, parts, out=parts))
+            ratios = lengths.take(slots)
+            ratios *= k1 * b * count / total_length
+            ratios += k1 * (1 - b)
+            np.divide(occurrences, ratios, out=ratios)
+            if self._links is not None and len(slots) <= common_min:
+                slots, ratios = self._spread(self._links, slots, ratios)
+            ratios /= ratios + 1
+            ratios *= max(1, inverse_document_frequency(count, frequencies[-1]))
+            np.add.at(scores, slots, ratios)
         return scores, Statistics(count, total_length, frequencies)
+
+    def _spread(self, links: Mask, slots: Integers, ratios: Scores) -> tuple[Integers, Scores]:
+        """Gives adjacent slots of one source the shares of a term that `Corpus` gives them.
+
+        A slot can occur twice in the result, but only once with more than zero.
+        """
+        is_turn = links.take(slots) | links[1:].take(slots)
+        turns, own = slots[is_turn], ratios[is_turn]
+        if not len(turns):
+            return slots, ratios
+        has_previous, has_next = links[turns], links[turns + 1]
+        targets, amounts = [turns], [own]
+        for step, share, is_linked in (
+            (1, 1, has_next),
+            (-1, 2 / 3, has_previous),
+            (2, 1 / 2, has_next & links[turns + 2]),
+            (-2, 1 / 2, has_previous & links[turns - 1]),
+        ):
+            targets.append(turns[is_linked] + step)
+            amounts.append(own[is_linked] * (share * self._config.context_percent / 100))
+        reached = np.concatenate(targets)
+        order = reached.argsort(kind="stable")  # it merges the five ascending runs
+        starts = run_bounds(reached := reached.take(order))[:-1]
+        reached, sums = reached[starts], np.add.reduceat(np.concatenate(amounts)[order], starts)
+        sums *= self._allowed.take(reached)
+        ratios[is_turn] = 0
+        return np.append(slots, reached), np.append(ratios, sums)
 
     def _scale_words(self) -> tuple[Integers, Scores]:
         """Scales BM25 to the best match. Returns the close matches with their BM25."""
@@ -302,6 +350,10 @@ class Estimate:
             # The mean magnitude of a normally distributed component of an embedding.
             component = sqrt(2 / pi * UNIT / len(vector))
             scores = self._base[slots] + products * (component * self._gain / UNIT)
+        if (links := self._links) is not None:  # short turns of a conversation lose a little
+            missing = np.maximum(FULL_LENGTH - self._sketch.lengths[slots], 0)
+            missing *= links[slots] | links[slots + 1]
+            scores = scores - missing * (LENGTH_PERCENT / 100 / FULL_LENGTH)
         return slots[np.argsort(-scores, kind="stable")]
 
 
