@@ -91,16 +91,14 @@ def test_copies_and_floods_do_not_crowd_out_other_statements(index):
 
 
 def test_a_turn_that_matches_best_with_its_neighbours_is_found(index):
-    items = [(f"{word} report {n}", {}) for word in ("valve", "pump", "seal") for n in range(150)]
-    items += [(f"valve pump inspection, sheet {n}", {}) for n in range(20)]
-    turns = ("valve valve valve, they said", "pump pump pump, we heard", "seal seal seal, as ever")
-    filler = " ".join(f"word{n}" for n in range(12))
-    items += [(f"{x} {filler}", {"source": f"chat#{n}"}) for n, x in enumerate(turns)]
-    items += [(f"{filler} {filler} {n}", {}) for n in range(300)]
+    """Alone, each turn matches worse than 210 other memories."""
+    words, filler = ("valve", "pump", "seal"), " ".join(f"word{n}" for n in range(40))
+    items = [(f"{word} {word} {n} {filler}", {}) for word in words for n in range(70)]
+    items += [(f"{word} {filler}", {"source": f"chat#{n}"}) for n, word in enumerate(words)]
+    items += [(f"{filler} {n}", {}) for n in range(100)]
     reference = SearchIndex(None, EMBEDDER)
     reference.feed(fill(index, items))
-    expected = rows(reference, "valve pump seal", count=1)[:1]
-    assert (expected, rows(index, "valve pump seal", count=1)[:1]) == ([472], [472])
+    assert [rows(each, "valve pump seal")[0] for each in (reference, index)] == [212, 212]
 
 
 def test_postings_are_the_same_across_sealed_segments(index, monkeypatch):
