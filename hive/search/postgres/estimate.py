@@ -353,7 +353,7 @@ class Estimate:
         if (links := self._links) is not None:  # short turns of a conversation lose a little
             missing = np.maximum(FULL_LENGTH - self._sketch.lengths[slots], 0)
             missing *= links[slots] | links[slots + 1]
-            scores = scores - missing * (LENGTH_PERCENT / 100 / FULL_LENGTH)
+            scores -= missing * (LENGTH_PERCENT / 100 / FULL_LENGTH)
         return slots[np.argsort(-scores, kind="stable")]
 
 
