@@ -78,8 +78,11 @@ def _serve(session: Session, profile: str, namespace: str, agent: str, url: str 
         return
     warn_ignored("here: stdout carries the MCP messages", "--json")
     url, namespace = _chosen_url(url), checked_prefix(namespace)
+    import pydantic
     import trio
 
+    # The SDK defines hundreds of models, and a session uses a few. Build each on its first use.
+    pydantic.BaseModel.model_config["defer_build"] = True
     from ..mcp.bridge import serve
 
     if sys.stdin.isatty():

@@ -12,7 +12,7 @@ from hive.api.drafts import checked_key, normalised
 from hive.api.graph.arguments import time_of
 from hive.api.schema import ECHO_MAX
 from hive.errors import ConfigError, NotFound
-from hive.memory.filters import RecallFilter
+from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.where import compile_where
 from hive.node import clocks, views
 from hive.search.dates import named_period
@@ -25,6 +25,8 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
 
     In a read, `since` and `until` that name the same day, month or year mean all of it.
     """
+    if not given:
+        return NO_FILTER
     since_ms, until_ms = (
         _time_ms(given.get("since"), "since"),
         _time_ms(given.get("until"), "until"),

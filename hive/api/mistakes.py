@@ -24,6 +24,7 @@ SEARCHED_COUNT_MAX: Final = 256
 """Namespaces that are searched for a suggestion."""
 SUGGESTION_COUNT: Final = 3
 
+_TIMED: Final = frozenset({*FILTER_TIMES, *FIELD_TIMES, "items"})
 _NUMBER: Final = re.compile(r"\s*\+?\d{1,10}(\.\d*)?\s*")
 _BASIC_DATE: Final = re.compile(r"\s*(19[7-9]|20\d)\d(0[1-9]|1[0-2])[0-3]\d\s*")
 """ISO 8601 without hyphens, such as 20260517."""
@@ -45,6 +46,8 @@ def require_unambiguous(arguments: Mapping[str, Any]) -> None:
 
 def time_warnings(arguments: Mapping[str, Any]) -> list[str]:
     """One warning for each argument name with a doubtful number, also in the items of a batch."""
+    if _TIMED.isdisjoint(arguments):
+        return []
     found = dict(_doubtful(arguments, FILTER_TIMES + FIELD_TIMES))
     for item in arguments.get("items", ()):
         found = dict(_doubtful(item, FIELD_TIMES)) | found

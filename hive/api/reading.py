@@ -37,7 +37,6 @@ from hive.memory.filters import RecallFilter
 from hive.memory.log import Held
 from hive.memory.namespaces import SEGMENT_COUNT_MAX
 from hive.memory.scopes import id_of
-from hive.node import clocks
 from hive.node.views import View
 from hive.protocol import commands
 from hive.protocol.commands import Recall, Recalled
@@ -69,7 +68,9 @@ async def recall(
 ) -> Recollection:
     """Find memories by meaning and by words, best first, each with its provenance."""
     wanted = parse_filter(call, filters, is_read=True)
-    command = Recall(call.agent, question(text), prefix, count, exact, wanted, folds=fold)
+    command = Recall(
+        call.agent, question(text), prefix, count, exact, wanted, folds=fold, now_ms=call.now_ms
+    )
     return await _ranked(call, command, budget_tokens, reach, timeout_s, offset)
 
 
@@ -89,7 +90,14 @@ async def search(
     """Find memories that contain every word of the query, best first."""
     wanted = parse_filter(call, filters, is_read=True)
     command = Recall(
-        call.agent, question(text), prefix, count, filter=wanted, is_keyword=True, folds=fold
+        call.agent,
+        question(text),
+        prefix,
+        count,
+        filter=wanted,
+        is_keyword=True,
+        folds=fold,
+        now_ms=call.now_ms,
     )
     return await _ranked(call, command, budget_tokens, reach, timeout_s, offset)
 
@@ -110,7 +118,8 @@ async def _ranked(
         )
     # Versions of one memory often have the same text, and the caller asked to see each.
     folds = command.folds and not command.filter.include_superseded
-    command = replace(command, count=count, folds=folds, now_ms=clocks.read().wall_us // 1_000)
+    if (count, folds) != (command.count, command.folds):
+        command = replace(command, count=count, folds=folds)
     if reach == "federation":
         recalled, report = await recall_everywhere(call, command, timeout_s, offset)
         remote = report, timeout_s
@@ -168,12 +177,13 @@ async def recollection(
 def _hit_view(call: Call, provenances: dict[object, View], hit: commands.Hit) -> Hit:
     """A recalled memory with its provenance and its copies."""
     view = call.node.render.hit(call.node.indexer.memories.decoded(hit.held), provenances)
-    leaves = (RecordId(each.delta.header.leaf) for each in (hit.held, *hit.copies))
     view["score"] = hit.score
     view["match"] = "strong" if hit.is_strong else "weak"
-    view["also_stated_by"] = [_statement(call, each) for each in hit.copies]
-    view["copy_count"] = hit.copy_count
-    view["corroboration"] = len(set(map(call.node.trust.org_of, leaves))) if hit.copies else 1
+    view["also_stated_by"], view["copy_count"], view["corroboration"] = [], hit.copy_count, 1
+    if hit.copies:
+        leaves = (RecordId(each.delta.header.leaf) for each in (hit.held, *hit.copies))
+        view["also_stated_by"] = [_statement(call, each) for each in hit.copies]
+        view["corroboration"] = len(set(map(call.node.trust.org_of, leaves)))
     return cast("Hit", view)
 
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from pathlib import Path
@@ -83,8 +85,16 @@ def request_line(verb: str, arguments: Mapping[str, Any], credentials: Credentia
 
 def parse_response(line: bytes) -> dict[str, Any]:
     """The result in a response of the control socket; raises the node's error."""
-    response = json.loads(line)
+    response = _from_json(line)
     if "error" in response:
         raise from_plain(response["error"])
     result: dict[str, Any] = response["ok"]
     return result
+
+
+def _from_json(line: bytes) -> Any:
+    """Pydantic's parser is twice as fast, but the client neither requires it nor imports it."""
+    if from_json := getattr(sys.modules.get("pydantic_core"), "from_json", None):
+        with suppress(ValueError):  # it refuses lone surrogates
+            return from_json(line)
+    return json.loads(line)

@@ -100,6 +100,9 @@ class GraphIndex:
         """The number of each namespace in the column `space`."""
         self.orgs: dict[str, int] = {}
         self._origin_numbers: dict[Origin, int] = {}
+        self._is_empty = False
+        self._counted_at: tuple[sqlite3.Connection, int] | None = None
+        """The state of the database in which `_is_empty` was found."""
         self._connect()
         for _, *fields in self.db.execute("SELECT * FROM origins ORDER BY number"):
             self._register(Origin(*fields))
@@ -290,8 +293,14 @@ class GraphIndex:
                     found[Fact(*fields)] = id
         return found
 
-    def has_links_or_marks(self, targets: Sequence[str]) -> bool:
+    def has_links_or_marks(self, ids: Iterable[str]) -> bool:
         """Whether there is any link at all, or a mark on one of these hex ids, in any scope."""
+        if self._counted_at != (version := (self.db, self.db.total_changes)):
+            sql = "SELECT EXISTS (SELECT 1 FROM links) OR EXISTS (SELECT 1 FROM marks)"
+            self._is_empty, self._counted_at = not self.db.execute(sql).fetchone()[0], version
+        if self._is_empty:
+            return False
+        targets = list(ids)
         sql = f"""SELECT EXISTS (SELECT 1 FROM links)
             OR EXISTS (SELECT 1 FROM marks WHERE target IN {_marks(targets)})"""
         return bool(self.db.execute(sql, targets).fetchone()[0])

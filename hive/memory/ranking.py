@@ -90,6 +90,8 @@ class Candidate(NamedTuple):
     @property
     def ids(self) -> list[bytes]:
         """The id of a hit on a page, then those of its copies."""
+        if not self.copies:
+            return [self.delta_id]
         return [self.delta_id, *(copy.delta_id for copy in self.copies)]
 
 

@@ -30,7 +30,6 @@ class DecodedMemory(NamedTuple):
     """Its `content_view`. Shared: copy it, and its tags and metadata, before changing it."""
     node_record: bytes
     admitted_at_ms: int
-    blinded_id: str
 
     @classmethod
     def of(cls, held: Held, body: Body | None) -> DecodedMemory:
@@ -40,7 +39,7 @@ class DecodedMemory(NamedTuple):
         receipt = parse_receipt_untrusted(delta.receipt).receipt if delta.receipt else None
         admission = (receipt.node_record, receipt.admitted_at_ms) if receipt else (b"", 0)
         fields = views.content_view(delta, content)
-        return cls(held, content, fields, *admission, delta.blinded_id.hex())
+        return cls(held, content, fields, *admission)
 
     @property
     def size_bytes(self) -> int:

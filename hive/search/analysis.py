@@ -32,8 +32,9 @@ TERM_BYTES_MAX: Final = 1_024
 _IDEOGRAPHS: Final = "\u3005\u3400-\u4dbf\u4e00-\u9fff\uac00-\ud7a3\U00020000-\U000323af"
 _KANA: Final = "\u3041-\u309f\u30a1-\u30fa\u30fc-\u30ff"
 _THAI_LAO_MYANMAR_KHMER: Final = "\u0e01-\u0eff\u1000-\u109f\u1780-\u17d3"
-_UNSPACED: Final = re.compile(f"[{_IDEOGRAPHS}{_KANA}{_THAI_LAO_MYANMAR_KHMER}]+")
-_IDEOGRAPH: Final = re.compile(f"[{_IDEOGRAPHS}]")
+# Compiled on first use, because these ranges take 10 ms and ASCII text never needs them.
+_UNSPACED: Final = f"[{_IDEOGRAPHS}{_KANA}{_THAI_LAO_MYANMAR_KHMER}]+"
+_IDEOGRAPH: Final = f"[{_IDEOGRAPHS}]"
 # Soft hyphens, accents, Hebrew and Arabic vowel marks, and emoji variation selectors.
 _OPTIONAL_MARKS: Final = re.compile("[\u00ad\u0300-\u036f\u0591-\u05bd\u064b-\u065f\u0640\ufe0f]")
 # Normalising a run of combining marks takes quadratic time, so text is folded in chunks.
@@ -79,7 +80,7 @@ def terms(text: str) -> NDArray[np.uint32]:
     """The terms under which a text is indexed. Accepts any string."""
     spaced, runs = _split_scripts(text)
     found = [*_stemmer.analyze(spaced), *_identifiers(spaced), *_bigrams(runs)]
-    found += [single for run in runs if len(run) > 1 for single in _IDEOGRAPH.findall(run)]
+    found += [single for run in runs if len(run) > 1 for single in re.findall(_IDEOGRAPH, run)]
     found += [id[:length] for id in _LONG_HEX.findall(spaced) for length in SHORT_HASH_LENGTHS]
     return np.array(_hashes(found), dtype=np.uint32)
 
@@ -141,8 +142,8 @@ def _split_scripts(text: str) -> tuple[str, list[str]]:
     runs: list[str] = []
     if not text.isascii():
         text = _CHUNK.sub(_fold, text.encode("utf-8", "replace").decode())
-        runs = _UNSPACED.findall(text)
-        text = _HYPHENS.sub("-", _UNSPACED.sub(" ", text))
+        runs = re.findall(_UNSPACED, text)
+        text = _HYPHENS.sub("-", re.sub(_UNSPACED, " ", text))
     return _NUMBER_PREFIX.sub(" ", text.lower()), runs
 
 

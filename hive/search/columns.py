@@ -198,8 +198,18 @@ class Columns:
         start = self._ends.item(slot - 1) if slot else 0
         return self._terms[start : start + self._terms.item(self._ends.item(slot) - 1)].tobytes()
 
+    def contents(self, slots: list[int]) -> tuple[list[bytes], list[bytes], NDArray[np.int8]]:
+        """The `delta_id`, `word_terms` and vector of each of these slots."""
+        at, terms, ends = np.array(slots, dtype=np.intp), self._terms.data, self._ends.data
+        ids: list[bytes] = self._ids.take(at, axis=0).view(f"V{DELTA_ID_BYTES}").ravel().tolist()
+        spans = [(ends[slot - 1] if slot else 0, terms[ends[slot] - 1]) for slot in slots]
+        words = [terms[start : start + count].tobytes() for start, count in spans]
+        return ids, words, self._vectors.take(at, axis=0)
+
     def dots(self, vector: NDArray[np.int8], first: int = 0) -> NDArray[np.int32]:
         """Exact inner products with every slot from `first` on; 0 for the slots before."""
+        if first == 0 < self.count:
+            return inner_products(self.vectors, vector).astype(np.int32)
         found = np.zeros(self.count, dtype=np.int32)
         if first < self.count:
             found[first:] = inner_products(self.vectors[first:], vector)

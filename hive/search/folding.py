@@ -78,10 +78,12 @@ def are_copies(one: str, other: str, essences: dict[str, str] | None = None) -> 
         return fingerprint(one) == fingerprint(other)
     known = {} if essences is None else essences
     known.update((text, _essence(text)) for text in (one, other) if text not in known)
-    short, long = sorted((known[one].split(), known[other].split()), key=len)
-    if not short:
+    short, long = known[one], known[other]
+    first, second = short.casefold().split(), long.casefold().split()
+    if len(first) > len(second):
+        first, second, long = second, first, short
+    if not first:
         return one == other
-    first, second = ([word.casefold() for word in each] for each in (short, long))
     if len(first) == len(second):
         return first == second or _is_fronted(first, second) or _is_fronted(second, first)
     if len(second) - len(first) > len(first) // WORDS_PER_ADDITION:
@@ -92,7 +94,7 @@ def are_copies(one: str, other: str, essences: dict[str, str] | None = None) -> 
     added = Counter(second) - Counter(first)
     return all(
         word.isascii() and word.isalpha() and word.islower() and not _SIGNIFICANT.fullmatch(word)
-        for word in long
+        for word in long.split()
         if word.casefold() in added
     ) and not added.keys() & {"and", "with"}  # these may introduce a name in lower case
 

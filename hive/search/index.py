@@ -433,9 +433,8 @@ class SearchIndex:
         is_small = self._vectors.live_count(query.namespaces) <= self._config.exact_rows_max
         if is_small or query.is_exact or query.filter != NO_FILTER:
             scanned = [part.columns.dots(vector) for part in corpus.parts]
-            return scanned[0] if len(scanned) == 1 else np.concatenate(
-                scanned
-            ), self._embedder.is_reproducible
+            joined = scanned[0] if len(scanned) == 1 else np.concatenate(scanned)
+            return joined, self._embedder.is_reproducible
         depth = max(query.count, self._config.ranking.candidates_count)
         by_words = np.zeros_like(corpus.visible)
         by_words[list(corpus.ranks(words.scores, words.scores > 0, depth))] = True

@@ -191,10 +191,13 @@ class _Page:
             leader = head.pop(0)
             may_yield = leader.is_strong and not leader.is_ended and self._prefers
             rivals = [each for each in head if self._replaces(each, leader)] if may_yield else []
+            if not rivals:
+                placed.append(leader)
+                continue
             rivals.sort(key=lambda each: -self._prefers * each.stated)
             foreign = [each for each in rivals if each.org != leader.org]
             rivals = [each for each in rivals if each not in foreign[2:]]
-            head = [each for each in head if each not in rivals] if rivals else head
+            head = [each for each in head if each not in rivals]
             placed += [*rivals, leader]
         return [*placed, *head, *ranked[COMPARED_COUNT:]]
 

@@ -6,9 +6,6 @@ is searchable at once without a commit. Nothing here is saved: it is rebuilt fro
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass
-from operator import sub
 from typing import Final
 
 import numpy as np
@@ -21,23 +18,46 @@ MERGE_RATIO: Final = 8
 FREQUENCY_MAX: Final = 255
 
 
-@dataclass(frozen=True, slots=True)
-class Segment:
+class _Segment:
     """Postings of the slots from `first_slot` on. Those of `terms[i]` begin at `starts[i]`."""
 
-    first_slot: int
-    size: int
-    terms: NDArray[np.uint32]
-    starts: NDArray[np.intp]
-    slots: NDArray[np.int32]
-    frequencies: NDArray[np.uint8]
+    __slots__ = ("_searched", "_starts", "_terms", "first_slot", "frequencies", "size", "slots")
+
+    def __init__(
+        self, first_slot: int, terms: NDArray[np.uint32], lengths: NDArray[np.int64]
+    ) -> None:
+        self.first_slot, self.size = first_slot, len(terms)
+        slots = np.arange(first_slot, first_slot + len(lengths), dtype=np.uint64).repeat(lengths)
+        keys = np.sort(terms.astype(np.uint64) << 32 | slots)
+        bounds = run_bounds(keys)
+        keys = keys[bounds[:-1]]
+        starts = run_bounds(keys >> 32)
+        distinct = (keys[starts[:-1]] >> 32).astype(np.uint32)
+        self.slots = keys.astype(np.int32)
+        self.frequencies = np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX).astype(np.uint8)
+        # Memoryviews, because reading single items of an array costs several times more.
+        self._terms, self._starts = distinct.data, starts.data
+        self._searched = distinct[:-1]
+        """Without the last term, so that a search never returns an index past the end."""
+
+    def spans(
+        self, wanted: NDArray[np.uint32], listed: list[int]
+    ) -> list[tuple[int, _Segment, int, int]]:
+        """For each term that it has: the index in `wanted`, itself, and the range of postings."""
+        terms, starts = self._terms, self._starts
+        places = self._searched.searchsorted(wanted).tolist() if self.size else ()
+        return [
+            (number, self, starts[at], starts[at + 1])
+            for number, at in enumerate(places)
+            if terms[at] == listed[number]
+        ]
 
 
 class Postings:
     """Maps a term to the slots that contain it. Callers mask out forgotten slots."""
 
     def __init__(self) -> None:
-        self._segments: list[Segment] = []
+        self._segments: list[_Segment] = []
         self._count = 0
 
     @property
@@ -56,56 +76,41 @@ class Postings:
                 merged = self._segments.pop()
                 first, start = merged.first_slot, start - merged.size
             lengths = np.diff(ends[first:end], prepend=start)
-            self._segments.append(build_segment(first, terms[start:stop], lengths))
+            self._segments.append(_Segment(first, terms[start:stop], lengths))
             self._count = end
+
+    def append(self, terms: NDArray[np.uint32], lengths: NDArray[np.int64]) -> None:
+        """Indexes the next slots as one segment. It replaces `update` if no column is kept."""
+        self._segments.append(_Segment(self._count, terms, lengths))
+        self._count += len(lengths)
 
     def lookup(
         self, wanted: NDArray[np.uint32], count_min: int = 1
-    ) -> Iterator[tuple[int, NDArray[np.int32], NDArray[np.uint8]]]:
-        """Yields (index in `wanted`, slots, term frequencies), once per segment with the term.
+    ) -> list[tuple[int, NDArray[np.int32], NDArray[np.uint8]]]:
+        """(index in `wanted`, slots, term frequencies), once per segment with the term.
 
         Terms in fewer than `count_min` slots, forgotten ones included, are left out.
         """
-        spans = [
-            (
-                segment.starts.take(segment.terms.searchsorted(wanted)).tolist(),
-                segment.starts.take(segment.terms.searchsorted(wanted, "right")).tolist(),
-            )
-            for segment in self._segments
+        listed, spans = wanted.tolist(), list[tuple[int, _Segment, int, int]]()
+        for segment in self._segments:
+            spans += segment.spans(wanted, listed)
+        counts = [0] * len(listed)
+        for number, _, start, stop in spans:
+            counts[number] += stop - start
+        return [
+            (number, segment.slots[start:stop], segment.frequencies[start:stop])
+            for number, segment, start, stop in spans
+            if counts[number] >= count_min
         ]
-        counts = map(sum, zip(*(map(sub, stops, starts) for starts, stops in spans), strict=True))
-        numbers = [number for number, count in enumerate(counts) if count >= count_min]
-        for segment, (starts, stops) in zip(self._segments, spans, strict=True):
-            for number in numbers:
-                if (start := starts[number]) < (stop := stops[number]):
-                    yield number, segment.slots[start:stop], segment.frequencies[start:stop]
 
     def _should_merge(self, size: int) -> bool:
         limit = min(max(SEGMENT_TERMS_MIN, MERGE_RATIO * size), SEGMENT_TERMS_MAX - size)
         return bool(self._segments) and self._segments[-1].size <= limit
 
 
-def build_segment(
-    first_slot: int, terms: NDArray[np.uint32], lengths: NDArray[np.int64]
-) -> Segment:
-    """Indexes consecutive slots. `lengths` says how many of the terms each slot has."""
-    slots = np.arange(first_slot, first_slot + len(lengths), dtype=np.uint64).repeat(lengths)
-    keys = np.sort(terms.astype(np.uint64) << 32 | slots)
-    bounds = run_bounds(keys)
-    keys = keys[bounds[:-1]]
-    starts = run_bounds(keys >> 32)
-    return Segment(
-        first_slot,
-        len(terms),
-        (keys[starts[:-1]] >> 32).astype(np.uint32),
-        starts,
-        keys.astype(np.int32),
-        np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX).astype(np.uint8),
-    )
-
-
 def run_bounds(values: NDArray[np.integer]) -> NDArray[np.intp]:
     """The start of each run of equal values, followed by the array's length."""
-    is_bound = np.ones(len(values) + 1, dtype=np.bool_)
-    is_bound[1:-1] = values[1:] != values[:-1]
+    is_bound = np.empty(len(values) + 1, dtype=np.bool_)
+    is_bound[0] = is_bound[-1] = True
+    np.not_equal(values[1:], values[:-1], out=is_bound[1:-1])
     return is_bound.nonzero()[0]

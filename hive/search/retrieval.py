@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 from math import isqrt
+from operator import attrgetter
 from typing import Final
 
 import numpy as np
@@ -24,7 +25,7 @@ from hive.search.catalogue import FOREVER, Integers
 from hive.search.dates import DAY_MS
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.question import STRONG_PERCENT, Question, reference_ms
-from hive.search.scoring import Corpus, WordScores
+from hive.search.scoring import Corpus, WordScores, nth_highest
 
 # Bonuses, in per cent of the best BM25 score.
 SUBJECT_PERCENT: Final = 45
@@ -44,6 +45,9 @@ RAISED_COUNT_MAX: Final = 4
 OTHERS_COUNT: Final = RAISED_COUNT_MAX + 3
 CLOSE_PERCENT: Final = 60
 """Two matches are close if the lower has this share of the higher's score."""
+BLOCK_COUNT: Final = 128
+FRONT_COUNT: Final = 24
+"""At least this many rows reach the score from which the best are sought first."""
 
 
 def weighted_vector(
@@ -79,8 +83,12 @@ class Retrieval:
         similarity_min: int,
     ) -> None:
         self._corpus, self._query, self._question, self._words = corpus, query, question, words
-        self._is_ended = corpus.valid_until <= question.at_ms
-        self._is_dated, self._is_subject = np.zeros((2, len(corpus.visible)), dtype=np.bool_)
+        flags = np.zeros((3, len(corpus.visible)), dtype=np.bool_)
+        self._is_ended, self._is_dated, self._is_subject = flags[0], flags[1], flags[2]
+        self._has_ended = corpus.first_end_ms <= question.at_ms
+        if self._has_ended:
+            self._is_ended = corpus.valid_until <= question.at_ms
+        self._floor: int | None = None
         self._sponsors: dict[int, tuple[int, int]] = {}
         """The seed and the gain of each row that the second hop raised."""
         self.followed: list[int] = []
@@ -88,8 +96,11 @@ class Retrieval:
         self._scores = corpus.blend(words, similarities, with_length=not query.is_keyword)
         self._eligible = words.has_all
         if not query.is_keyword:
-            self._eligible = (words.scores > 0) | (words.matched > 0)
-            self._eligible |= corpus.visible & (similarities >= similarity_min)
+            self._eligible = similarities >= similarity_min
+            if not corpus.is_all_visible:
+                self._eligible &= corpus.visible
+            self._eligible |= words.scores > 0
+            self._eligible |= words.matched > 0
             self._reward_subjects()
             self._reward_dates()
             if len(question.text.split()) > 1 and not question.asks_only_when:
@@ -100,8 +111,12 @@ class Retrieval:
         """Each organisation's best current rows and best ended rows, best first."""
         corpus, query = self._corpus, self._query
         chosen: list[int] = []
-        groups = [self._current()]
-        if self._is_ended.any():
+        groups = []
+        if len(corpus.org_ids) == 1:
+            chosen += self._leading(None, query.count)
+        else:
+            groups.append(self._current())
+        if self._has_ended:
             groups.append((self._eligible & self._is_ended).nonzero()[0])
         for positions in filter(len, groups):
             if len(corpus.org_ids) == 1:
@@ -118,15 +133,36 @@ class Retrieval:
                 for org in present:
                     chosen += self._leading(positions[orgs == org], query.count)
         found = self._describe(np.array(list(dict.fromkeys(chosen)), dtype=np.int64))
-        return sorted(found, key=lambda each: (-each.score, each.delta_id))
+        found.sort(key=attrgetter("delta_id"))  # it decides ties
+        return sorted(found, key=attrgetter("score"), reverse=True)
 
-    def _current(self) -> Integers:
-        """The eligible positions that have not ended."""
-        positions: Integers = (self._eligible > self._is_ended).nonzero()[0]
-        return positions
+    def _current(self, score_min: int | None = None) -> Integers:
+        """The eligible positions that have not ended, optionally only those with such a score."""
+        wanted = self._eligible > self._is_ended if self._has_ended else self._eligible
+        if score_min is None:
+            return wanted.nonzero()[0]
+        positions: Integers = (self._scores >= score_min).nonzero()[0]
+        return positions[wanted.take(positions)]
 
-    def _leading(self, positions: Integers, count: int) -> list[int]:
-        best = self._best(positions, count, is_distinct=self._query.folds)
+    def _best_current(self, count: int, *, is_distinct: bool = True) -> list[int]:
+        """`_best` of `_current`. The rows above any score are the start of the ranking, so it
+        first tries a score that few reach, which it finds from the highest of each block."""
+        scores = self._scores
+        if count < FRONT_COUNT and len(scores) >= 4 * BLOCK_COUNT:
+            if self._floor is None:
+                blocks = scores[len(scores) % BLOCK_COUNT :].reshape(BLOCK_COUNT, -1)
+                self._floor = nth_highest(np.maximum.reduce(blocks, axis=1), FRONT_COUNT)
+            best = self._best(self._current(self._floor), count, is_distinct=is_distinct)
+            if len(best) == count:
+                return best
+        return self._best(self._current(), count, is_distinct=is_distinct)
+
+    def _leading(self, positions: Integers | None, count: int) -> list[int]:
+        """None stands for all of `_current`."""
+        if positions is None:
+            best = self._best_current(count, is_distinct=self._query.folds)
+        else:
+            best = self._best(positions, count, is_distinct=self._query.folds)
         return best + self._newest_close(positions, best) if len(best) == count else best
 
     def _of_others(self, positions: Integers, orgs: Integers, best: list[int]) -> list[int]:
@@ -185,7 +221,7 @@ class Retrieval:
         A row never passes its seed, and few are raised, so a planted seed cannot fill a page.
         """
         corpus, scores = self._corpus, self._scores
-        seeds = self._best(self._current(), SEED_COUNT)
+        seeds = self._best_current(SEED_COUNT)
         asked = self._question.subjects
         names = [
             [term for term in corpus.names(seed) if not term & 1 and term not in asked]
@@ -272,13 +308,16 @@ class Retrieval:
                 return list(first.values())[:count]
             depth *= 4
 
-    def _newest_close(self, members: Integers, best: list[int]) -> list[int]:
+    def _newest_close(self, members: Integers | None, best: list[int]) -> list[int]:
         """The latest of many equally good rows, such as daily readings, if `best` lacks it."""
         corpus, scores = self._corpus, self._scores
-        if scores[best[-1]] * 100 < scores[best[0]] * CLOSE_PERCENT:
+        least = -(-scores.item(best[0]) * CLOSE_PERCENT // 100)
+        if scores.item(best[-1]) < least:
             return []
-        close = members[scores.take(members) >= -(-scores.item(best[0]) * CLOSE_PERCENT // 100)]
-        close = close[self._words.masks[close] == self._words.masks[best[0]]]
+        close = self._current(least) if members is None else members[scores.take(members) >= least]
+        close = close[self._words.masks.take(close) == self._words.masks.item(best[0])]
+        if len(close) <= len(best) and set(best).issuperset(close.tolist()):
+            return []
         newest = corpus.top(corpus.stated, close, 1)
         is_known = corpus.fingerprints(newest)[0] in corpus.fingerprints(best)
         return [] if is_known else newest

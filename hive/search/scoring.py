@@ -24,7 +24,7 @@ from numpy.typing import NDArray
 from hive.memory.filters import NO_FILTER, RecallFilter
 from hive.memory.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
 from hive.search.analysis import QueryTerms, terms
-from hive.search.catalogue import Integers, Mask
+from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.columns import Columns, inner_products
 from hive.search.folding import fingerprint
 from hive.search.names import name_terms
@@ -118,6 +118,7 @@ class Corpus:
         self._indexes = [part.columns.postings for part in parts]
         self._size = size = len(self.visible)
         self._count = int(np.count_nonzero(self.visible))
+        self.is_all_visible = self._count == size
         self._lengths = np.concatenate(
             [part.columns.terms.take(part.columns.ends - 1) for part in parts], dtype=np.int64
         )
@@ -156,6 +157,11 @@ class Corpus:
         dated = np.where(self.valid_from > 0, self.valid_from, self.created)
         return np.where(dated >= written, self.stamps, np.maximum(dated, 0) << 16)
 
+    @cached_property
+    def first_end_ms(self) -> int:
+        """The earliest time at which a row's validity ends."""
+        return int(self.valid_until.min(initial=FOREVER))
+
     def delta_id(self, position: int) -> bytes:
         """The id of the row at a position."""
         part, slot = self.locate(position)
@@ -175,15 +181,15 @@ class Corpus:
         self, positions: list[int], vector: NDArray[np.int8] | None
     ) -> tuple[list[bytes], list[bytes], list[int]]:
         """The rows' ids, their word terms as bytes, and their similarities to the vector."""
-        rows = list(map(self.locate, positions))
-        ids = [part.columns.delta_id(slot) for part, slot in rows]
-        words = [part.columns.word_terms(slot) for part, slot in rows]
-        if vector is None or not rows:
-            return ids, words, [0] * len(rows)
         if len(self.parts) == 1:
-            vectors = self.parts[0].columns.vectors.take(positions, axis=0)
+            ids, words, vectors = self.parts[0].columns.contents(positions)
         else:
+            rows = list(map(self.locate, positions))
+            ids = [part.columns.delta_id(slot) for part, slot in rows]
+            words = [part.columns.word_terms(slot) for part, slot in rows]
             vectors = np.array([part.columns.vectors[slot] for part, slot in rows])
+        if vector is None or not positions:
+            return ids, words, [0] * len(positions)
         return ids, words, list(map(int, inner_products(vectors, vector).tolist()))
 
     def rows_with(self, terms: list[int], count_min: int = 1) -> dict[int, Integers]:
@@ -200,7 +206,7 @@ class Corpus:
         found = {}
         for number, some in pieces.items():
             positions = np.concatenate(some, dtype=np.int64)
-            if self._count < self._size:
+            if not self.is_all_visible:
                 positions = positions[self.visible[positions]]
             if len(positions) >= count_min:
                 found[distinct[number]] = positions
@@ -227,24 +233,29 @@ class Corpus:
         weights = [max(1, inverse_document_frequency(count, each)) for each in containing]
         # Normalised by the row that contains the term: a short neighbour gains no advantage.
         slope = (K1 * B_PERCENT * count << UNIT_BITS) // (100 * total_length)
-        norms = K1 * (100 - B_PERCENT) // 100 + (self._lengths.take(positions) * slope >> UNIT_BITS)
-        frequencies = _quotients(occurrences * (OCCURRENCE * K1), norms) + 1
-        groups = [(numbers, positions, frequencies)]
+        # Floats divide several times faster, and `//` is exact with them for operands below 2^52.
+        norms = np.floor(self._float_lengths.take(positions) * (slope / UNIT))
+        norms += K1 * (100 - B_PERCENT) // 100
+        frequencies = np.floor(occurrences * float(OCCURRENCE * K1) / norms) + 1
         common_min = max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
-        is_common = np.array([each > common_min for each in containing], np.bool_).take(numbers)
-        if with_context and self.has_context and len(rare := (~is_common).nonzero()[0]):
-            groups = [
-                self._spread(numbers.take(rare), positions.take(rare), frequencies.take(rare))
-            ]
-            if len(rare) < len(numbers):
-                groups.append((numbers[is_common], positions[is_common], frequencies[is_common]))
-        shifted = np.array([weight << 12 for weight in weights], dtype=np.int64)
-        for numbers, positions, frequencies in groups:
-            # weight * frequency // (frequency + K1), with a dividend that `_quotients` accepts
-            weight, divisors = shifted.take(numbers), frequencies + K1
-            np.add.at(scores, positions, weight - _quotients(weight * K1 - 1, divisors) - 1)
+        spreads = with_context and self.has_context
+        is_spread = [spreads and 0 < each <= common_min for each in containing]
+        own = [
+            0 if x or not n else w for w, x, n in zip(weights, is_spread, containing, strict=True)
+        ]
+        if any(own):
+            np.add.at(scores, positions, _saturated(own, numbers, frequencies))
+        if any(is_spread):
+            if any(own):
+                rare = np.array(is_spread).take(numbers).nonzero()[0]
+                numbers, positions = numbers.take(rare), positions.take(rare)
+                frequencies = frequencies.take(rare)
+            numbers, positions, sums = self._spread(
+                numbers, positions, frequencies.astype(np.int64)
+            )
+            np.add.at(scores, positions, _saturated(weights, numbers, sums))
         scores = scores[:size]
-        best = max(1, int(scores.max()))
+        best = max(1, int(np.maximum.reduce(scores)))
         scores <<= UNIT_BITS
         scores //= best
         has_all = matched >= max(1, term_count)
@@ -268,10 +279,10 @@ class Corpus:
             np.maximum(nearest, padded.take(self._next), out=nearest)
             np.maximum(nearest, padded, out=nearest)
             padded += (nearest - padded) * config.context_percent // 100
+        scale = SCORE_SCALE // (config.words_weight + config.vectors_weight)
         scores = own.astype(np.int64)
-        scores *= SIMILARITY_GAIN * config.vectors_weight
-        scores += words.scores * config.words_weight
-        scores *= SCORE_SCALE // (config.words_weight + config.vectors_weight)
+        scores *= SIMILARITY_GAIN * config.vectors_weight * scale
+        scores += words.scores * (config.words_weight * scale)
         scores >>= UNIT_BITS
         scores[words.has_all.nonzero()] += self.bonus(config.all_terms_percent)
         if self.has_context and with_length:
@@ -297,8 +308,8 @@ class Corpus:
     def top(self, values: Integers, positions: Integers, count: int) -> list[int]:
         """Those of the ascending positions with the highest values; ties go to the lowest id."""
         own = values.take(positions)
-        if len(positions) > count:
-            threshold = np.partition(own, -count)[-count]
+        if len(positions) > 2 * count:
+            threshold = nth_highest(own, count)
             kept = (own >= threshold).nonzero()[0]
             positions, own = positions.take(kept), own.take(kept)
             if len(kept) > 2 * count:
@@ -319,6 +330,10 @@ class Corpus:
     def ranks(self, scores: Integers, eligible: Mask, count: int) -> dict[int, int]:
         """The rank, from 1, of each of the `best` positions."""
         return {at: rank for rank, (at, _) in enumerate(self.best(scores, eligible, count), 1)}
+
+    @cached_property
+    def _float_lengths(self) -> NDArray[np.float64]:
+        return self._lengths.astype(np.float64)
 
     @cached_property
     def _fingerprints(self) -> memoryview:
@@ -349,7 +364,7 @@ class Corpus:
             ]
         )
 
-    def _postings(self, terms: list[int]) -> tuple[Integers, Integers, Integers]:
+    def _postings(self, terms: list[int]) -> tuple[Integers, Integers, NDArray[np.uint8]]:
         """For each visible posting of the terms: index in `terms`, position and occurrences."""
         wanted = np.array(terms, dtype=np.uint32)
         pieces = [
@@ -358,12 +373,12 @@ class Corpus:
             for number, slots, counts in index.lookup(wanted)
         ]
         if not pieces:
-            return _NOTHING, _NOTHING, _NOTHING
+            return _NOTHING, _NOTHING, _NOTHING.astype(np.uint8)
         found, slots, counts = zip(*pieces, strict=True)
         numbers = np.array(found).repeat(list(map(len, slots)))
         positions = np.concatenate(slots, dtype=np.int64)
-        occurrences = np.concatenate(counts, dtype=np.int64)
-        if self._count == self._size:
+        occurrences = np.concatenate(counts)
+        if self.is_all_visible:
             return numbers, positions, occurrences
         is_visible = self.visible.take(positions)
         return numbers[is_visible], positions[is_visible], occurrences[is_visible]
@@ -393,9 +408,22 @@ class Corpus:
         return keys >> _POSITION_BITS, positions, np.add.reduceat(packed, starts)
 
 
-def _quotients(dividends: Integers, divisors: Integers) -> Integers:
-    """`//`, several times faster. It is exact for positive operands below 2^52."""
-    return (dividends / divisors).astype(np.int64)
+def nth_highest(values: Integers, count: int) -> int:
+    """The lowest of the `count` highest values."""
+    parted = values.copy()
+    parted.partition(-count)
+    return parted.item(-count)
+
+
+def _saturated(
+    weights: list[int], numbers: Integers, frequencies: NDArray[np.float64] | Integers
+) -> Integers:
+    """(weight << 12) * frequency // (frequency + K1) of each posting, without the large product."""
+    shifted = np.array([each << 12 for each in weights], dtype=np.float64).take(numbers)
+    lost = shifted * K1
+    lost /= frequencies + K1
+    shifted -= np.ceil(lost, out=lost)
+    return shifted.astype(np.int64)
 
 
 def _joined(arrays: Sequence[Integers]) -> Integers:

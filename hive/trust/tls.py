@@ -16,9 +16,8 @@ from __future__ import annotations
 
 import datetime
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
-from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils
@@ -28,13 +27,15 @@ from cryptography.hazmat.primitives.serialization import (
     PrivateFormat,
     PublicFormat,
 )
-from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from hive.errors import ConfigError, MalformedFrame
 from hive.trust.keys import ED25519, P256, Ed25519Key, P256Key, PublicKey, is_sound
 from hive.trust.records import IssuerRecord, NodeRecord
 from hive.wire.codec import encode
 from hive.wire.ids import DIGEST_BYTES, FederationId, Inception, RecordId, digest
+
+if TYPE_CHECKING:  # imported on first use: a command without a network never needs it
+    from cryptography import x509
 
 LEAF_BYTES_MAX: Final = 4_096
 _SERIAL_BYTES: Final = 19
@@ -49,14 +50,6 @@ _ALGORITHM: Final = {
 }
 """The algorithm in DER that stands between the signed part of a certificate and its signature."""
 
-_NO_LEAF: Final = (
-    ValueError,
-    TypeError,
-    UnsupportedAlgorithm,
-    x509.ExtensionNotFound,
-    x509.DuplicateExtension,
-    x509.UnsupportedGeneralNameType,
-)
 
 SoftwareKey = Ed25519Key | P256Key
 _PrivateKey = ed25519.Ed25519PrivateKey | ec.EllipticCurvePrivateKey
@@ -86,6 +79,8 @@ class CertificateSigner(Protocol):
 
 def issuer_anchor(record: IssuerRecord) -> bytes:
     """The DER trust anchor of an issuer whose record was verified."""
+    from cryptography import x509
+
     everybodys_key = ed25519.Ed25519PrivateKey.from_private_bytes(digest("hive/tls-anchor", b""))
     name = _issuer_name(record)
     public = _to_library(record.key)
@@ -112,6 +107,8 @@ def issue_leaf(
 
     `tls_key` stands in for the record's key where that one cannot be used by a TLS library.
     """
+    from cryptography import x509
+
     if issuer_key.public != issuer.key:
         raise ConfigError(
             "the key does not match the issuer record", hint="unlock the issuer's own key"
@@ -121,7 +118,7 @@ def issue_leaf(
     issuer_public = _to_library(issuer.key)
     builder = (
         _validity(x509.CertificateBuilder(), record.not_before_ms, record.not_after_ms)
-        .subject_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, record_id.hex())]))
+        .subject_name(x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, record_id.hex())]))
         .issuer_name(_issuer_name(issuer))
         .public_key(_to_library(key))
         .serial_number(_serial("hive/tls-leaf-serial", encode((record_id, key.to_plain()))))
@@ -129,7 +126,7 @@ def issue_leaf(
         .add_extension(_key_usage(is_issuer=False), critical=True)
         .add_extension(
             x509.ExtendedKeyUsage(
-                [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+                [x509.ExtendedKeyUsageOID.SERVER_AUTH, x509.ExtendedKeyUsageOID.CLIENT_AUTH]
             ),
             critical=False,
         )
@@ -158,13 +155,22 @@ def _signed(builder: x509.CertificateBuilder, key: CertificateSigner) -> bytes:
 
 def read_leaf_untrusted(untrusted_der: bytes) -> LeafName:
     """What a leaf claims; raises `MalformedFrame`."""
+    from cryptography import x509
+
     certificate = _certificate_untrusted(untrusted_der)
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         (uri,) = names.get_values_for_type(x509.UniformResourceIdentifier)
-        (common_name,) = certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+        (common_name,) = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
         federation, org, kind, inception = uri.removeprefix(_SPIFFE).split("/")
-    except _NO_LEAF as error:
+    except (
+        ValueError,
+        TypeError,
+        UnsupportedAlgorithm,
+        x509.ExtensionNotFound,
+        x509.DuplicateExtension,
+        x509.UnsupportedGeneralNameType,
+    ) as error:
         raise MalformedFrame(f"not a node certificate: {type(error).__name__}") from None
     if not uri.startswith(_SPIFFE) or kind != "node":
         raise MalformedFrame("the certificate's URI does not identify a node")
@@ -217,10 +223,14 @@ def leaf_pem(der: bytes, key: SoftwareKey) -> bytes:
 
 def certificate_pem(der: bytes) -> bytes:
     """A certificate as PEM."""
+    from cryptography import x509
+
     return x509.load_der_x509_certificate(der).public_bytes(Encoding.PEM)
 
 
 def _certificate_untrusted(untrusted_der: bytes) -> x509.Certificate:
+    from cryptography import x509
+
     if len(untrusted_der) > LEAF_BYTES_MAX:
         raise MalformedFrame("a certificate is too long")
     try:
@@ -269,10 +279,12 @@ def _is_signed_by(certificate: x509.Certificate, key: PublicKey) -> bool:
 
 def _issuer_name(record: IssuerRecord) -> x509.Name:
     """Inception and generation: a rotated issuer has another name."""
+    from cryptography import x509
+
     return x509.Name(
         [
-            x509.NameAttribute(NameOID.COMMON_NAME, record.inception.hex()),
-            x509.NameAttribute(NameOID.SERIAL_NUMBER, str(record.generation)),
+            x509.NameAttribute(x509.NameOID.COMMON_NAME, record.inception.hex()),
+            x509.NameAttribute(x509.NameOID.SERIAL_NUMBER, str(record.generation)),
         ]
     )
 
@@ -297,6 +309,8 @@ def _validity(
 
 
 def _key_usage(*, is_issuer: bool) -> x509.KeyUsage:
+    from cryptography import x509
+
     return x509.KeyUsage(
         digital_signature=not is_issuer,
         content_commitment=False,
@@ -347,6 +361,8 @@ def _from_hex(text: str) -> bytes:
 
 def is_pem_valid_at(pem: bytes, at_ms: int) -> bool:
     """Whether the first certificate in a PEM file is within its validity period."""
+    from cryptography import x509
+
     try:
         certificate = x509.load_pem_x509_certificate(pem)
     except ValueError:

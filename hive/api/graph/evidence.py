@@ -73,15 +73,16 @@ async def add_evidence(
     # A recall runs as an agent, also for the operator. The dashboard's has none.
     listed = call.agent_namespaces if asked.agent else call.namespaces
     names = answer.namespaces if is_confined or not asked.prefix else None
-    now_ms, wanted = reference_ms(_scope(call, (), filter), call.now_ms), _link_filter(asked)
+    now_ms = reference_ms(_scope(call, (), filter), call.now_ms)
     if not remote and await _has_no_evidence(call, [*held, *chain(*copies.values())]):
-        await _describe_all(call, hits, held, [_NO_EVIDENCE] * len(held), now_ms)
+        for hit, each in zip(hits, held, strict=True):
+            describe(call, hit, each, _NO_EVIDENCE, now_ms)
         return [], ""
 
     def read(reader: EvidenceReader) -> tuple[list[Evidence], list[LinkView]]:
         found = reader.read(held, copies)
         on_hits = [mark for each in found for mark in each.standing.links]
-        links = relevant_links(reader.view, asked.text, on_hits, wanted, now_ms)
+        links = relevant_links(reader.view, asked.text, on_hits, _link_filter(asked), now_ms)
         return found, _link_views(reader, links)
 
     gap = ""
@@ -108,8 +109,7 @@ async def _has_no_evidence(call: Call, deltas: Sequence[Held]) -> bool:
     """A cheap test for the usual case, in which the graph has nothing to add to a recall."""
     if len(deltas) > QUICK_COUNT_MAX or any(needs_origin(each.delta.header) for each in deltas):
         return False
-    memories = list(map(call.node.indexer.memories.decoded, deltas))
-    ids = [id for each in memories for id in (each.fields["id"], each.blinded_id)]
+    ids = (id.hex() for each in deltas for id in (each.delta.id, each.delta.blinded_id))
     return await call.node.graph.has_no_entries_for(ids)
 
 
@@ -300,12 +300,15 @@ def describe(call: Call, memory: Memory, held: Held, evidence: Evidence, now_ms:
         memory["invalidated_by"] = ending.id.hex()
         if ending.valid_until_ms <= max(now_ms, ending.hlc >> 16):
             memory["state"], memory["state_reason"] = "invalidated", ending.text
+    memory["disputed_by"], memory["confirmed_by"] = [], []
+    if reason := revocation_reason(call, held, now_ms):
+        memory["author_revoked"] = reason
+    if evidence is _NO_EVIDENCE:
+        return
     if any(each.is_removal and each.id == memory["id"] for each in standing.versions):
         memory["state"] = "removed"
     memory["disputed_by"] = [stance(call, x, held, standing) for x in standing.disputes]
     memory["confirmed_by"] = [stance(call, x, held, standing) for x in standing.confirmations]
-    if reason := revocation_reason(call, held, now_ms):
-        memory["author_revoked"] = reason
     if evidence.citations:
         memory["cited_by"] = [_citing(call, each) for each in evidence.citations]
     flawed = [x for each in evidence.ancestors if (x := _flawed(call, each, now_ms))]

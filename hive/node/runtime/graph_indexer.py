@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import shutil
 import sqlite3
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -81,7 +81,7 @@ class GraphIndexer(StoreFollower):
                     hint=f"free disk space, or delete {self._folder} to have it rebuilt",
                 ) from error
 
-    async def has_no_entries_for(self, ids: Sequence[str]) -> bool:
+    async def has_no_entries_for(self, ids: Iterable[str]) -> bool:
         """True if it is certain that the graph has no links, and no marks on these hex ids.
 
         It needs no worker thread, and no indexing while the new rows are only plain memories.
@@ -91,7 +91,7 @@ class GraphIndexer(StoreFollower):
                 return self._has_no_entries_for(ids)
         return self._has_no_entries_for(ids)
 
-    def _has_no_entries_for(self, ids: Sequence[str]) -> bool:
+    def _has_no_entries_for(self, ids: Iterable[str]) -> bool:
         checked, last = max(self.row, self._plain_row), self._reader.last_row()
         if self._index is None or last - checked > CHECKED_COUNT_MAX:
             return False

@@ -23,7 +23,6 @@ from dataclasses import dataclass
 from typing import Final
 
 import numpy as np
-import numpy.ma  # `np.unique` would import it lazily, for 70 ms while handling a frame
 from numpy.typing import NDArray
 
 from hive.protocol.reconciliation.short_ids import Numbers, is_among
@@ -139,7 +138,8 @@ def peel(difference: Symbols) -> tuple[Numbers, bool]:
         shown = np.flatnonzero(
             (difference.checks != 0) & (_mixed(difference.items) >> _S32 == difference.checks)
         )
-        items = np.unique(difference.items[shown])
+        items = np.sort(difference.items[shown])  # `np.unique` would import numpy.ma, for 70 ms
+        items = np.delete(items, np.flatnonzero(items[1:] == items[:-1]))
         fresh = items[~is_among(items, known)]
         if not len(fresh) or count + len(fresh) > len(difference):
             break

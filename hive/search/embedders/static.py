@@ -106,9 +106,12 @@ class StaticEmbedder:
     def embed_weighted(self, weights: Mapping[str, int]) -> NDArray[np.int8]:
         """The vector of these words, each multiplied by its weight."""
         table, vocabulary = self._loaded or self._load()
-        pairs = [(id, weight) for word, weight in weights.items() for id in vocabulary.pieces(word)]
-        ids, factors = np.array(pairs, dtype=np.int64).reshape(-1, 2).T
-        return _normalised_one(factors.dot(table.take(ids, axis=0)))
+        ids, factors = list[int](), list[int]()
+        for word, weight in weights.items():
+            ids += (pieces := vocabulary.word_pieces(word))
+            factors += [weight] * len(pieces)
+        rows = table.take(np.array(ids, dtype=np.intp), axis=0)
+        return _normalised_one(np.array(factors, dtype=np.int64).dot(rows))
 
     def recognises(self, text: str) -> bool:
         """False if the text falls apart into tiny pieces, as ids and random letters do."""
@@ -137,6 +140,10 @@ class Vocabulary:
         """The piece ids of every word of `text`, in order."""
         cached, cut = self._cached.get, self._cut
         return list(itertools.chain(*[cached(word) or cut(word) for word in _words(text)]))
+
+    def word_pieces(self, word: str) -> Sequence[int]:
+        """`pieces`, faster for one recent word in lower case."""
+        return self._cached.get(word) or self.pieces(word)
 
     def _cut(self, word: str) -> tuple[int, ...]:
         pieces: list[int] = []
@@ -173,7 +180,9 @@ class Vocabulary:
 
 
 def _words(text: str) -> list[str]:
-    text = _CAMEL.sub(lambda capital: " " + capital[0], text).lower()
+    if not text[1:].islower():
+        text = _CAMEL.sub(lambda capital: " " + capital[0], text)
+    text = text.lower()
     if text.isascii():  # several times faster than the expression
         return text.encode().translate(_PUNCTUATION_TO_SPACES).decode().split()
     return _WORD.findall(text)
@@ -218,13 +227,13 @@ def normalised(total: NDArray[np.int64]) -> NDArray[np.int64]:
 
 def _normalised_one(total: NDArray[np.int64]) -> NDArray[np.int8]:
     """`normalised` for one vector, in a third of the time."""
-    largest = int(np.abs(total).max())
+    largest = int(np.maximum.reduce(np.abs(total)))
     if (shift := largest.bit_length() - SUM_BITS_MAX) > 0:
-        total = total >> shift
+        total, largest = total >> shift, largest >> shift
     length = max(1, math.isqrt(total.dot(total)))
     scaled = (total * (2 * VECTOR_LENGTH) + length) // (2 * length)
-    if largest * VECTOR_LENGTH > COMPONENT_MAX * length:  # rarely
-        scaled = scaled.clip(-COMPONENT_MAX, COMPONENT_MAX)
+    if (largest + 1) * VECTOR_LENGTH > COMPONENT_MAX * length:  # rarely
+        scaled = np.minimum(np.maximum(scaled, -COMPONENT_MAX), COMPONENT_MAX)
     return scaled.astype(np.int8)
 
 

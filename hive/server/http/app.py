@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 from typing import Final
@@ -10,7 +11,7 @@ from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 from starlette.routing import Route
-from starlette.types import ASGIApp
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from hive.api.schema import ECHO_MAX
 from hive.api.service import Api
@@ -24,6 +25,7 @@ from hive.server.mcp.streamable import McpEndpoint
 
 PUBLIC: Final = ("", "docs", "openapi.json", "healthz", "readyz", ".well-known")
 """First path segments that need no agent's token."""
+_OPERATION: Final = re.compile(r"/v1/(\w+)")
 
 
 @asynccontextmanager
@@ -35,17 +37,32 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
         exception_handlers={HTTPException: _no_route, RequestValidationError: _invalid},
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
-    app.add_middleware(Guard, api, PUBLIC)
     mcp = McpEndpoint(api, mark_idle)
     app.routes.extend(Route(path, mcp, methods=["POST"]) for path in ("/mcp", "/mcp/"))
     with closing(IdempotencyKeys(api.node.home.path, api.node.log)) as keys:
-        app.add_route("/v1/{name}", operations.endpoint(api, keys), ["POST"])
+        endpoint = operations.endpoint(api, keys)
+
+        async def call(scope: Scope, receive: Receive, send: Send) -> None:
+            await (await endpoint(Request(scope, receive)))(scope, receive, send)
+
+        guard = Guard(call, api, PUBLIC)
+
+        async def dispatch(scope: Scope, receive: Receive, send: Send) -> None:
+            """An operation needs none of the framework's seven layers of middleware and routing."""
+            if scope.get("method") == "POST" and (match := _OPERATION.fullmatch(scope["path"])):
+                scope["path_params"] = {"name": match[1]}
+                await guard(scope, receive, send)
+            else:
+                await app(scope, receive, send)
+
+        app.add_middleware(guard.around)
+        app.add_route("/v1/{name}", endpoint, ["POST"])  # for the errors of other methods and names
         app.include_router(changes.router(api))
         app.include_router(monitoring.router(api))
         app.include_router(oauth.router(api))
         app.include_router(reference.router())
         async with mcp.running():
-            yield app
+            yield dispatch
 
 
 async def _no_route(request: Request, error: HTTPException) -> Response:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from contextlib import suppress
 from typing import Any, Final, cast
 
 import trio
@@ -35,6 +37,8 @@ class Connection(trio.abc.HalfCloseableStream):
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
         """Aborts the connection if the client is gone or does not read."""
         view = memoryview(data)
+        with suppress(OSError):  # saves a timer and a task switch if the socket has room
+            view = view[os.write(self.socket.fileno(), view[:CHUNK_BYTES]) :]
         try:
             for first in range(0, len(view), CHUNK_BYTES):
                 with trio.fail_after(SEND_S):

@@ -18,6 +18,8 @@ from starlette.types import ASGIApp, Message, Scope
 
 HEAD_BYTES_MAX: Final = 16 * 1_024
 RECEIVE_BYTES: Final = 64 * 1_024
+BODY_BUFFERED: Final = "hive.body_buffered"
+"""A key of the scope: true if the whole body arrived with the head, so reading it cannot block."""
 _START: Final = b"POST /v1/"
 _HEAD: Final = re.compile(rb"POST (/v1/\w++) HTTP/1\.1\r\n((?:[\w-]++: [ -~]*+\r\n)+)\r\n")
 _HEAD_END: Final = re.compile(rb"\n\r?\n")
@@ -63,6 +65,8 @@ class DirectServer:
         self.idle_deadline = trio.current_time() + self._config.keep_alive_timeout
         self._idle, searched = trio.CancelScope(deadline=self.idle_deadline), 0
         with self._idle:
+            if self.unread:  # pipelined requests must not keep other tasks from running
+                await trio.lowlevel.checkpoint()
             while (
                 _START.startswith(self.unread[: len(_START)])
                 and len(self.unread) < HEAD_BYTES_MAX
@@ -101,6 +105,7 @@ class DirectServer:
             "query_string": b"",
             "headers": list(headers.items()),
             "state": dict(self._scope["state"]),
+            BODY_BUFFERED: len(self.unread) >= self._body_left,
         }
 
     async def _read(self) -> bool:

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from typing import Final
 
 import trio
-from starlette.datastructures import Headers
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -29,6 +29,7 @@ from hive.errors import (
 )
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
+from hive.server.http.direct import BODY_BUFFERED
 from hive.server.http.oauth import challenge
 from hive.server.http.problems import Rejected, problem
 from hive.server.http.shedding import LoadShedder
@@ -45,6 +46,9 @@ FAILURE_DELAY_S: Final = 1
 """A 429 costs the node as much as a 401, so only a delay slows a client that retries in a loop."""
 
 _HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([\w.-]+))(?::\d{1,5})?", re.ASCII)
+_CHECKED: Final = {
+    name.encode(): name for name in ("host", "origin", "authorization", "content-length")
+}
 _DEFAULT_HEADERS: Final = {
     b"cache-control": b"no-store",
     b"x-content-type-options": b"nosniff",
@@ -67,10 +71,17 @@ class Guard:
         self._shedder = LoadShedder()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await self._serve(self._app, scope, receive, send)
+
+    def around(self, app: ASGIApp) -> ASGIApp:
+        """Guards a second application. Requests to both count against the same limits."""
+        return partial(self._serve, app)
+
+    async def _serve(self, app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             await send({"type": "websocket.close"})
             return
-        exchange, headers = _Exchange(scope, receive, send), Headers(scope=scope)
+        exchange, headers = _Exchange(scope, receive, send), _checked_headers(scope)
         try:
             self._check_host_and_origin(scope, headers)
             if scope["path"][1:].partition("/")[0] in self._public:
@@ -82,7 +93,7 @@ class Guard:
             load = self._shedder.admitted(account, scope) if "auth" in scope else nullcontext()
             with self._admitted(account), load:
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
-                await self._app(scope, exchange.receive, exchange.send)
+                await app(scope, exchange.receive, exchange.send)
         except (HiveError, Rejected) as error:
             if isinstance(error, Rejected) and error.is_shed:
                 self._api.node.driver.metrics.counts["http_calls_shed"] += 1
@@ -92,7 +103,7 @@ class Guard:
         except Exception as defect:  # noqa: BLE001 (reported to the client and the log)
             await exchange.fail(problem(internal_error(self._api.node.log, defect)))
 
-    def _check_host_and_origin(self, scope: Scope, headers: Headers) -> None:
+    def _check_host_and_origin(self, scope: Scope, headers: Mapping[str, str]) -> None:
         host, origin = headers.get("host", "").lower(), headers.get("origin")
         match = _HOST.fullmatch(host)
         if not match or (match[1] or match[2]) not in (*self._hosts, scope["server"][0]):
@@ -103,7 +114,7 @@ class Guard:
                 "the request has a foreign Origin", hint="other sites' pages may not call a node"
             )
 
-    async def _authenticate(self, scope: Scope, headers: Headers) -> Caller:
+    async def _authenticate(self, scope: Scope, headers: Mapping[str, str]) -> Caller:
         """Limits failures by address. A valid token always passes: clients may share a proxy."""
         try:
             return await self._api.sign_in(_bearer_token(headers))
@@ -133,7 +144,13 @@ class Guard:
                 del self._running[account]
 
 
-def _bearer_token(headers: Headers) -> str:
+def _checked_headers(scope: Scope) -> dict[str, str]:
+    """The first value of each header that the guard reads."""
+    pairs = reversed(scope["headers"])
+    return {_CHECKED[name]: value.decode("latin-1") for name, value in pairs if name in _CHECKED}
+
+
+def _bearer_token(headers: Mapping[str, str]) -> str:
     scheme, _, token = headers.get("authorization", "").partition(" ")
     if scheme.lower() != "bearer":
         raise Unauthenticated(
@@ -149,6 +166,7 @@ class _Exchange:
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
         self._connection = scope["state"]["connection"]
         self._is_http1 = scope["http_version"].startswith("1")
+        self._is_buffered = scope.get(BODY_BUFFERED, False)
         self._receive, self._send = receive, send
         self._body: bytes | None = None
         self._has_more = True
@@ -156,7 +174,7 @@ class _Exchange:
 
     async def read_body(self, announced: int, limit: int) -> None:
         body = bytearray()
-        with trio.move_on_after(BODY_S):
+        with nullcontext() if self._is_buffered else trio.move_on_after(BODY_S):
             while max(announced, len(body)) <= limit:
                 if not self._has_more:
                     self._body = bytes(body)
