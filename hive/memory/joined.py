@@ -13,8 +13,8 @@ covered as a whole by one receipt. Its deltas can be taken apart into envelopes 
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass, replace
-from operator import lt
+from dataclasses import dataclass, fields, replace
+from operator import attrgetter, lt
 from typing import Final, NamedTuple, cast
 
 from hive.memory.delta import (
@@ -153,6 +153,7 @@ def _tails(columns: Columns) -> list[bytes]:
 _LINKS_AT: Final = 5
 """How many of the common fields stand in front of a header's sequence."""
 _HEADER_START: Final = b"\xdc" + (2 + len(Header.SHAPE.fields)).to_bytes(2, "big")
+_HEADER_FIELDS: Final = attrgetter(*(each.name for each in fields(Header)))
 _COMMITTED: Final = encode(bytes(DIGEST_BYTES))[:-DIGEST_BYTES]
 _BARE_TAILS: Final = tuple(encode(kind) + encode(()) + _COMMITTED for kind in range(1 + max(Kind)))
 _ID_PREFIX: Final = Header.LABEL.encode() + b"\0"
@@ -236,7 +237,7 @@ class Joined:
         path, sequence = merkle.path(self.tree, at), self.first_sequence + at
         previous = self.ids[at - 1] if at else self.previous
         header = _header(self.common, sequence, previous, self.columns, at)
-        header_bytes = header.to_body() if self._headers is None else self._headers[at]
+        header_bytes = _encoded(header) if self._headers is None else self._headers[at]
         return Delta(
             self.ids[at],
             header,
@@ -340,6 +341,11 @@ def _encode(run: Joined) -> bytes:
     receipt = (found.body, found.signature) if found is not None else (b"", b"")
     said = (run.common, run.first_sequence, run.previous, run.columns)
     return encode((LABEL, VERSION, *receipt, run.signatures, *said))
+
+
+def _encoded(header: Header) -> bytes:
+    """`to_body` without its check of the fields, which a run has passed as a whole."""
+    return encode((Header.LABEL, Header.VERSION, *_HEADER_FIELDS(header)))
 
 
 def _header(common: Common, sequence: int, previous: bytes, columns: Columns, at: int) -> Header:

@@ -105,7 +105,9 @@ class _Page:
 
     def _arranged(self, found: Sequence[Candidate]) -> list[Candidate]:
         """One hit per statement. Ended ones take at most a third of the page from current ones."""
-        ranked, late, ended_count = list[Candidate](), list[Candidate](), 0
+        ranked: list[Candidate] = []
+        late: list[Candidate] = []
+        ended_count = 0
         for each in self._newer_first(self._folded(found)):
             ended_count += each.is_ended
             is_late = each.is_ended and ended_count > (self._query.count + 1) // 3
@@ -186,7 +188,7 @@ class _Page:
 
     def _newer_first(self, ranked: list[Candidate]) -> list[Candidate]:
         """Moves later statements about the same thing in front of each of the best hits."""
-        head, placed = ranked[:COMPARED_COUNT], list[Candidate]()
+        head, placed = ranked[:COMPARED_COUNT], ranked[:0]
         while head and sum(not each.is_ended for each in placed) < LEADER_COUNT:
             leader = head.pop(0)
             may_yield = leader.is_strong and not leader.is_ended and self._prefers

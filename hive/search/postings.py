@@ -91,9 +91,8 @@ class Postings:
 
         Terms in fewer than `count_min` slots, forgotten ones included, are left out.
         """
-        listed, spans = wanted.tolist(), list[tuple[int, _Segment, int, int]]()
-        for segment in self._segments:
-            spans += segment.spans(wanted, listed)
+        listed = wanted.tolist()
+        spans = [span for segment in self._segments for span in segment.spans(wanted, listed)]
         counts = [0] * len(listed)
         for number, _, start, stop in spans:
             counts[number] += stop - start

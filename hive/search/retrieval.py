@@ -268,7 +268,8 @@ class Retrieval:
 
     def _links(self, seed: int, names: list[int], rows: dict[int, Integers]) -> dict[int, int]:
         """The rows that have one of the seed's names, each with its strongest link in per cent."""
-        corpus, links = self._corpus, dict[int, int]()
+        corpus = self._corpus
+        links: dict[int, int] = {}
         (own,) = corpus.fingerprints([seed])
         for name in filter(rows.__contains__, names):
             mentions = self._rare(rows[name], seed)

@@ -61,8 +61,9 @@ SAVE_SHARE: Final = 50
 QUICK_FEED_BYTES: Final = 8_192
 """The size of the new bodies that a recall may index on the event loop, in at most `FEW_ROWS`."""
 QUICK_US_MAX: Final = 50_000
-SLOW_PAUSE_S: Final = 60
-"""After a recall took more CPU time than that on the event loop, threads are used for this long."""
+SLOW_PAUSE_MULTIPLE: Final = 40
+"""After a recall took more CPU time than that on the event loop, threads are used for this many
+times as long. One slow recall, such as the first, then does not slow down thousands of others."""
 
 Result = TypeVar("Result")
 
@@ -408,8 +409,8 @@ class Indexer(StoreFollower):
         """What is stored can make a query slow unexpectedly, as a flood of near-copies does."""
         began_us = clocks.thread_cpu_us()
         result = read(self.projection)
-        if clocks.thread_cpu_us() - began_us > QUICK_US_MAX:
-            self._quick_from_us = clocks.read().monotonic_us + SLOW_PAUSE_S * SECOND_US
+        if (used_us := clocks.thread_cpu_us() - began_us) > QUICK_US_MAX:
+            self._quick_from_us = clocks.read().monotonic_us + SLOW_PAUSE_MULTIPLE * used_us
         return result
 
 

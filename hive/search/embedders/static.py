@@ -106,7 +106,8 @@ class StaticEmbedder:
     def embed_weighted(self, weights: Mapping[str, int]) -> NDArray[np.int8]:
         """The vector of these words, each multiplied by its weight."""
         table, vocabulary = self._loaded or self._load()
-        ids, factors = list[int](), list[int]()
+        ids: list[int] = []
+        factors: list[int] = []
         for word, weight in weights.items():
             ids += (pieces := vocabulary.word_pieces(word))
             factors += [weight] * len(pieces)

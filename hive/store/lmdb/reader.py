@@ -70,6 +70,8 @@ class Snapshot:
         trace: TracebackType | None,
     ) -> None:
         self._txn.abort()
+        if error is None:
+            return
         if isinstance(error, lmdb.Error):
             raise fault_of(error) from None
         if isinstance(error, ValueError | TypeError | IndexError | struct.error):

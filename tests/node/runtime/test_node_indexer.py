@@ -406,7 +406,7 @@ def test_only_quick_queries_run_on_the_event_loop(monkeypatch: Any) -> None:
             patch.setattr("hive.search.index.QUICK_ROWS_MAX", 1)
             assert not await is_on_loop(query)
         monkeypatch.setattr(indexer, "QUICK_US_MAX", -1)
-        monkeypatch.setattr(indexer, "SLOW_PAUSE_S", 10**6)
+        monkeypatch.setattr(indexer, "SLOW_PAUSE_MULTIPLE", 10**12)
         assert await is_on_loop(query)
         assert not await is_on_loop(query), "the last one was slow"
 
