@@ -209,7 +209,7 @@ class Columns:
     def dots(self, vector: NDArray[np.int8], first: int = 0) -> NDArray[np.int32]:
         """Exact inner products with every slot from `first` on; 0 for the slots before."""
         if first == 0 < self.count:
-            return inner_products(self.vectors, vector).astype(np.int32)
+            return inner_products(self.vectors, vector)
         found = np.zeros(self.count, dtype=np.int32)
         if first < self.count:
             found[first:] = inner_products(self.vectors[first:], vector)
@@ -344,9 +344,10 @@ class _Reader:
         return self._content[self._offset :]
 
 
-def inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArray[np.float64]:
+def inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArray[np.int32]:
     """simsimd sums 8-bit products in integers, so the result is the same on every CPU."""
-    return np.asarray(simsimd.cdist(np.ascontiguousarray(vector)[None], vectors, "dot")).ravel()
+    found = simsimd.cdist(np.ascontiguousarray(vector)[None], vectors, "dot", out_dtype="int32")
+    return np.asarray(found).ravel()
 
 
 def _grown(column: NDArray[Scalar], capacity: int) -> NDArray[Scalar]:

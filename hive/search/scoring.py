@@ -190,7 +190,7 @@ class Corpus:
             vectors = np.array([part.columns.vectors[slot] for part, slot in rows])
         if vector is None or not positions:
             return ids, words, [0] * len(positions)
-        return ids, words, list(map(int, inner_products(vectors, vector).tolist()))
+        return ids, words, inner_products(vectors, vector).tolist()
 
     def rows_with(self, terms: list[int], count_min: int = 1) -> dict[int, Integers]:
         """The visible positions of each term that has at least so many."""
