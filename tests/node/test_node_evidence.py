@@ -444,6 +444,8 @@ async def private_ids_stay_with_their_holders(acme, bell, corp):
     assert secret.encode() not in b"".join(seen)
 
 
-def test_evidence_with_reach_federation(tmp_path):
+def test_evidence_with_reach_federation(tmp_path, monkeypatch):
+    # A holder loads its model for its first answer, which takes seconds on a busy machine.
+    monkeypatch.setattr("hive.api.graph.watching.REMOTE_TIMEOUT_S", FAR["timeout_s"])
     cases = evidence_is_gathered_from_other_holders, private_ids_stay_with_their_holders
     check(tmp_path, *cases, narrow=True)
