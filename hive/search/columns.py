@@ -346,7 +346,8 @@ class _Reader:
 
 def inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArray[np.int32]:
     """simsimd sums 8-bit products in integers, so the result is the same on every CPU."""
-    found = simsimd.cdist(np.ascontiguousarray(vector)[None], vectors, "dot", out_dtype="int32")
+    query = np.ascontiguousarray(vector)[None]
+    found = simsimd.cdist(query, vectors, "dot", out_dtype="int32")  # type: ignore[arg-type]  # the stub lists only floats
     return np.asarray(found).ravel()
 
 
