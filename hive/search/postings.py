@@ -6,6 +6,7 @@ is searchable at once without a commit. Nothing here is saved: it is rebuilt fro
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 import numpy as np
@@ -18,14 +19,13 @@ MERGE_RATIO: Final = 8
 FREQUENCY_MAX: Final = 255
 
 
-class _Segment:
+class Segment:
     """Postings of the slots from `first_slot` on. Those of `terms[i]` begin at `starts[i]`."""
-
-    __slots__ = ("_searched", "_starts", "_terms", "first_slot", "frequencies", "size", "slots")
 
     def __init__(
         self, first_slot: int, terms: NDArray[np.uint32], lengths: NDArray[np.int64]
     ) -> None:
+        """Indexes consecutive slots. `lengths` says how many of the terms each slot has."""
         self.first_slot, self.size = first_slot, len(terms)
         slots = np.arange(first_slot, first_slot + len(lengths), dtype=np.uint64).repeat(lengths)
         keys = np.sort(terms.astype(np.uint64) << 32 | slots)
@@ -33,6 +33,7 @@ class _Segment:
         keys = keys[bounds[:-1]]
         starts = run_bounds(keys >> 32)
         distinct = (keys[starts[:-1]] >> 32).astype(np.uint32)
+        self.terms, self.starts = distinct, starts
         self.slots = keys.astype(np.int32)
         self.frequencies = np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX).astype(np.uint8)
         # Memoryviews, because reading single items of an array costs several times more.
@@ -42,7 +43,7 @@ class _Segment:
 
     def spans(
         self, wanted: NDArray[np.uint32], listed: list[int]
-    ) -> list[tuple[int, _Segment, int, int]]:
+    ) -> list[tuple[int, Segment, int, int]]:
         """For each term that it has: the index in `wanted`, itself, and the range of postings."""
         terms, starts = self._terms, self._starts
         places = self._searched.searchsorted(wanted).tolist() if self.size else ()
@@ -57,7 +58,7 @@ class Postings:
     """Maps a term to the slots that contain it. Callers mask out forgotten slots."""
 
     def __init__(self) -> None:
-        self._segments: list[_Segment] = []
+        self._segments: list[Segment] = []
         self._count = 0
 
     @property
@@ -76,18 +77,13 @@ class Postings:
                 merged = self._segments.pop()
                 first, start = merged.first_slot, start - merged.size
             lengths = np.diff(ends[first:end], prepend=start)
-            self._segments.append(_Segment(first, terms[start:stop], lengths))
+            self._segments.append(Segment(first, terms[start:stop], lengths))
             self._count = end
-
-    def append(self, terms: NDArray[np.uint32], lengths: NDArray[np.int64]) -> None:
-        """Indexes the next slots as one segment. It replaces `update` if no column is kept."""
-        self._segments.append(_Segment(self._count, terms, lengths))
-        self._count += len(lengths)
 
     def lookup(
         self, wanted: NDArray[np.uint32], count_min: int = 1
-    ) -> list[tuple[int, NDArray[np.int32], NDArray[np.uint8]]]:
-        """(index in `wanted`, slots, term frequencies), once per segment with the term.
+    ) -> Iterator[tuple[int, NDArray[np.int32], NDArray[np.uint8]]]:
+        """Yields (index in `wanted`, slots, term frequencies), once per segment with the term.
 
         Terms in fewer than `count_min` slots, forgotten ones included, are left out.
         """
@@ -96,11 +92,9 @@ class Postings:
         counts = [0] * len(listed)
         for number, _, start, stop in spans:
             counts[number] += stop - start
-        return [
-            (number, segment.slots[start:stop], segment.frequencies[start:stop])
-            for number, segment, start, stop in spans
-            if counts[number] >= count_min
-        ]
+        for number, segment, start, stop in spans:
+            if counts[number] >= count_min:
+                yield number, segment.slots[start:stop], segment.frequencies[start:stop]
 
     def _should_merge(self, size: int) -> bool:
         limit = min(max(SEGMENT_TERMS_MIN, MERGE_RATIO * size), SEGMENT_TERMS_MAX - size)

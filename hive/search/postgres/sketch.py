@@ -16,7 +16,7 @@ from numpy.typing import NDArray
 
 from hive.memory.filters import RecallFilter
 from hive.search.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
-from hive.search.postings import Postings, build_segment
+from hive.search.postings import Postings, Segment
 from hive.search.scoring import TRAILER_TERMS
 
 SEGMENT_TERMS: Final = 1 << 20
@@ -47,7 +47,7 @@ class _Sealed:
     """A finished segment. Slots are relative to its first, so they usually fit in 16 bits."""
 
     def __init__(self, first_slot: int, terms: NDArray[np.uint32], lengths: Integers) -> None:
-        built = build_segment(0, terms, lengths)
+        built = Segment(0, terms, lengths)
         self.first_slot, self._terms = first_slot, built.terms
         self._starts = built.starts.astype(np.min_scalar_type(len(terms)))
         self._slots = built.slots.astype(np.min_scalar_type(len(lengths)))
