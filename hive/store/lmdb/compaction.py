@@ -17,8 +17,8 @@ from hive.store.lmdb.entries import references_in
 from hive.store.lmdb.schema import TABLE_COUNT_MAX, TABLE_NAMES, Tables, Transaction, number_key
 
 ENTRIES_AT_ONCE: Final = 256
-COMMIT_BYTES: Final = 32 << 20
-"""Of values in one transaction of the copy: it lies in memory until then."""
+COMMIT_BYTES: Final = 8 << 20
+"""The size of the keys and values in one transaction of the copy, which is held in memory."""
 
 
 def copy_entries(
@@ -73,7 +73,7 @@ class _Copy:
                 self._txn = self._txn or self._env.begin(write=True)
                 with self._txn.cursor(db=into) as end:
                     end.putmulti(some, append=True)
-                self._bytes += sum([len(value) for _, value in some])
+                self._bytes += sum([len(key) + len(value) for key, value in some])
                 if self._bytes > COMMIT_BYTES:
                     self.commit()
 
